@@ -3,7 +3,7 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { paginateListObjectsV2, S3Client } from '@aws-sdk/client-s3';
-import type { S3Server } from '../test/real/s3-server.ts';
+import type { S3Server } from '../test/support/servers/s3-server.ts';
 
 const BIN = join(import.meta.dirname, '../bin/robust-server');
 const run = promisify(execFile);

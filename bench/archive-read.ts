@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BATCH_HEADER_BYTES, decodeRecords, readHeader } from '@robustmq/core/batch';
-import { KafkaWire } from '../test/crash/kafka-wire.ts';
+import { KafkaWire } from '../test/support/kafka-wire.ts';
 import { sequenceOf } from './archive-values.ts';
 
 /** The longest time without a record after which the rest counts as lost. */

@@ -2,8 +2,8 @@ import { existsSync, type FSWatcher, watch } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { SeededRandom } from '@robustmq/core/testing';
-import type { S3Moment } from '../test/real/s3-proxy.ts';
-import type { S3Request } from '../test/real/s3-request.ts';
+import type { S3Moment } from '../test/support/servers/s3-proxy.ts';
+import type { S3Request } from '../test/support/servers/s3-request.ts';
 
 /** How long a step is waited for before another one is chosen. */
 const WAIT_MS = 8000;

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { type Codec, encodeBatch } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
-import { ServerProcess } from '../test/crash/server-process.ts';
+import { ServerProcess } from '../test/support/server-process.ts';
 import { median } from './closed-loop.ts';
 import { machineFacts } from './machine.ts';
 import { usageOf } from './peers/brokers.ts';

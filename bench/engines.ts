@@ -7,8 +7,8 @@ import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { startHdfs } from '../test/real/hdfs-server.ts';
-import { startMinio } from '../test/real/s3-server.ts';
+import { startHdfs } from '../test/support/servers/hdfs-server.ts';
+import { startMinio } from '../test/support/servers/s3-server.ts';
 
 const BUCKET = 'bench';
 

@@ -8,9 +8,9 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { encodeBatch } from '@robustmq/core';
-import { ClusterNodes } from '../test/chaos/nodes.ts';
-import { until } from '../test/chaos/until.ts';
-import { KafkaWire } from '../test/crash/kafka-wire.ts';
+import { ClusterNodes } from '../test/support/cluster-nodes.ts';
+import { KafkaWire } from '../test/support/kafka-wire.ts';
+import { until } from '../test/support/wait.ts';
 
 const TOPIC = 'failover';
 const GOALS_MS = { elected: 2000, named: 3000, 'named, leader killed': 4000, served: 5000 };

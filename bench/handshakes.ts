@@ -13,7 +13,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import { parseArgs } from 'node:util';
 import mqtt from 'mqtt';
-import { ServerProcess } from '../test/crash/server-process.ts';
+import { ServerProcess } from '../test/support/server-process.ts';
 import { machineFacts } from './machine.ts';
 import { usageOf } from './peers/brokers.ts';
 import { Latencies } from './peers/latencies.ts';

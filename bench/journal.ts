@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import type { Shard, Storage } from '@robustmq/core';
-import { freePort } from '../test/real/free-port.ts';
+import { freePort } from '../test/support/free-port.ts';
 import { closedLoop, type LoopResult, median } from './closed-loop.ts';
 import { machineFacts } from './machine.ts';
 import { storageNode } from './node.ts';

@@ -17,9 +17,9 @@ import {
   leaveGroup,
   type Membership,
   syncGroup,
-} from '../test/crash/group-wire.ts';
-import { KafkaWire } from '../test/crash/kafka-wire.ts';
-import { ServerProcess } from '../test/crash/server-process.ts';
+} from '../test/support/group-wire.ts';
+import { KafkaWire } from '../test/support/kafka-wire.ts';
+import { ServerProcess } from '../test/support/server-process.ts';
 import { closedLoop, type LoopResult } from './closed-loop.ts';
 import { machineFacts } from './machine.ts';
 

@@ -5,7 +5,7 @@ import { parseArgs } from 'node:util';
 import { encodeBatch } from '@robustmq/core';
 import type { Message } from '../brokers/kafka/test/support/core-client.ts';
 import { RawClient } from '../brokers/kafka/test/support/raw-client.ts';
-import { KafkaWire } from '../test/crash/kafka-wire.ts';
+import { KafkaWire } from '../test/support/kafka-wire.ts';
 import type { LongestTurn } from './turns.ts';
 
 const { values: flags } = parseArgs({

@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { type Meta, silentLogger } from '@robustmq/core';
 import { openEtcdMeta, openRaftMeta } from '@robustmq/meta';
-import { freePort } from '../test/real/free-port.ts';
+import { freePort } from '../test/support/free-port.ts';
 import { closedLoop, median } from './closed-loop.ts';
 import { machineFacts } from './machine.ts';
 import { memberOptions } from './meta-member.ts';

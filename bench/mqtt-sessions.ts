@@ -13,7 +13,7 @@ import { parseArgs } from 'node:util';
 import mqttPacket from 'mqtt-packet';
 import { sessionRecord } from '../brokers/mqtt/src/session/records.ts';
 import { Sessions } from '../brokers/mqtt/src/session/sessions.ts';
-import { ServerProcess } from '../test/crash/server-process.ts';
+import { ServerProcess } from '../test/support/server-process.ts';
 import { machineFacts } from './machine.ts';
 import { usageOf } from './peers/brokers.ts';
 

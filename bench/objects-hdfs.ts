@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { settingsOf } from '@robustmq/conformance';
 import hdfsEngine, { type HdfsSettings } from '@robustmq/engine-hdfs';
-import { startHdfs } from '../test/real/hdfs-server.ts';
+import { startHdfs } from '../test/support/servers/hdfs-server.ts';
 import { inPieces, type ObjectsTarget } from './objects-target.ts';
 
 interface Listed {

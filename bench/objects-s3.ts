@@ -4,7 +4,7 @@ import type { ObjectStore } from '@robustmq/engine-objects';
 import s3Engine from '@robustmq/engine-s3';
 import type { S3Settings } from '../engines/s3/src/settings.ts';
 import { openStore } from '../engines/s3/src/store/store.ts';
-import { startMinio } from '../test/real/s3-server.ts';
+import { startMinio } from '../test/support/servers/s3-server.ts';
 import { inPieces, type ObjectsTarget } from './objects-target.ts';
 
 const BUCKET = 'bench';

@@ -11,8 +11,8 @@ import { encodeBatch } from '@robustmq/core';
 import avsc from 'avsc';
 import mqtt from 'mqtt';
 import protobuf from 'protobufjs';
-import { KafkaWire } from '../test/crash/kafka-wire.ts';
-import { ServerProcess } from '../test/crash/server-process.ts';
+import { KafkaWire } from '../test/support/kafka-wire.ts';
+import { ServerProcess } from '../test/support/server-process.ts';
 import { machineFacts } from './machine.ts';
 import { usageOf } from './peers/brokers.ts';
 

@@ -8,7 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { type Ports, ServerProcess } from '../test/crash/server-process.ts';
+import { freePorts } from '../test/support/free-port.ts';
+import { type Ports, ServerProcess } from '../test/support/server-process.ts';
 import { median } from './closed-loop.ts';
 import { machineFacts } from './machine.ts';
 
@@ -75,21 +76,6 @@ function accepts(port: number): Promise<boolean> {
     socket.on('connect', () => answer(true));
     socket.on('error', () => answer(false));
   });
-}
-
-async function freePorts(count: number): Promise<number[]> {
-  const servers = await Promise.all(
-    Array.from({ length: count }, () => {
-      const server = createServer();
-      return new Promise<typeof server>((resolve) => server.listen(0, '127.0.0.1', () => resolve(server)));
-    }),
-  );
-  const ports = servers.map((server) => {
-    const address = server.address();
-    return typeof address === 'object' ? (address?.port ?? 0) : 0;
-  });
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
-  return ports;
 }
 
 function print(name: string, results: readonly Measured[]): void {

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { ServerProcess } from '../test/crash/server-process.ts';
+import { ServerProcess } from '../test/support/server-process.ts';
 import { machineFacts } from './machine.ts';
 import { usageOf } from './peers/brokers.ts';
 import { allowProfiles, printProfile } from './profile.ts';

@@ -7,7 +7,7 @@ import { connectAsync } from 'mqtt';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Bucket } from '../engines/objects/test/support/bucket.ts';
 import { HttpStore } from '../engines/s3/test/support/http-store.ts';
-import { ServerProcess } from './crash/server-process.ts';
+import { ServerProcess } from './support/server-process.ts';
 
 /** What people set `max.message.bytes` to. */
 const LIMIT = 10 * 1024 * 1024;

@@ -1,7 +1,7 @@
 import { createServer, type Server } from 'node:http';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { type S3Moment, type S3Proxy, s3Proxy } from './real/s3-proxy.ts';
-import type { S3Request } from './real/s3-request.ts';
+import { type S3Moment, type S3Proxy, s3Proxy } from './support/servers/s3-proxy.ts';
+import type { S3Request } from './support/servers/s3-request.ts';
 
 /** An object of ten bytes under every key, and how often the server was asked. */
 const BODY = Buffer.from('0123456789');

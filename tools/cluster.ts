@@ -9,7 +9,7 @@ import { mkdir, open, readFile, writeFile } from 'node:fs/promises';
 import { join, relative, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { parse, stringify } from 'yaml';
-import { freePort } from '../test/real/free-port.ts';
+import { freePort } from '../test/support/free-port.ts';
 
 interface Ports {
   readonly meta: { readonly port: number };

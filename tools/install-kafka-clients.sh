@@ -29,7 +29,7 @@ fi
 (cd "$programs/go" && GOTOOLCHAIN=auto GOFLAGS=-mod=readonly go build -o "$built/go-clients" .)
 
 if [ ! -d "$built/java" ] || [ -n "$(find "$programs/java" -newer "$built/java" -name '*.java')" ]; then
-  version=$(sed -n 's:.*<kafka.version>\(.*\)</kafka.version>.*:\1:p' test/real/apache-kafka.pom.xml)
+  version=$(sed -n 's:.*<kafka.version>\(.*\)</kafka.version>.*:\1:p' test/support/servers/apache-kafka.pom.xml)
   jars=${ROBUST_CACHE:-$HOME/.cache/robustmq}/kafka/$version-streams-connect
   javac -proc:none -Xlint:all -Werror -d "$built/java" -cp "$jars/*" "$programs"/java/*.java
   touch "$built/java"
@@ -37,7 +37,7 @@ fi
 
 if [ ! -d "$built/java-schemas/classes" ] || [ -n "$(find "$programs/java-schemas" -type f -newer "$built/java-schemas/classes")" ]; then
   echo "fetching a serializer for Java"
-  version=$(sed -n 's:.*<kafka.version>\(.*\)</kafka.version>.*:\1:p' test/real/apache-kafka.pom.xml)
+  version=$(sed -n 's:.*<kafka.version>\(.*\)</kafka.version>.*:\1:p' test/support/servers/apache-kafka.pom.xml)
   jars=${ROBUST_CACHE:-$HOME/.cache/robustmq}/kafka/$version
   command -v mvn >/dev/null || tools/apt-install.sh "Maven" maven
   rm -rf "$built/java-schemas"

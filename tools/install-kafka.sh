@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Brings Apache Kafka: its jars by Maven, as test/real/apache-kafka.pom.xml names them. Does nothing when they are there: they lie outside of the checkout, in
+# Brings Apache Kafka: its jars by Maven, as test/support/servers/apache-kafka.pom.xml names them. Does nothing when they are there: they lie outside of the checkout, in
 # ${ROBUST_CACHE:-~/.cache/robustmq}, by version. With the name of a profile of that file: the same and its jars, in a folder of their own.
 set -euo pipefail
 
-pom=$(cd "$(dirname "$0")/../test/real" && pwd)/apache-kafka.pom.xml
+pom=$(cd "$(dirname "$0")/../test/support/servers" && pwd)/apache-kafka.pom.xml
 version=$(sed -n 's:.*<kafka.version>\(.*\)</kafka.version>.*:\1:p' "$pom")
 cache=${ROBUST_CACHE:-$HOME/.cache/robustmq}/kafka
 lib=$cache/$version${1:+-$1}

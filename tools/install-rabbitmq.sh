@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Brings RabbitMQ, which tests and benchmarks start for themselves (test/real/rabbitmq.ts). It is only unpacked, into .cache/rabbitmq: installed, it would become
+# Brings RabbitMQ, which tests and benchmarks start for themselves (test/support/servers/rabbitmq.ts). It is only unpacked, into .cache/rabbitmq: installed, it would become
 # a service of the machine. Does nothing when it is there.
 set -euo pipefail
 

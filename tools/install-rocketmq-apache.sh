@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Brings Apache RocketMQ, which tests and benchmarks start for themselves (test/real/apache-rocketmq.ts), by Maven into .cache/apache-rocketmq. Does what is new alone.
+# Brings Apache RocketMQ, which tests and benchmarks start for themselves (test/support/servers/apache-rocketmq.ts), by Maven into .cache/apache-rocketmq. Does what is new alone.
 set -euo pipefail
 
 cd "$(dirname "$0")/.."
-pom=$PWD/test/real/apache-rocketmq.pom.xml
+pom=$PWD/test/support/servers/apache-rocketmq.pom.xml
 built=$PWD/.cache/apache-rocketmq
 command -v javac >/dev/null && command -v mvn >/dev/null || tools/apt-install.sh "Java and Maven" default-jdk-headless maven ca-certificates
 
@@ -14,7 +14,7 @@ if ! cmp -s "$pom" "$built/pom.xml"; then
   cp "$pom" "$built/pom.xml"
 fi
 
-if ! cmp -s test/real/ApacheRocketMq.java "$built/sources"; then
-  javac -proc:none -d "$built/classes" -cp "$built/lib/*" test/real/ApacheRocketMq.java
-  cp test/real/ApacheRocketMq.java "$built/sources"
+if ! cmp -s test/support/servers/ApacheRocketMq.java "$built/sources"; then
+  javac -proc:none -d "$built/classes" -cp "$built/lib/*" test/support/servers/ApacheRocketMq.java
+  cp test/support/servers/ApacheRocketMq.java "$built/sources"
 fi

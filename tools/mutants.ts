@@ -17,6 +17,7 @@ import { allMutants, type FoundMutant } from '../conformance/mutants/all.ts';
 import { describeMutants } from '../conformance/mutants/describe.ts';
 import type { Scope, Verdict } from '../conformance/mutants/run.ts';
 import { SOUND } from '../conformance/mutants/sound.ts';
+import { seed as defaultSeed } from '../test/support/seeds.ts';
 
 const LIMIT_MS = 600_000;
 
@@ -27,7 +28,7 @@ const { values } = parseArgs({
     meant: { type: 'boolean', default: false },
     some: { type: 'string' },
     sample: { type: 'string' },
-    seed: { type: 'string', default: String(Math.floor(Math.random() * 2 ** 31)) },
+    seed: { type: 'string', default: String(defaultSeed) },
     search: { type: 'boolean', default: false },
     seeds: { type: 'string', default: '0' },
     jobs: { type: 'string', default: '2' },

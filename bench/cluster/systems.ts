@@ -1,10 +1,10 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ClusterNodes } from '../../test/chaos/nodes.ts';
-import { until } from '../../test/chaos/until.ts';
-import { KafkaWire } from '../../test/crash/kafka-wire.ts';
-import { ServerProcess } from '../../test/crash/server-process.ts';
-import { startApacheKafkaCluster } from '../../test/real/apache-kafka.ts';
+import { ClusterNodes } from '../../test/support/cluster-nodes.ts';
+import { KafkaWire } from '../../test/support/kafka-wire.ts';
+import { ServerProcess } from '../../test/support/server-process.ts';
+import { startApacheKafkaCluster } from '../../test/support/servers/apache-kafka.ts';
+import { until } from '../../test/support/wait.ts';
 
 /** What one broker leads of a topic. */
 export interface Leader {

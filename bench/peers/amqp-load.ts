@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import amqp from 'amqplib';
-import { trusted } from '../../test/crash/dial.ts';
+import { trusted } from '../../test/support/dial.ts';
 import { Latencies } from './latencies.ts';
 import type { Outcome } from './row.ts';
 

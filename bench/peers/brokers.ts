@@ -4,11 +4,11 @@ import { existsSync, readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ServerProcess } from '../../test/crash/server-process.ts';
-import { startApacheKafka } from '../../test/real/apache-kafka.ts';
-import { startApacheRocketMq } from '../../test/real/apache-rocketmq.ts';
-import { startMosquitto } from '../../test/real/mosquitto.ts';
-import { startRabbitMq } from '../../test/real/rabbitmq.ts';
+import { ServerProcess } from '../../test/support/server-process.ts';
+import { startApacheKafka } from '../../test/support/servers/apache-kafka.ts';
+import { startApacheRocketMq } from '../../test/support/servers/apache-rocketmq.ts';
+import { startMosquitto } from '../../test/support/servers/mosquitto.ts';
+import { startRabbitMq } from '../../test/support/servers/rabbitmq.ts';
 import type { Row } from './row.ts';
 
 export interface RunningBroker {

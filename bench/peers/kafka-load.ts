@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { encodeBatch } from '@robustmq/core';
-import { KafkaWire } from '../../test/crash/kafka-wire.ts';
+import { KafkaWire } from '../../test/support/kafka-wire.ts';
 import { Latencies } from './latencies.ts';
 import { paced } from './paced.ts';
 import type { Outcome } from './row.ts';

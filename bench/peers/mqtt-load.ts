@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import mqttPacket from 'mqtt-packet';
-import { dial } from '../../test/crash/dial.ts';
+import { dial } from '../../test/support/dial.ts';
 import { CONNACK, Frames, PUBACK, PUBLISH, SUBACK } from './frames.ts';
 import { Latencies } from './latencies.ts';
 import { paced } from './paced.ts';

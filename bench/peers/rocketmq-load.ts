@@ -3,9 +3,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { prepare } from '../../test/crash/remoting-wire.ts';
-import type { RocketPorts } from '../../test/real/apache-rocketmq.ts';
 import { java } from '../../test/rocketmq-clients/scenarios.ts';
+import { prepare } from '../../test/support/remoting-wire.ts';
+import type { RocketPorts } from '../../test/support/servers/apache-rocketmq.ts';
 import { Latencies } from './latencies.ts';
 import type { Outcome } from './row.ts';
 

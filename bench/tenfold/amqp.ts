@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import amqplib, { type ConfirmChannel } from 'amqplib';
-import type { Ports } from '../../test/crash/server-process.ts';
+import type { Ports } from '../../test/support/server-process.ts';
 import { AT_ONCE, each, type Job, lookAt } from './job.ts';
 
 const BINDINGS = 5;

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { Ports, StartOptions } from '../../test/crash/server-process.ts';
+import type { Ports, StartOptions } from '../../test/support/server-process.ts';
 
 /** In this order. `restart` follows a kill -9 and a start, and uses everything once more. */
 export const STEPS = ['make', 'write', 'read', 'list', 'restart', 'delete'] as const;

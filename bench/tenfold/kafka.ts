@@ -10,10 +10,10 @@ import {
   type Membership,
   type Shard,
   syncGroup,
-} from '../../test/crash/group-wire.ts';
-import { Fields } from '../../test/crash/kafka-fields.ts';
-import { KafkaWire } from '../../test/crash/kafka-wire.ts';
-import type { Ports } from '../../test/crash/server-process.ts';
+} from '../../test/support/group-wire.ts';
+import { Fields } from '../../test/support/kafka-fields.ts';
+import { KafkaWire } from '../../test/support/kafka-wire.ts';
+import type { Ports } from '../../test/support/server-process.ts';
 import { AT_ONCE, each, type Job, lookAt, type Steps } from './job.ts';
 
 const RECORD = encodeBatch([{ timestamp: Date.now(), key: null, value: Buffer.alloc(200) }]);

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import amqplib from 'amqplib';
 import mqtt from 'mqtt';
-import { joinGroup } from '../../test/crash/group-wire.ts';
-import { KafkaWire } from '../../test/crash/kafka-wire.ts';
-import { RemotingWire } from '../../test/crash/remoting-wire.ts';
-import type { Ports } from '../../test/crash/server-process.ts';
+import { joinGroup } from '../../test/support/group-wire.ts';
+import { KafkaWire } from '../../test/support/kafka-wire.ts';
+import { RemotingWire } from '../../test/support/remoting-wire.ts';
+import type { Ports } from '../../test/support/server-process.ts';
 import { each } from './job.ts';
 
 const MEMBER_ID_REQUIRED = 79;

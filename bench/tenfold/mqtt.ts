@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import mqttPacket from 'mqtt-packet';
-import { dial } from '../../test/crash/dial.ts';
-import type { Ports } from '../../test/crash/server-process.ts';
+import { dial } from '../../test/support/dial.ts';
+import type { Ports } from '../../test/support/server-process.ts';
 import { CONNACK, Frames, PUBACK, PUBLISH, SUBACK } from '../peers/frames.ts';
 import { each, type Job, lookAt } from './job.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { Request, Status } from '../../brokers/rocketmq/src/remoting/codes.ts';
-import { messagesOf, RemotingWire } from '../../test/crash/remoting-wire.ts';
-import type { Ports } from '../../test/crash/server-process.ts';
+import { messagesOf, RemotingWire } from '../../test/support/remoting-wire.ts';
+import type { Ports } from '../../test/support/server-process.ts';
 import { AT_ONCE, each, type Job, lookAt } from './job.ts';
 
 const QUEUES = 4;

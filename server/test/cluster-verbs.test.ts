@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { loadConfig } from '@robustmq/core/config';
 import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from '@robustmq/server';
 import { expect, test } from 'vitest';
-import { freePort } from '../../test/real/free-port.ts';
+import { freePort } from '../../test/support/free-port.ts';
 import { command, FREE_PORTS, inFolder, withNode } from './node-fixture.ts';
 
 const founded = async (run) =>

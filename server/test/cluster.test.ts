@@ -7,8 +7,8 @@ import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import mqtt from 'mqtt';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { commitOffset } from '../../test/crash/group-wire.ts';
-import { KafkaWire } from '../../test/crash/kafka-wire.ts';
+import { commitOffset } from '../../test/support/group-wire.ts';
+import { KafkaWire } from '../../test/support/kafka-wire.ts';
 import { command, configIn, portOf, urlOf } from './node-fixture.ts';
 
 const pem = (name) => fileURLToPath(new URL(`../../test/certificates/${name}.pem`, import.meta.url));

@@ -14,6 +14,7 @@ import type { Config } from '@robustmq/core/config';
 import { VirtualClock } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { describe, expect, test } from 'vitest';
+import { freePort } from '../../test/support/free-port.ts';
 import { configIn, inFolder, listeningLogger, portOf, urlOf, withNode } from './node-fixture.ts';
 
 /** A config with one more broker, made of these parts. */
@@ -190,14 +191,6 @@ test('a plug-in that never opens is named by readyz and in the log, and does not
     const node = await startNode(await configIn(folder), { logger: silentLogger });
     await node.stop();
   }));
-
-async function freePort(): Promise<number> {
-  const server = createServer();
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const address = server.address();
-  await new Promise((resolve) => server.close(resolve));
-  return typeof address === 'object' ? (address?.port ?? 0) : 0;
-}
 
 test('a start without an engine that has segments says which topics need it, and what to do', () =>
   inFolder(async (folder) => {

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { Kafka, logLevel } from 'kafkajs';
 import mqtt from 'mqtt';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { ServerProcess } from '../../test/crash/server-process.ts';
-import { freePort } from '../../test/real/free-port.ts';
+import { freePort } from '../../test/support/free-port.ts';
+import { ServerProcess } from '../../test/support/server-process.ts';
 import { command } from './node-fixture.ts';
 
 /** Real processes, of which no two have the same roles. */

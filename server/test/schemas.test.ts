@@ -6,7 +6,7 @@ import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import mqtt from 'mqtt';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { KafkaWire } from '../../test/crash/kafka-wire.ts';
+import { KafkaWire } from '../../test/support/kafka-wire.ts';
 import { command, configIn, portOf, urlOf } from './node-fixture.ts';
 
 /** Two nodes over one Meta: schemas are registered with the first, records are sent to the second. */

@@ -2,9 +2,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { balancer } from '../applications/balancer.ts';
-import { ClusterNodes } from '../chaos/nodes.ts';
-import { ServerProcess } from '../crash/server-process.ts';
-import { startRabbitMq } from '../real/rabbitmq.ts';
+import { ClusterNodes } from '../support/cluster-nodes.ts';
+import { ServerProcess } from '../support/server-process.ts';
+import { startRabbitMq } from '../support/servers/rabbitmq.ts';
 
 export interface Broker {
   /** On 127.0.0.1, for guest/guest. */

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import kafkajs from 'kafkajs';
 import mqtt from 'mqtt';
-import { until } from '../chaos/until.ts';
 import { Kcat } from '../kafka-clients/kcat.ts';
+import { until } from '../support/wait.ts';
 import type { Site } from './route.ts';
 
 /** What takes days by default. @param keepMs how long records, offsets and sessions wait for a program */

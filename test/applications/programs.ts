@@ -4,12 +4,12 @@ import { globSync } from 'node:fs';
 import { appendFile, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { until } from '../chaos/until.ts';
 import { connectWorker, wordCount } from '../kafka-clients/application.ts';
 import { Kcat } from '../kafka-clients/kcat.ts';
 import { nodeRed } from '../mqtt-clients/node-red.ts';
-import { Daemon } from '../real/daemon.ts';
-import { freePort } from '../real/free-port.ts';
+import { freePort } from '../support/free-port.ts';
+import { Daemon } from '../support/servers/daemon.ts';
+import { until } from '../support/wait.ts';
 import type { Route, Routes, Site } from './route.ts';
 import { TopicReader } from './topic-reader.ts';
 

@@ -1,4 +1,4 @@
-import { Daemon } from '../real/daemon.ts';
+import { Daemon } from '../support/servers/daemon.ts';
 
 /** kcat reads the committed records of a topic from its beginning, outside any group. */
 export class TopicReader {

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import type { ShardJson, TopicJson } from '../../server/src/admin/topic-routes.ts';
-import type { ClusterNodes } from '../chaos/nodes.ts';
+import type { ClusterNodes } from '../support/cluster-nodes.ts';
 
 const COUNTERS = {
   'segments sealed': /^robust_segment_rolls_total\b/,

@@ -8,14 +8,15 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { SeededRandom } from '@robustmq/core/testing';
 import { History } from '../crash/history.ts';
-import { startMinio } from '../real/s3-server.ts';
+import { ClusterNodes } from '../support/cluster-nodes.ts';
+import { seed as defaultSeed } from '../support/seeds.ts';
+import { startMinio } from '../support/servers/s3-server.ts';
+import { until } from '../support/wait.ts';
 import { Disks } from './disks.ts';
 import { enterNamespaces } from './namespaces.ts';
 import { Network } from './network.ts';
-import { ClusterNodes } from './nodes.ts';
 import { type Means, pick, type Scenario, upTo } from './scenario.ts';
 import { SCENARIOS } from './scenarios/index.ts';
-import { until } from './until.ts';
 import { Workload } from './workload.ts';
 
 const NEEDS = { network: 'root and nftables', disks: 'root, loop devices and xfs_io' };
@@ -34,7 +35,7 @@ const { values: flags } = parseArgs({
     rounds: { type: 'string' },
     only: { type: 'string', default: '*' },
     engines: { type: 'string', default: 'journal,local,s3' },
-    seed: { type: 'string', default: String(Math.floor(Math.random() * 2 ** 31)) },
+    seed: { type: 'string', default: String(defaultSeed) },
     keep: { type: 'boolean' },
     list: { type: 'boolean' },
   },

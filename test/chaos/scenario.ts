@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Random } from '@robustmq/core';
+import type { ClusterNodes } from '../support/cluster-nodes.ts';
 import type { Disks } from './disks.ts';
 import type { Network } from './network.ts';
-import type { ClusterNodes } from './nodes.ts';
 import type { Workload } from './workload.ts';
 
 /** What only root can have. */

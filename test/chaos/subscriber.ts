@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import mqttPacket from 'mqtt-packet';
-import { dial } from '../crash/dial.ts';
 import { decodePayload } from '../crash/payload.ts';
+import { dial } from '../support/dial.ts';
 
 /** Then it tries the next node. */
 const PATIENCE_MS = 5000;

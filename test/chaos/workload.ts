@@ -4,9 +4,9 @@ import { IdempotentLoad } from '../crash/idempotent-load.ts';
 import type { Load } from '../crash/load.ts';
 import { LogReader } from '../crash/log-reader.ts';
 import { MqttLoad } from '../crash/mqtt-load.ts';
-import type { ClusterNodes } from './nodes.ts';
+import type { ClusterNodes } from '../support/cluster-nodes.ts';
+import { inTime, until } from '../support/wait.ts';
 import { Subscriber } from './subscriber.ts';
-import { inTime, until } from './until.ts';
 
 const SHARDS = 3;
 /** An MQTT publisher fills its whole window after each pause. */

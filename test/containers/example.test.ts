@@ -2,8 +2,8 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { withoutReaper } from '../real/docker-images.ts';
-import { minioImage } from '../real/s3-container.ts';
+import { withoutReaper } from '../support/servers/docker-images.ts';
+import { minioImage } from '../support/servers/s3-container.ts';
 
 const EXAMPLE = join(import.meta.dirname, '../../examples/conformance-in-a-container');
 /** Of all kinds: of an engine and of a shard, with restarts, failing steps, kill -9. All there are run over a container elsewhere. */

@@ -5,7 +5,7 @@ import { connect } from 'amqplib';
 import { Kafka, logLevel } from 'kafkajs';
 import { connectAsync } from 'mqtt';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { freePort } from '../real/free-port.ts';
+import { freePort } from '../support/free-port.ts';
 
 /** `docker/up.sh`, as docker/README.md says it, on free ports and with volumes of its own. */
 const UP = join(import.meta.dirname, '../../docker/up.sh');

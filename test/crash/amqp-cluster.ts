@@ -7,8 +7,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { SeededRandom } from '@robustmq/core/testing';
-import { ClusterNodes } from '../chaos/nodes.ts';
-import { until } from '../chaos/until.ts';
+import { ClusterNodes } from '../support/cluster-nodes.ts';
+import { seed as defaultSeed } from '../support/seeds.ts';
+import { until } from '../support/wait.ts';
 import { AMQP_QUEUES, AmqpLoad } from './amqp.ts';
 
 const HEARTBEAT_SECONDS = 4;
@@ -16,7 +17,7 @@ const HEARTBEAT_SECONDS = 4;
 const { values: flags } = parseArgs({
   options: {
     rounds: { type: 'string', default: '1' },
-    seed: { type: 'string', default: String(Math.floor(Math.random() * 2 ** 31)) },
+    seed: { type: 'string', default: String(defaultSeed) },
   },
 });
 const folder = await mkdtemp(join(tmpdir(), 'robust-crash-amqp-'));

@@ -1,6 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { checkBatch, forEachBatch, type Random } from '@robustmq/core';
-import type { GroupHistory } from './group-history.ts';
 import {
   commitOffset,
   committedOffset,
@@ -10,8 +9,9 @@ import {
   type Membership,
   type Shard,
   syncGroup,
-} from './group-wire.ts';
-import { KafkaWire } from './kafka-wire.ts';
+} from '../support/group-wire.ts';
+import { KafkaWire } from '../support/kafka-wire.ts';
+import type { GroupHistory } from './group-history.ts';
 import type { Load } from './load.ts';
 
 const ILLEGAL_GENERATION = 22;

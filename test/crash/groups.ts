@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Random } from '@robustmq/core';
+import { committedOffset, type Shard } from '../support/group-wire.ts';
+import { KafkaWire } from '../support/kafka-wire.ts';
 import { GroupHistory, type GroupViolation } from './group-history.ts';
 import { GroupMember, nameOf } from './group-member.ts';
-import { committedOffset, type Shard } from './group-wire.ts';
-import { KafkaWire } from './kafka-wire.ts';
 import { KafkajsMember } from './kafkajs-member.ts';
 import type { Load } from './load.ts';
 import { settled } from './settled.ts';

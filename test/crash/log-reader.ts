@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { checkBatch, decodeRecords, forEachBatch, type Random } from '@robustmq/core';
+import { KafkaWire } from '../support/kafka-wire.ts';
 import type { History } from './history.ts';
-import { KafkaWire } from './kafka-wire.ts';
 
 /** About so large is a record of the load: what is not wanted need not be read. */
 const BYTES_A_RECORD = 400;

@@ -15,14 +15,16 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { SeededRandom } from '@robustmq/core/testing';
+import type { Shard } from '../support/group-wire.ts';
+import { KafkaWire } from '../support/kafka-wire.ts';
+import { seed as defaultSeed } from '../support/seeds.ts';
+import { ServerProcess } from '../support/server-process.ts';
 import { Alterations } from './alterations.ts';
 import { AMQP_QUEUES, AmqpLoad } from './amqp.ts';
 import { DELAYED_SETTING, DELAYED_TOPIC, DelayedLoad } from './delayed.ts';
-import type { Shard } from './group-wire.ts';
 import { Groups } from './groups.ts';
 import { History } from './history.ts';
 import { IdempotentLoad } from './idempotent-load.ts';
-import { KafkaWire } from './kafka-wire.ts';
 import { kafkajsLoad, mqttjsLoad, platformaticLoad } from './library-loads.ts';
 import type { Load } from './load.ts';
 import { LogReader } from './log-reader.ts';
@@ -30,7 +32,6 @@ import { MqttLoad } from './mqtt-load.ts';
 import { MqttSessions } from './mqtt-sessions.ts';
 import { QUEUED_TOPICS, QueueLoad } from './queues.ts';
 import { ROCKET_SETTINGS, ROCKET_TOPIC, RocketLoad } from './rocketmq.ts';
-import { ServerProcess } from './server-process.ts';
 import { STUCK_MS, settled } from './settled.ts';
 import { ExactlyOnce } from './transactions/exactly-once.ts';
 import { MAPPING, OtherReaders } from './transactions/other-readers.ts';
@@ -41,7 +42,7 @@ const { values: flags } = parseArgs({
   options: {
     rounds: { type: 'string', default: '10' },
     seconds: { type: 'string', default: 'Infinity' },
-    seed: { type: 'string', default: String(Math.floor(Math.random() * 2 ** 31)) },
+    seed: { type: 'string', default: String(defaultSeed) },
     alter: { type: 'boolean', default: false },
     tls: { type: 'boolean', default: false },
     /** More settings of the server, `path=value`. */

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { connectAsync } from 'mqtt';
-import { ServerProcess } from '../crash/server-process.ts';
+import { ServerProcess } from '../support/server-process.ts';
 
 /** A real node, to which a Kafka producer writes `orders` and an MQTT client `sensors/+` all the time. */
 export async function startBusyNode(sets: readonly string[] = []) {

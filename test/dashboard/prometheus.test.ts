@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
 import { inFolder } from '../../server/test/node-fixture.ts';
 import { metricNamesInSource, ROOT } from '../../tools/docs.ts';
-import { freePort } from '../real/free-port.ts';
+import { freePort } from '../support/free-port.ts';
 import { startBusyNode } from './busy-node.ts';
 
 const BIN = join(ROOT, '.cache/prometheus/usr/bin');

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import avro from 'avsc';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { command, inFolder, urlOf, withNode } from '../../server/test/node-fixture.ts';
-import { ServerProcess } from '../crash/server-process.ts';
-import { freePort } from '../real/free-port.ts';
+import { freePort } from '../support/free-port.ts';
+import { ServerProcess } from '../support/server-process.ts';
 import { startBusyNode } from './busy-node.ts';
 import { startChromium } from './chromium.ts';
 

@@ -5,8 +5,8 @@ import { Consumer } from '@platformatic/kafka';
 import { Kafka, logLevel, type Producer } from 'kafkajs';
 import { connectAsync, type MqttClient } from 'mqtt';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { eventually } from '../clients.ts';
-import { ServerProcess } from '../crash/server-process.ts';
+import { ServerProcess } from '../support/server-process.ts';
+import { eventually } from '../support/wait.ts';
 import { exampleEngines, installAll } from './installed.ts';
 
 const TOPIC = 'orders';

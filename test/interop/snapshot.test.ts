@@ -7,8 +7,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { Bucket } from '../../engines/objects/test/support/bucket.ts';
 import { HttpStore, type WireRequest } from '../../engines/s3/test/support/http-store.ts';
 import { command, inFolder } from '../../server/test/node-fixture.ts';
-import { Clients } from '../clients.ts';
-import { ServerProcess } from '../crash/server-process.ts';
+import { Clients } from '../support/clients.ts';
+import { ServerProcess } from '../support/server-process.ts';
 
 const run = promisify(execFile);
 const BIN = join(import.meta.dirname, '../../bin/robust-server');

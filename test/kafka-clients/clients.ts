@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { kafkaJars } from '../real/apache-kafka.ts';
+import { kafkaJars } from '../support/servers/apache-kafka.ts';
 import { Kcat } from './kcat.ts';
 import { BUILT, type Program, SMALL_JVM, startProgram } from './program.ts';
 

@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { ServerProcess } from '../crash/server-process.ts';
-import { kafkaJars } from '../real/apache-kafka.ts';
-import { freePort } from '../real/free-port.ts';
+import { freePort } from '../support/free-port.ts';
+import { ServerProcess } from '../support/server-process.ts';
+import { kafkaJars } from '../support/servers/apache-kafka.ts';
 import { BUILT, SMALL_JVM } from './program.ts';
 
 /** Serializers of others, unmodified, against the registry, and their records against topics that check them. */

@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { ServerProcess } from '../crash/server-process.ts';
+import { ServerProcess } from '../support/server-process.ts';
 import { CLIENTS, type Login, startJava } from './clients.ts';
 import { read } from './group-reading.ts';
 

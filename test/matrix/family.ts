@@ -1,7 +1,7 @@
 /** The engines that topics are moved between: who takes part is written here, and nowhere else. */
 import { join } from 'node:path';
-import { type HdfsServer, startHdfs } from '../real/hdfs-server.ts';
-import { type S3Server, startMinio } from '../real/s3-server.ts';
+import { type HdfsServer, startHdfs } from '../support/servers/hdfs-server.ts';
+import { type S3Server, startMinio } from '../support/servers/s3-server.ts';
 
 const EXAMPLES = join(import.meta.dirname, '../../examples');
 /** The journal with three disks inside the one node: a kill hits all of them. */

@@ -12,6 +12,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import type { Random } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
+import { seed as defaultSeed } from '../support/seeds.ts';
 import { dataFollows, FAMILY, type Pair, pairsOf, Stores } from './family.ts';
 import { Group } from './group.ts';
 import { HEAD, isClean, line, type Row } from './row.ts';
@@ -23,7 +24,7 @@ const { values: flags } = parseArgs({
   options: {
     engines: { type: 'string', default: FAMILY.map(({ name }) => name).join(',') },
     pair: { type: 'string' },
-    seed: { type: 'string', default: String(Math.floor(Math.random() * 2 ** 31)) },
+    seed: { type: 'string', default: String(defaultSeed) },
     seconds: { type: 'string', default: 'Infinity' },
   },
 });

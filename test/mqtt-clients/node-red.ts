@@ -1,8 +1,8 @@
 import { globSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Daemon } from '../real/daemon.ts';
-import { freePort } from '../real/free-port.ts';
+import { freePort } from '../support/free-port.ts';
+import { Daemon } from '../support/servers/daemon.ts';
 import { BUILT } from './program.ts';
 
 const [RED = 'node-red is not there: tools/install-mqtt-clients.sh'] = globSync(

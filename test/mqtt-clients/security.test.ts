@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { ServerProcess } from '../crash/server-process.ts';
 import { startProgram } from '../kafka-clients/program.ts';
+import { ServerProcess } from '../support/server-process.ts';
 import { CHROMIUM, inChromium } from './chromium.ts';
 import { BUILT } from './program.ts';
 

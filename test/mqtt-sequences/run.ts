@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { load, PROFILE, suiteFolder } from '../../brokers/mqtt/test/sequences/load.ts';
 import { NOT_YET } from '../../brokers/mqtt/test/sequences/not-yet.ts';
 import { play } from '../../brokers/mqtt/test/sequences/run.ts';
-import { ServerProcess } from '../crash/server-process.ts';
+import { ServerProcess } from '../support/server-process.ts';
 
 const folder = process.argv[2] ?? suiteFolder();
 const sequences = folder !== undefined && existsSync(folder) ? load(folder) : [];

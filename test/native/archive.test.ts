@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
 import { expect, test, vi } from 'vitest';
 import { type CommandResult, command, inFolder } from '../../server/test/node-fixture.ts';
-import { startMinio, startVersitygw } from '../real/s3-server.ts';
+import { startMinio, startVersitygw } from '../support/servers/s3-server.ts';
 import { ALL_ARCHIVED, archiveIn, fillArchive, lines, placesIn, RECORDS } from './archived.ts';
 import { hdfsAtHand, type OwnStore, s3AtHand } from './store-at-hand.ts';
 import { type EngineSettings, startIn } from './stress.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { flakyProxy } from '@robustmq/conformance';
 import { describe, expect, test, vi } from 'vitest';
-import { type NativeS3Server, startMinio, startVersitygw } from '../real/s3-server.ts';
+import { type NativeS3Server, startMinio, startVersitygw } from '../support/servers/s3-server.ts';
 import { type Stage, underStress } from './stress.ts';
 
 const run = promisify(execFile);

@@ -2,9 +2,10 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
-import { Clients, eventually } from '../clients.ts';
-import { ServerProcess } from '../crash/server-process.ts';
-import { type S3Server, startMinio, startVersitygw } from '../real/s3-server.ts';
+import { Clients } from '../support/clients.ts';
+import { ServerProcess } from '../support/server-process.ts';
+import { type S3Server, startMinio, startVersitygw } from '../support/servers/s3-server.ts';
+import { eventually } from '../support/wait.ts';
 
 const BUCKET = 'said';
 

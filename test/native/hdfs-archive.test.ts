@@ -8,8 +8,8 @@ import { manifestKey, manifestRowCodec } from '../../core/src/archive/manifest-r
 import { Paths } from '../../engines/hdfs/src/paths.ts';
 import { manifestObject } from '../../engines/objects/src/keys.ts';
 import { command, inFolder, urlOf } from '../../server/test/node-fixture.ts';
-import { namesBelow } from '../real/hdfs-request.ts';
-import { type HdfsPair, type PairedNameNode, startHdfsPair } from '../real/hdfs-server.ts';
+import { namesBelow } from '../support/servers/hdfs-request.ts';
+import { type HdfsPair, type PairedNameNode, startHdfsPair } from '../support/servers/hdfs-server.ts';
 import { lakeOn, theActive } from './hdfs-lake.ts';
 import { Producer } from './producer.ts';
 import { type EngineSettings, Log, shardOf, startIn } from './stress.ts';

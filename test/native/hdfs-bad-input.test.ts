@@ -11,8 +11,8 @@ import {
   text,
 } from '../../engines/hdfs/test/support/little-server.ts';
 import { inFolder } from '../../server/test/node-fixture.ts';
-import { at, put } from '../real/hdfs-request.ts';
-import { type HdfsServer, startHdfs } from '../real/hdfs-server.ts';
+import { at, put } from '../support/servers/hdfs-request.ts';
+import { type HdfsServer, startHdfs } from '../support/servers/hdfs-server.ts';
 import { verbsFail } from './archive-verbs.ts';
 import { type Damage, damageIsTold, isNotTakenFor, refusesToStart, startsBefore, startsWithout } from './bad-store.ts';
 import { lakeOn } from './hdfs-lake.ts';

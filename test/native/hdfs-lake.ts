@@ -3,7 +3,7 @@ import { vi } from 'vitest';
 import { checkSettings } from '../../engines/hdfs/src/settings.ts';
 import { WebHdfs } from '../../engines/hdfs/src/webhdfs/client.ts';
 import { settingsOf } from '../../engines/hdfs/test/support/settings.ts';
-import type { HdfsPair, HdfsServer, PairedNameNode } from '../real/hdfs-server.ts';
+import type { HdfsPair, HdfsServer, PairedNameNode } from '../support/servers/hdfs-server.ts';
 import type { EngineSettings } from './stress.ts';
 
 /** As a user would set the engine up on this server. */

@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { inFolder, urlOf } from '../../server/test/node-fixture.ts';
-import { type SecureHdfs, startSecureHdfs } from '../real/secure-hdfs.ts';
+import { type SecureHdfs, startSecureHdfs } from '../support/servers/secure-hdfs.ts';
 import { startsWithout } from './bad-store.ts';
 import { lakeOn } from './hdfs-lake.ts';
 import { Producer } from './producer.ts';

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Kafka, logLevel } from 'kafkajs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { ClusterNodes } from '../chaos/nodes.ts';
-import { eventually } from '../clients.ts';
+import { ClusterNodes } from '../support/cluster-nodes.ts';
+import { eventually } from '../support/wait.ts';
 
 const folder = await mkdtemp(join(tmpdir(), 'robust-journal-'));
 const nodes = new ClusterNodes({ folder, sets: ['engines.journal={use: journal}', 'defaults.engine=journal'] });

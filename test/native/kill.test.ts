@@ -1,8 +1,8 @@
 import { describe, test } from 'vitest';
-import { eventually } from '../clients.ts';
-import { namesBelow } from '../real/hdfs-request.ts';
-import { startHdfs } from '../real/hdfs-server.ts';
-import { startMinio } from '../real/s3-server.ts';
+import { namesBelow } from '../support/servers/hdfs-request.ts';
+import { startHdfs } from '../support/servers/hdfs-server.ts';
+import { startMinio } from '../support/servers/s3-server.ts';
+import { eventually } from '../support/wait.ts';
 import { lakeOn } from './hdfs-lake.ts';
 import { killedInTrouble } from './kills.ts';
 

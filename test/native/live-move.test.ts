@@ -8,9 +8,9 @@ import { Kafka, logLevel } from 'kafkajs';
 import mqtt from 'mqtt';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { command, inFolder, portOf } from '../../server/test/node-fixture.ts';
-import { Clients } from '../clients.ts';
-import { type HdfsServer, startHdfs } from '../real/hdfs-server.ts';
-import { type S3Server, startMinio } from '../real/s3-server.ts';
+import { Clients } from '../support/clients.ts';
+import { type HdfsServer, startHdfs } from '../support/servers/hdfs-server.ts';
+import { type S3Server, startMinio } from '../support/servers/s3-server.ts';
 import { lakeOn } from './hdfs-lake.ts';
 
 let s3: S3Server;

@@ -4,10 +4,10 @@ import { ListObjectsV2Command, S3Client } from '@aws-sdk/client-s3';
 import { describe, expect, test, vi } from 'vitest';
 import { archiveAmounts, strayFiles, strayUploads } from '../../bench/archive-leaks.ts';
 import { command, inFolder } from '../../server/test/node-fixture.ts';
-import { ServerProcess } from '../crash/server-process.ts';
-import { type S3Moment, type S3Proxy, s3Proxy } from '../real/s3-proxy.ts';
-import type { S3Kind, S3Request } from '../real/s3-request.ts';
-import { type NativeS3Server, startMinio } from '../real/s3-server.ts';
+import { ServerProcess } from '../support/server-process.ts';
+import { type S3Moment, type S3Proxy, s3Proxy } from '../support/servers/s3-proxy.ts';
+import type { S3Kind, S3Request } from '../support/servers/s3-request.ts';
+import { type NativeS3Server, startMinio } from '../support/servers/s3-server.ts';
 import { LargeRecords } from './large-records.ts';
 import type { EngineSettings } from './stress.ts';
 

@@ -6,8 +6,8 @@ import { SeededRandom } from '@robustmq/core/testing';
 import mqtt from 'mqtt';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { QueueLoad } from '../crash/queues.ts';
-import { ServerProcess } from '../crash/server-process.ts';
-import { freePort } from '../real/free-port.ts';
+import { freePort } from '../support/free-port.ts';
+import { ServerProcess } from '../support/server-process.ts';
 
 const SOON = { timeout: 90_000, interval: 100 };
 const folder = await mkdtemp(join(tmpdir(), 'robust-queue-cluster-'));

@@ -3,12 +3,12 @@ import { join } from 'node:path';
 import { SeededRandom } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { command, inFolder } from '../../server/test/node-fixture.ts';
-import { ClusterNodes } from '../chaos/nodes.ts';
-import { until } from '../chaos/until.ts';
 import { ExactlyOnce } from '../crash/transactions/exactly-once.ts';
 import { Partition } from '../crash/transactions/partition.ts';
 import { expectRestored, valuesOf } from '../crash/transactions/restored.ts';
 import { socketsTo } from '../crash/transactions/sockets.ts';
+import { ClusterNodes } from '../support/cluster-nodes.ts';
+import { until } from '../support/wait.ts';
 import { NumberedLoad } from './numbered-load.ts';
 import { s3AtHand } from './store-at-hand.ts';
 

@@ -1,8 +1,8 @@
 import { DeleteObjectCommand, GetObjectCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3';
 import { Paths } from '../../engines/hdfs/src/paths.ts';
-import { at, bytesOf, put } from '../real/hdfs-request.ts';
-import { type HdfsServer, startHdfs } from '../real/hdfs-server.ts';
-import { type S3Server, startMinio } from '../real/s3-server.ts';
+import { at, bytesOf, put } from '../support/servers/hdfs-request.ts';
+import { type HdfsServer, startHdfs } from '../support/servers/hdfs-server.ts';
+import { type S3Server, startMinio } from '../support/servers/s3-server.ts';
 import { lakeOn } from './hdfs-lake.ts';
 import type { EngineSettings } from './stress.ts';
 

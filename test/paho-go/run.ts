@@ -8,8 +8,8 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { ServerProcess } from '../crash/server-process.ts';
-import { startMosquitto } from '../real/mosquitto.ts';
+import { ServerProcess } from '../support/server-process.ts';
+import { startMosquitto } from '../support/servers/mosquitto.ts';
 import { EXCEPTIONS } from './exceptions.ts';
 
 interface Run {

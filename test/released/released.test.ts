@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { connectAsync } from 'mqtt';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { ServerProcess } from '../crash/server-process.ts';
-import { freePort } from '../real/free-port.ts';
+import { freePort } from '../support/free-port.ts';
+import { ServerProcess } from '../support/server-process.ts';
 
 const run = promisify(execFile);
 /** Bytes as they are: a header may hold any. */

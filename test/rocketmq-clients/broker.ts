@@ -1,10 +1,10 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ClusterNodes } from '../chaos/nodes.ts';
-import { Clients } from '../clients.ts';
-import { type Ports, ServerProcess } from '../crash/server-process.ts';
-import { type RocketPorts, startApacheRocketMq } from '../real/apache-rocketmq.ts';
+import { Clients } from '../support/clients.ts';
+import { ClusterNodes } from '../support/cluster-nodes.ts';
+import { type Ports, ServerProcess } from '../support/server-process.ts';
+import { type RocketPorts, startApacheRocketMq } from '../support/servers/apache-rocketmq.ts';
 
 export interface Broker extends RocketPorts {
   stop(): Promise<void>;

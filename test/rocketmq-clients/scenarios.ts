@@ -8,7 +8,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { SMALL_JVM } from '../kafka-clients/program.ts';
-import type { RocketPorts } from '../real/apache-rocketmq.ts';
+import type { RocketPorts } from '../support/servers/apache-rocketmq.ts';
 
 /** What each shows, and what every client answers. */
 export const SCENARIOS = {

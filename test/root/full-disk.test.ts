@@ -5,8 +5,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Kafka, logLevel } from 'kafkajs';
 import { expect, test } from 'vitest';
-import { Clients, eventually } from '../clients.ts';
-import { ServerProcess } from '../crash/server-process.ts';
+import { Clients } from '../support/clients.ts';
+import { ServerProcess } from '../support/server-process.ts';
+import { eventually } from '../support/wait.ts';
 
 const run = promisify(execFile);
 const DISK_BYTES = 256 * 1024 * 1024;

@@ -1,6 +1,6 @@
 /** What went wrong with RabbitMQ, by the number of the report on GitHub. */
 import { afterEach, expect, test } from 'vitest';
-import { closeSites, deadTo, eventually, site } from './queue/site.ts';
+import { closeSites, deadTo, site } from './queue/site.ts';
 import { Peer } from './v091/peer.ts';
 
 afterEach(closeSites);
@@ -11,7 +11,7 @@ const deathsOf = ({ message }) =>
     .value.map(({ value }) => ['queue', 'reason', 'count'].map((name) => value.get(name).value).join(' '));
 
 async function next(queue) {
-  await eventually(() => queue.ready()).toBeGreaterThan(0);
+  await expect.poll(() => queue.ready()).toBeGreaterThan(0);
   return await queue.get();
 }
 
@@ -64,7 +64,7 @@ test('rabbitmq/rabbitmq-server#2313: a full queue with reject-publish takes back
   const held = await q.get();
   expect([await q.put('b'), await q.put('c')]).toEqual(['stored', 'refused']);
   held.settle('requeue');
-  await eventually(() => q.ready()).toBe(2);
+  await expect.poll(() => q.ready()).toBe(2);
   expect(await q.drain()).toEqual(['a', 'b']);
 });
 
@@ -75,7 +75,7 @@ test('rabbitmq/rabbitmq-server#8495: dead letters enter a full queue, which refu
   const q = await declare('q', deadTo('full'));
   await q.putAll('abc');
   await q.consume({ each: (one) => one.settle('reject') });
-  await eventually(() => full.ready()).toBe(3);
+  await expect.poll(() => full.ready()).toBe(3);
   expect(await full.put('d')).toBe('refused');
 });
 

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { cases } from '../../../test/cases.ts';
+import { cases } from '../../../test/support/seeds.ts';
 import { NameIndex, NameIndexes } from '../src/fanout/name-index.ts';
 import { filterMatches } from '../src/topics/names.ts';
 

@@ -1,7 +1,7 @@
 import { MemoryShare } from '@robustmq/core';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { cases } from '../../../test/cases.ts';
+import { cases } from '../../../test/support/seeds.ts';
 import { CoreClient, framed, settled } from './support/core-client.ts';
 import { fetchOne, produceTo } from './support/requests.ts';
 

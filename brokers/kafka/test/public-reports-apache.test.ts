@@ -8,8 +8,6 @@ import { CoreClient } from './support/core-client.ts';
 import { produceTo } from './support/requests.ts';
 import { committedValues, Producer } from './transactions/producer.ts';
 
-const eventually = (look) => expect.poll(look, { timeout: 30_000, interval: 5 });
-
 /** With the topic `t` of two partitions. */
 async function broker() {
   const { storage, close } = await openNode();
@@ -104,7 +102,7 @@ describe('a transactional producer', () => {
     await producer.init(1);
     await producer.add(0);
     const state = async () => (await call(65, 0, { transactionalIds: ['tx'] })).transactionStates[0].transactionState;
-    await eventually(state).toBe('CompleteAbort');
+    await expect.poll(state).toBe('CompleteAbort');
     expect(await producer.end(true)).toBe('PRODUCER_FENCED');
     expect(await committedValues(shard)).toEqual([]);
   });
@@ -166,7 +164,7 @@ describe('a share group', () => {
     const producer = new Producer(at.call);
     await producer.init();
     for (const isCommit of [false, true]) {
-      await eventually(() => producer.add(0)).toBe('NONE');
+      await expect.poll(() => producer.add(0)).toBe('NONE');
       await producer.send(0, 'v');
       await producer.end(isCommit);
     }

@@ -1,7 +1,7 @@
 /** What went wrong with RocketMQ, and with Pulsar's delays and dead letters, by the number of the report on GitHub. */
 import { systemClock } from '@robustmq/core';
 import { afterEach, expect, test } from 'vitest';
-import { bodyOf, closeSites, eventually, site } from './model/site.ts';
+import { bodyOf, closeSites, site } from './model/site.ts';
 
 afterEach(closeSites);
 
@@ -33,7 +33,7 @@ test('apache/rocketmq#544: half messages with a check time of their own are all 
   const asked = new Set();
   model.addProducer({ caller, serves: () => true, check: ({ id }) => asked.add(id) });
   await Promise.all([...'abc'].map((id) => half(id, { checkAfterMs: 1 })));
-  await eventually(() => [...asked].sort()).toEqual([...'abc']);
+  await expect.poll(() => [...asked].sort()).toEqual([...'abc']);
 });
 
 test('apache/rocketmq#6984: a delayed message that cannot be stored does not repeat those due with it', async () => {
@@ -44,10 +44,10 @@ test('apache/rocketmq#6984: a delayed message that cannot be stored does not rep
   for (const body of ['a', large, 'b']) await send(body, { deliverAt: wall + 1 });
   await storage.alterTopic('t', { maxMessageBytes: 2000 });
   wall += 1;
-  await eventually(bodies).toEqual(['first', 'a', 'b']);
+  await expect.poll(bodies).toEqual(['first', 'a', 'b']);
   await storage.alterTopic('t', { maxMessageBytes: null });
   wall += 60_000;
-  await eventually(bodies).toEqual(['first', 'a', 'b', large]);
+  await expect.poll(bodies).toEqual(['first', 'a', 'b', large]);
 });
 
 test('apache/pulsar#21898: the time to live of a delayed message counts from its delivery', async () => {
@@ -67,6 +67,6 @@ test('apache/pulsar#11652, #23173: an ordered message that times out becomes a d
   const seen = [];
   for (const invisibleMs of [1, 1, 600_000]) seen.push(...(await receive({ ...LONG, invisibleMs })).map(bodyOf));
   expect(seen).toEqual([...'aab']);
-  await eventually(() => bodies('%DLQ%g')).toEqual(['a']);
+  await expect.poll(() => bodies('%DLQ%g')).toEqual(['a']);
   expect((await pull({ topic: '%DLQ%g' })).messages).toMatchObject([fields]);
 });

@@ -1,7 +1,7 @@
 import { type CompressionAlgorithmValue, createRecordsBatch, Reader, readRecordsBatches } from '@platformatic/kafka';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { cases } from '../../../test/cases.ts';
+import { cases } from '../../../test/support/seeds.ts';
 import {
   CODECS,
   type Codec,

@@ -11,7 +11,7 @@ import { World as Journal } from '../../../engines/journal/test/sim/world.ts';
 import { loadMetaWorld } from '../../../meta/test/raft/sim/load.ts';
 import { LOG_MUTANTS, META_MUTANTS } from '../../../meta/test/raft/sim/mutants.ts';
 import { World as Members } from '../../../meta/test/raft/sim/world.ts';
-import { withBrokenCopy } from '../../../test/broken-copy.ts';
+import { withBrokenCopy } from '../../../test/support/broken-copy.ts';
 import { MUTANTS } from './mutants.ts';
 import { World as Nodes } from './world.ts';
 

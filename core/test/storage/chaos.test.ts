@@ -9,7 +9,7 @@ import {
 import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
 import { describe, expect, it } from 'vitest';
-import { cases } from '../../../test/cases.ts';
+import { cases } from '../../../test/support/seeds.ts';
 import { batch, openInstanceOf, openNode, readAll } from './harness.ts';
 
 const SEEDS = Number(process.env.CHAOS_SEEDS ?? cases(12));

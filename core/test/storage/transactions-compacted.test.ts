@@ -1,7 +1,7 @@
 import { encodeBatch } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { afterEach, expect, it } from 'vitest';
-import { cases } from '../../../test/cases.ts';
+import { cases } from '../../../test/support/seeds.ts';
 import { ArchiveWorld } from './archive-world.ts';
 import { consume } from './consume.ts';
 

@@ -2,7 +2,7 @@ import { encodeBatch, isForReaders, isStorageError, nextOffset } from '@robustmq
 import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
 import { SeededRandom } from '@robustmq/core/testing';
 import { afterEach, describe, expect, it } from 'vitest';
-import { cases } from '../../../test/cases.ts';
+import { cases } from '../../../test/support/seeds.ts';
 import { ArchiveWorld } from './archive-world.ts';
 
 let world = null;

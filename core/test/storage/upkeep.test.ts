@@ -3,7 +3,7 @@ import { DeletionClock, encodeBatch, type StorageOptions, systemClock, type Topi
 import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
 import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
 import { afterEach, describe, expect, it } from 'vitest';
-import { cases } from '../../../test/cases.ts';
+import { cases } from '../../../test/support/seeds.ts';
 import { batch, type Node, openMemoryInstance, openNode, readAll, shardOf } from './harness.ts';
 
 const nodes: Node[] = [];

@@ -1,7 +1,7 @@
 import { crc32c } from '@node-rs/crc32';
 import { isStorageError } from '@robustmq/core';
 import { describe, expect, test } from 'vitest';
-import { places } from '../../../test/cases.ts';
+import { places } from '../../../test/support/seeds.ts';
 import { FOOTER_BYTES, HEADER_BYTES, type Placement } from '../src/image/format.ts';
 import { writeImage } from '../src/image/image-writer.ts';
 import { TAIL_BYTES } from '../src/image/index-cache.ts';

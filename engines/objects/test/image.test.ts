@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { cases } from '../../../test/cases.ts';
+import { cases } from '../../../test/support/seeds.ts';
 import { encodeImage, writeImage } from '../src/image/image-writer.ts';
 import { batch, type SmallBatch } from './batches.ts';
 import { ImageWorld, image, readAll, UID } from './image-world.ts';

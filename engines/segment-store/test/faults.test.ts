@@ -1,10 +1,7 @@
 import { type Clock, systemClock } from '@robustmq/core';
 import { expect, test } from 'vitest';
+import { eventually } from '../../../test/support/wait.ts';
 import { batch, create, faulty, open, readAll, snapshot, temporaryDirectory } from './harness.ts';
-
-const until = async (holds: () => boolean): Promise<void> => {
-  while (!holds()) await new Promise((resolve) => setTimeout(resolve, 5));
-};
 
 test('a failed WAL write fails whoever is in flight, keeps what was acknowledged, and the engine goes on in a new file', async () => {
   const dir = await temporaryDirectory();
@@ -90,7 +87,7 @@ test('a full disk is refused before dispatch, is reported, and heals by itself',
   await expect(create(engine, 'b')).rejects.toMatchObject({ code: 'DISK_FULL' });
   expect((await readAll(writer, 0, 20_000)).length).toBe(base * 3961);
   plan.budget(undefined);
-  await until(() => health.at(-1)?.status === 'ok');
+  await eventually(() => health.at(-1)?.status === 'ok');
   expect(await writer.append([batch(base, 3900)], { base })).toEqual({ next: base + 1 });
   expect(await writer.seal()).toEqual({ end: base + 1 });
   await engine.close();
@@ -105,10 +102,10 @@ test('a disk that is fuller than it said loses nothing: appends wait in the log 
   // files may not grow at all, and the figures do not show it
   const stuck = plan.fail('write', /\.(wal|log)$/, { code: 'ENOSPC', times: Number.POSITIVE_INFINITY });
   const pending = writer.append([batch(1)], { base: 1 });
-  await until(() => stuck() > 0 && health.at(-1)?.status === 'full');
+  await eventually(() => stuck() > 0 && health.at(-1)?.status === 'full');
   plan.release();
   expect(await pending).toEqual({ next: 2 });
-  await until(() => health.at(-1)?.status === 'ok');
+  await eventually(() => health.at(-1)?.status === 'ok');
   expect(await writer.append([batch(2)], { base: 2 })).toEqual({ next: 3 });
   await engine.close();
 });
@@ -121,7 +118,7 @@ test('closing on a full disk settles what waits for room instead of waiting with
   await writer.append([batch(0)], { base: 0 });
   plan.fail('write', /\.(wal|log)$/, { code: 'ENOSPC', times: Number.POSITIVE_INFINITY });
   const pending = expect(writer.append([batch(1)], { base: 1 })).rejects.toMatchObject({ outcome: 'unknown' });
-  await until(() => health.at(-1)?.status === 'full');
+  await eventually(() => health.at(-1)?.status === 'full');
   await engine.close();
   await pending;
   plan.release();
@@ -257,10 +254,10 @@ test('checkpoints that a segment file keeps from succeeding are told of by name,
   plan.fail('write', /hurt\.log$/, { code: 'EIO', times: 1e9 });
   await hurt.append([batch(0, 3000)], { base: 0 });
   for (let base = 0; base < 20; base++) await other.append([batch(base, 3000)], { base });
-  await until(() => health.length > 0);
+  await eventually(() => health.length > 0);
   expect(health).toEqual([{ status: 'failed', detail: expect.stringMatching(/hurt\.log: .*(EIO|IO_ERROR|fail)/) }]);
   plan.release();
-  await until(() => health.length > 1);
+  await eventually(() => health.length > 1);
   expect(health[1]).toEqual({ status: 'ok', detail: '' });
   await engine.close();
 });

@@ -2,16 +2,13 @@
 import { type Clock, type FileHandle, type FileSystem, type StorageEngine, systemClock } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
+import { eventually } from '../../../test/support/wait.ts';
 import type { SegmentStoreSettings } from '../src/index.ts';
 import { batch, create, faulty, open, readAll, snapshot, temporaryDirectory } from './harness.ts';
 
 const MiB = 1024 * 1024;
 const ROOMY: Partial<SegmentStoreSettings> = { checkpointBytes: 512 * MiB, walFiles: 64 };
 const IDS = ['a', 'b', 'c'] as const;
-
-const until = async (holds: () => boolean): Promise<void> => {
-  while (!holds()) await new Promise((resolve) => setTimeout(resolve, 5));
-};
 
 /** A directory as a kill -9 leaves it: three segments that came in turns, and what is in each. */
 async function crashed(seed: number, bytes: number): Promise<{ dir: string; expected: Map<string, Buffer> }> {
@@ -129,7 +126,7 @@ test('readers see the same before, while and after it is copied, and when the lo
   expect(plan.writtenBytes(/\.log$/)).toBe(0);
   const stalled = plan.stall('write', /\.log$/, { after: 1 });
   fire();
-  await until(() => stalled() > 0);
+  await eventually(() => stalled() > 0);
   expect(plan.writtenBytes(/\.log$/)).toBeGreaterThan(0);
   await expectAll(engine, expected, 20_000);
   plan.release();
@@ -155,7 +152,7 @@ test('a read that is overtaken by the copying, the checkpoint and new data in th
   const read = reader.read(0, { maxBytes: 1000 });
   fire();
   // all but the one that is being read
-  await until(() => handles.size === 1);
+  await eventually(() => handles.size === 1);
   const writer = await create(engine, 'new');
   for (let base = 0; base < 400; base++) {
     await writer.ready(20_000);
@@ -165,7 +162,7 @@ test('a read that is overtaken by the copying, the checkpoint and new data in th
   const { bytes } = await read;
   expect(bytes.length).toBeGreaterThan(0);
   expect(expected.get('a')?.subarray(0, bytes.length).equals(bytes)).toBe(true);
-  await until(() => handles.size === 0);
+  await eventually(() => handles.size === 0);
   await engine.close();
 });
 
@@ -180,7 +177,7 @@ test('a crash while it is copied, and another one then, change nothing', async (
       if (round === 1) await recoverAll(engine, 2);
       const stalled = plan.stall('write', /\.log$/, { after });
       fire();
-      await until(() => stalled() > 0);
+      await eventually(() => stalled() > 0);
       copy = await snapshot(copy);
       plan.release();
       await engine.close();
@@ -217,7 +214,7 @@ test('a start holds a fraction of the log in memory, and a handle a file; deleti
   expect(files).toBeLessThanOrEqual(10);
   await engine.delete('a');
   // the last one has what there is of the other segment
-  await until(() => handles.size === 1);
+  await eventually(() => handles.size === 1);
   // nor does it matter that the copying never comes to an end
   plan.fail('write', /\.log$/, { code: 'EIO', times: Number.POSITIVE_INFINITY });
   await engine.close();

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { isWhole } from '../../../test/cases.ts';
+import { isWhole } from '../../../test/support/seeds.ts';
 import { batch } from './batches.ts';
 import { coded, MemoryDisk } from './memory-disk.ts';
 import { openInMemory } from './memory-engine.ts';

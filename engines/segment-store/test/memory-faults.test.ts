@@ -1,6 +1,6 @@
 import type { SegmentWriter, StorageEngine } from '@robustmq/core';
 import { expect, test, vi } from 'vitest';
-import { isWhole } from '../../../test/cases.ts';
+import { isWhole } from '../../../test/support/seeds.ts';
 import { batch } from './batches.ts';
 import { coded, MemoryDisk } from './memory-disk.ts';
 import { openInMemory } from './memory-engine.ts';

@@ -2,7 +2,7 @@ import { closeSync, openSync, readFileSync, truncateSync, writeFileSync, writeSy
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { cases, places } from '../../../test/cases.ts';
+import { cases, places } from '../../../test/support/seeds.ts';
 import { temporaryDirectory } from './harness.ts';
 import { replayed, type TestEntry, TestLog } from './wal-log.ts';
 

@@ -4,7 +4,7 @@ import { connect, createServer } from 'node:net';
 import { systemRandom } from '@robustmq/core';
 import { expect, it, onTestFinished } from 'vitest';
 import { nodeCodec } from '../../../core/src/cluster/rows.ts';
-import { freePort } from '../../../test/real/free-port.ts';
+import { freePort } from '../../../test/support/free-port.ts';
 import { recoverRaftMember } from '../../src/index.ts';
 import { portSuite, put } from '../port-suite.ts';
 import { realNodes, tlsOf } from '../raft/real-nodes.ts';

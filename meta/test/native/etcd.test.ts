@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { openEtcdMeta } from '@robustmq/meta';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
-import { startEtcd } from '../../../test/real/etcd-server.ts';
+import { startEtcd } from '../../../test/support/servers/etcd-server.ts';
 import { lostAnswerSuite, portSuite, put } from '../port-suite.ts';
 
 const pem = (name) => fileURLToPath(new URL(`../../../test/certificates/${name}.pem`, import.meta.url));

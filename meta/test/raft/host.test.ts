@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { MessageChannel } from 'node:worker_threads';
 import { StorageError, silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { expect, it } from 'vitest';
-import { freePort } from '../../../test/real/free-port.ts';
+import { freePort } from '../../../test/support/free-port.ts';
 import { RaftClient } from '../../src/raft/client.ts';
 import { MemberHost } from '../../src/raft/host.ts';
 import { MemberDirectory } from '../../src/raft/member-directory.ts';

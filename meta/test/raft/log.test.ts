@@ -6,7 +6,7 @@ import { nodeFileSystem } from '@robustmq/core';
 import { SparseBytes } from '@robustmq/core/testing';
 import { frameOf, readFrame } from '@robustmq/raft-core';
 import { expect, it } from 'vitest';
-import { places } from '../../../test/cases.ts';
+import { places } from '../../../test/support/seeds.ts';
 import { RaftLog } from '../../src/raft/log/raft-log.ts';
 import { PowerDisk } from './power-disk.ts';
 import { survivors } from './survivors.ts';

@@ -1,7 +1,7 @@
 import { cp, rename, rm } from 'node:fs/promises';
 import { systemRandom } from '@robustmq/core';
 import { expect, it } from 'vitest';
-import { freePort } from '../../../test/real/free-port.ts';
+import { freePort } from '../../../test/support/free-port.ts';
 import { recoverRaftMember } from '../../src/index.ts';
 import { put } from '../port-suite.ts';
 import { realNodes } from './real-nodes.ts';

@@ -2,7 +2,7 @@ import { cp, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemRandom } from '@robustmq/core';
 import { expect, it } from 'vitest';
-import { freePort } from '../../../test/real/free-port.ts';
+import { freePort } from '../../../test/support/free-port.ts';
 import { openLevelMeta, openRaftMeta, recoverRaftMember } from '../../src/index.ts';
 import { put } from '../port-suite.ts';
 import { realNodes, tlsOf } from './real-nodes.ts';

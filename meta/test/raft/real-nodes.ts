@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
 import { afterEach } from 'vitest';
-import { freePort } from '../../../test/real/free-port.ts';
+import { freePort } from '../../../test/support/free-port.ts';
 import { openRaftMeta } from '../../src/index.ts';
 
 /** Meta as nodes open it, with threads, files and sockets that are gone after each test. */

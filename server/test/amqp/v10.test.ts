@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import amqp from 'amqplib';
 import rhea from 'rhea';
 import { expect, test } from 'vitest';
-import { ServerProcess } from '../../../test/crash/server-process.ts';
+import { ServerProcess } from '../../../test/support/server-process.ts';
 import { inFolder, portOf, urlOf, withNode } from '../node-fixture.ts';
 
 const { data_section: data } = rhea.message;

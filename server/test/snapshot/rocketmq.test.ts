@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { CODES, RemotingWire } from '../../../test/crash/remoting-wire.ts';
+import { CODES, RemotingWire } from '../../../test/support/remoting-wire.ts';
 import { portOf } from '../node-fixture.ts';
 import { recordsOf, Site } from './site.ts';
 

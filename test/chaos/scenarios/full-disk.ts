@@ -1,5 +1,5 @@
+import { until } from '../../support/wait.ts';
 import { othersServe, type Scenarios, type Stage } from '../scenario.ts';
-import { until } from '../until.ts';
 
 export const FULL_DISKS: Scenarios = {
   'full-disk': {

@@ -1,5 +1,5 @@
+import { until } from '../../support/wait.ts';
 import { type Scenarios, type Stage, upTo } from '../scenario.ts';
-import { until } from '../until.ts';
 
 export const RESTARTS: Scenarios = {
   'rolling-restart': {

@@ -1,8 +1,8 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { until } from '../../support/wait.ts';
 import { othersServe, pick, type Scenarios, type Stage } from '../scenario.ts';
-import { until } from '../until.ts';
 import { between } from './partition.ts';
 
 export const JOURNAL = 'engines/journal';

@@ -8,8 +8,9 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { shardOf } from '@robustmq/broker-common';
 import { SeededRandom } from '@robustmq/core/testing';
-import { ClusterNodes } from '../../chaos/nodes.ts';
-import { inTime, until } from '../../chaos/until.ts';
+import { ClusterNodes } from '../../support/cluster-nodes.ts';
+import { seed as defaultSeed } from '../../support/seeds.ts';
+import { inTime, until } from '../../support/wait.ts';
 import { ExactlyOnce } from './exactly-once.ts';
 import { MAPPING, OtherReaders } from './other-readers.ts';
 import { outputsOn } from './processor.ts';
@@ -24,7 +25,7 @@ const SETTINGS = [
 const { values: flags } = parseArgs({
   options: {
     rounds: { type: 'string', default: '1' },
-    seed: { type: 'string', default: String(Math.floor(Math.random() * 2 ** 31)) },
+    seed: { type: 'string', default: String(defaultSeed) },
   },
 });
 const folder = await mkdtemp(join(tmpdir(), 'robust-crash-cluster-'));

@@ -2,7 +2,7 @@ import { StorageError, systemClock } from '@robustmq/core';
 import { LocalNodes } from '@robustmq/core/testing';
 import { afterEach, expect, test } from 'vitest';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';
-import { bodyOf, closeSites, deadTo, eventually, numbers, storeOn } from './site.ts';
+import { bodyOf, closeSites, deadTo, numbers, storeOn } from './site.ts';
 
 let cluster: Nodes;
 
@@ -43,7 +43,7 @@ async function start(ids, fault = () => undefined) {
     const [{ storage }] = all.slice(-1);
     const topic = storage.topic(name);
     if (storage.ownerOf(topic, 0).node !== to) await storage.moveShard(topic, 0, to);
-    await eventually(() => storage.ownerOf(topic, 0).node).toBe(to);
+    await expect.poll(() => storage.ownerOf(topic, 0).node).toBe(to);
   };
   return { all, declare, move };
 }
@@ -59,7 +59,7 @@ test.each([
   expect(await far.putAll('123456')).toEqual([...Array(5).fill('stored'), 'refused']);
   (await far.get()).settle('requeue');
   const consumer = await far.consume({ limit: 2, exclusive: true });
-  await eventually(consumer.bodies).toEqual(['1', '2']);
+  await expect.poll(consumer.bodies).toEqual(['1', '2']);
   expect(consumer.got.map(({ redelivered }) => redelivered)).toEqual([true, false]);
   await expect(near.consume()).rejects.toMatchObject({ reply: 'ACCESS_REFUSED' });
   for (const one of consumer.got) one.settle('ack');
@@ -77,7 +77,7 @@ test('when the serving node dies, consumers go on, and get at once what it held'
   expect(await first.queue.counts()).toMatchObject({ unacknowledged: 2 });
   const consumer = await last.consume();
   await all[0].kill();
-  await eventually(consumer.bodies).toEqual(['1', '2']);
+  await expect.poll(consumer.bodies).toEqual(['1', '2']);
   expect(consumer.got.every(({ redelivered }) => redelivered)).toBe(true);
 });
 
@@ -116,10 +116,10 @@ test.each(SEEDS)('seed %i: moves and lost calls lose no message, and double no d
   }
   isCalm = true;
   expect(confirmed.length).toBeGreaterThan(240);
-  await eventually(() => confirmed.filter((body) => !isBad(body) && !acknowledged.has(body))).toEqual([]);
+  await expect.poll(() => confirmed.filter((body) => !isBad(body) && !acknowledged.has(body))).toEqual([]);
   const letters = await dead.consume();
-  await eventually(() => confirmed.filter((body) => isBad(body) && !letters.bodies().includes(body))).toEqual([]);
-  await eventually(() => clients[0].queue.counts()).toEqual({ messages: 0, unacknowledged: 0, consumers: 3 });
+  await expect.poll(() => confirmed.filter((body) => isBad(body) && !letters.bodies().includes(body))).toEqual([]);
+  await expect.poll(() => clients[0].queue.counts()).toEqual({ messages: 0, unacknowledged: 0, consumers: 3 });
   // a publish whose answer was lost may be in the log twice
   const { storage } = all[0];
   const ends = await Promise.all(storage.shards(storage.topic('q')).map((shard) => shard.offsets()));

@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest';
 import { World } from '../../../common/test/coordinator/world.ts';
-import { bodyOf, closeSites, deadTo, eventually, numbers, site } from './site.ts';
+import { bodyOf, closeSites, deadTo, numbers, site } from './site.ts';
 
 afterEach(closeSites);
 
@@ -52,7 +52,7 @@ async function run(step) {
   const rejected = [...seen, '1000'].filter((body) => fateOf(body) === 'reject').sort();
   for (const dead of [after.one, after.two]) {
     const { bodies } = await dead.consume();
-    await eventually(bodies).toContain('1000');
+    await expect.poll(bodies).toContain('1000');
     expect(bodies().sort(), `step ${step}`).toEqual(rejected);
   }
   return steps.crashed;

@@ -1,6 +1,6 @@
 import { encodeBatch } from '@robustmq/core';
 import { afterEach, expect, test } from 'vitest';
-import { closeSites, eventually, site } from './site.ts';
+import { closeSites, site } from './site.ts';
 
 afterEach(closeSites);
 
@@ -17,10 +17,10 @@ test.each([
   for (let count = 0; count < held + 2; count += inBatch)
     await storage.shard(storage.topic('q'), 0).append([batch.slice()]);
   const { got } = await q.consume();
-  await eventually(() => q.queue.counts()).toMatchObject({ messages: 2, unacknowledged: held });
+  await expect.poll(() => q.queue.counts()).toMatchObject({ messages: 2, unacknowledged: held });
   await expect(q.get()).rejects.toMatchObject({ reply: 'PRECONDITION_FAILED' });
   got[0].settle('requeue');
   got[1].settle('ack');
-  await eventually(() => q.queue.counts()).toMatchObject({ messages: 1, unacknowledged: held });
+  await expect.poll(() => q.queue.counts()).toMatchObject({ messages: 1, unacknowledged: held });
   expect(got.slice(held).map(({ redelivered }) => redelivered)).toEqual([true, false]);
 });

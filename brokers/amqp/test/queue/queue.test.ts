@@ -2,7 +2,7 @@ import { encodeBatch } from '@robustmq/core';
 import { afterEach, describe, expect, test } from 'vitest';
 import { Queues } from '../../../common/src/index.ts';
 import { topicNameOf } from '../../src/queue/topics.ts';
-import { bodyOf, closeSites, deadTo, eventually, numbers, site } from './site.ts';
+import { bodyOf, closeSites, deadTo, numbers, site } from './site.ts';
 
 afterEach(closeSites);
 
@@ -35,7 +35,7 @@ describe.each([
     await q.putAll('12');
     expect(await q.ready()).toBe(1);
     await a.cancel();
-    await eventually(b.bodies).toEqual(['2']);
+    await expect.poll(b.bodies).toEqual(['2']);
     await dead.consume({ exclusive: true });
     await expect(dead.consume()).rejects.toMatchObject({ reply: 'ACCESS_REFUSED' });
   });
@@ -46,9 +46,9 @@ describe.each([
     const got = [await q.get(), await q.get(), await q.get()];
     for (const at of [0, 2, 1]) got[at].settle('requeue');
     const { got: again } = await q.consume();
-    await eventually(() => again.map((each) => `${bodyOf(each)} ${each.redelivered}`)).toEqual([
-      ...['1 true', '2 true', '3 true', '4 false'],
-    ]);
+    await expect
+      .poll(() => again.map((each) => `${bodyOf(each)} ${each.redelivered}`))
+      .toEqual([...['1 true', '2 true', '3 true', '4 false']]);
   });
 
   test('counts what was published before, and purges only what is ready', async () => {
@@ -73,7 +73,7 @@ describe.each([
     const { got } = await dead.consume();
     await q.put('a', { expiration: '1' });
     await q.put('b');
-    await eventually(() => got.map(deathsOf)).toEqual([['q expired 1'], ['q expired 1']]);
+    await expect.poll(() => got.map(deathsOf)).toEqual([['q expired 1'], ['q expired 1']]);
     expect(got[0].message.properties.expiration).toBeUndefined();
     expect([await q.ready(), await dead.ready()]).toEqual([0, 0]);
   });
@@ -84,7 +84,7 @@ describe.each([
     expect(await q.ready()).toBe(0);
     const consumer = await q.consume();
     await q.put('awaited');
-    await eventually(consumer.bodies).toEqual(['awaited']);
+    await expect.poll(consumer.bodies).toEqual(['awaited']);
   });
 
   test.each([
@@ -95,7 +95,7 @@ describe.each([
   ])('keeps to %o', async (args, outcomes, kept, dropped) => {
     const { q, dead } = await open({ ...args, ...deadTo('dead') });
     expect((await q.putAll('1234')).map(([letter]) => letter).join('')).toBe(outcomes);
-    await eventually(() => dead.ready()).toBe(dropped.length);
+    await expect.poll(() => dead.ready()).toBe(dropped.length);
     expect([(await q.drain()).join(''), (await dead.drain()).join('')]).toEqual([kept, dropped]);
   });
 
@@ -104,11 +104,11 @@ describe.each([
     await declare('wait', { 'x-message-ttl': 0, ...deadTo('q') }, where);
     const { got } = await q.consume({ each: (one) => got.length < 3 && one.settle('reject') });
     await q.put('a');
-    await eventually(() => got.length).toBe(3);
+    await expect.poll(() => got.length).toBe(3);
     expect(deathsOf(got[2])).toEqual(['wait expired 2', 'q rejected 2']);
     const loop = await declare('loop', { 'x-message-ttl': 0, ...deadTo('loop,dead') }, where);
     await loop.put('b');
-    await eventually(() => dead.ready()).toBe(1);
+    await expect.poll(() => dead.ready()).toBe(1);
     expect(await loop.queue.counts()).toMatchObject({ messages: 0, unacknowledged: 0 });
   });
 
@@ -119,7 +119,7 @@ describe.each([
     expect(unused).toEqual([]);
     await b.cancel();
     await declare('idle', { 'x-expires': 20 }, where);
-    await eventually(() => unused.slice(0, 2)).toEqual(['q', 'idle']);
+    await expect.poll(() => unused.slice(0, 2)).toEqual(['q', 'idle']);
     const last = await q.consume();
     await store.destroy(q.identity);
     expect(last.isCancelled).toBe(true);
@@ -132,7 +132,7 @@ test('a queue pauses between waits that end at once, as those for a shard that r
   const waits = [];
   storage.wait = async () => void waits.push(performance.now());
   await (await declare('q')).consume();
-  await eventually(() => waits.length).toBeGreaterThan(4);
+  await expect.poll(() => waits.length).toBeGreaterThan(4);
   expect(waits[4] - waits[0]).toBeGreaterThan(50);
 });
 
@@ -157,13 +157,13 @@ test('a message is given up for its deliveries only where a limit is set', async
   expect(await deliveries(await declare('plain'))).toBe(50);
   const limited = { 'x-queue-type': 'quorum', 'x-delivery-limit': 2, ...deadTo('dead') };
   expect(await deliveries(await declare('quorum', limited))).toBe(3);
-  await eventually(() => dead.ready()).toBe(1);
+  await expect.poll(() => dead.ready()).toBe(1);
   expect(deathsOf(await dead.get())).toEqual(['quorum delivery_limit 1']);
 
   const jobs = await declare('jobs');
   await storage.alterTopic('jobs', { deadLetterTopic: 'dead', maxDeliveries: 4 });
   expect(await deliveries(jobs)).toBe(4);
-  await eventually(() => dead.ready()).toBe(1);
+  await expect.poll(() => dead.ready()).toBe(1);
   expect(String((await dead.get()).message.properties.headers.get('robust.dead.deliveries').value)).toBe('4');
 });
 
@@ -178,7 +178,7 @@ test('after a stop in good order only what was delivered is flagged; after a cra
   };
   const flags = async (q, count) => {
     const { got } = await q.consume({ limit: count });
-    await eventually(() => got.length).toBe(count);
+    await expect.poll(() => got.length).toBe(count);
     return got.map(({ redelivered }) => redelivered);
   };
   const q = await at.declare('q');
@@ -210,14 +210,14 @@ test('a consumer may hold far more than a window of a share group, through a res
   const q = await first.declare('q');
   await q.putAll(numbers(40_000));
   const { got } = await q.consume();
-  await eventually(() => got.length).toBe(40_000);
+  await expect.poll(() => got.length).toBe(40_000);
   for (const [at, one] of got.entries()) if (at % 2 === 0) one.settle('ack');
   await first.store.close();
   await first.host.close();
   const { declare, store, storage } = await site({ world: first.world, nodeId: 1 });
   const again = await declare('q');
   const consumer = await again.consume();
-  await eventually(() => consumer.got.length).toBe(20_000);
+  await expect.poll(() => consumer.got.length).toBe(20_000);
   expect(consumer.bodies()).toEqual(numbers(40_000).filter((each) => each % 2 === 1));
   expect(consumer.got.every(({ redelivered }) => redelivered)).toBe(true);
   const queues = Queues.acquire({ storage });
@@ -234,7 +234,7 @@ test('a topic is trimmed up to the oldest message that is not acknowledged', asy
   const got = [await q.get(), await q.get(), await q.get(), await q.get()];
   for (const at of [0, 1, 3]) got[at].settle('ack');
   const topic = storage.topic('q');
-  await eventually(async () => (await storage.shard(topic, 0).offsets()).logStart).toBe(2);
+  await expect.poll(async () => (await storage.shard(topic, 0).offsets()).logStart).toBe(2);
   expect(topic.settings.retention).toEqual({ ms: -1, bytes: -1 });
 });
 
@@ -262,9 +262,9 @@ test('a dead letter that its queue does not take stays, and holds up no other me
   await storage.alterTopic('dead', { maxMessageBytes: 2048 });
   await q.putAll(['x'.repeat(3000), 'small']);
   await q.consume({ each: (one) => one.settle('reject') });
-  await eventually(() => dead.ready()).toBe(1);
+  await expect.poll(() => dead.ready()).toBe(1);
   await storage.alterTopic('dead', { maxMessageBytes: 8192 });
-  await eventually(() => dead.ready()).toBe(2);
+  await expect.poll(() => dead.ready()).toBe(2);
 });
 
 test('neighbours in the log keep their own properties and bodies', async () => {
@@ -280,7 +280,7 @@ test('neighbours in the log keep their own properties and bodies', async () => {
   ];
   await Promise.all(sent.map(([body, properties]) => q.put(body, properties)));
   const { got } = await q.consume();
-  await eventually(() => got.map((one) => [bodyOf(one), one.message.properties])).toEqual(sent);
+  await expect.poll(() => got.map((one) => [bodyOf(one), one.message.properties])).toEqual(sent);
 });
 
 test('a queue whose state is ahead of its topic passes over nothing', async () => {
@@ -302,7 +302,7 @@ test('each consumer of a stream reads from where it says', async () => {
   const readers = [];
   for (const from of ['first', 1, 'next', '1h']) readers.push(await q.consume({ args: { 'x-stream-offset': from } }));
   await q.put('d');
-  await eventually(() => readers.map((each) => each.bodies().join(''))).toEqual(['abcd', 'bcd', 'd', 'abcd']);
+  await expect.poll(() => readers.map((each) => each.bodies().join(''))).toEqual(['abcd', 'bcd', 'd', 'abcd']);
   await expect(q.consume({ args: { 'x-stream-offset': 'soon' } })).rejects.toThrow(/x-stream-offset/);
 });
 

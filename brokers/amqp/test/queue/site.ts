@@ -10,8 +10,6 @@ export async function closeSites() {
   await closeWorlds();
 }
 
-export const eventually = (look) => expect.poll(look, { timeout: 20_000, interval: 5 });
-
 export function fields(plain = {}) {
   const fieldOf = (value) => {
     if (typeof value === 'string') return { type: 'S', value: Buffer.from(value) };

@@ -1,6 +1,6 @@
 import { SeededRandom } from '@robustmq/core/testing';
 import { afterEach, describe, expect, it } from 'vitest';
-import { isWhole } from '../../../../test/cases.ts';
+import { isWhole } from '../../../../test/support/seeds.ts';
 import { hasty, Outage } from './outage.ts';
 import { publishing } from './publishing.ts';
 import { seen } from './seen.ts';

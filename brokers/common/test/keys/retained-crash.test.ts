@@ -1,6 +1,6 @@
 import { SeededRandom } from '@robustmq/core/testing';
 import { afterEach, expect, it } from 'vitest';
-import { isWhole } from '../../../../test/cases.ts';
+import { isWhole } from '../../../../test/support/seeds.ts';
 import { closeWorlds, World } from '../coordinator/world.ts';
 import { hasty, Retained } from './retained-world.ts';
 

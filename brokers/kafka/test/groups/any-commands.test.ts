@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { cases } from '../../../../test/cases.ts';
+import { cases } from '../../../../test/support/seeds.ts';
 import { type GroupCommand, groupMachine } from '../../src/groups/group-machine.ts';
 import type { Groups } from '../../src/groups/groups.ts';
 import type { Out, Reply } from '../../src/groups/turn.ts';

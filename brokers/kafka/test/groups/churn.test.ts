@@ -1,8 +1,6 @@
 import { expect, it } from 'vitest';
+import { seed } from '../../../../test/support/seeds.ts';
 import { churn } from './churn.ts';
-
-/** `ROBUSTMQ_SEED=7` runs one again. */
-const seed = Number(process.env.ROBUSTMQ_SEED ?? Math.floor(Math.random() * 1e9));
 
 it(`1,000 members in 200 groups come and go: each rebalance ends, no partition has two readers, no offset goes back (seed ${seed})`, () => {
   const report = churn({ seed, members: 1000, groups: 200, forMs: 60_000 });

@@ -2,11 +2,11 @@ import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { SeededRandom } from '@robustmq/core/testing';
 import { afterEach, expect, it } from 'vitest';
+import { seed } from '../../../../test/support/seeds.ts';
 import { FramePool } from '../../src/frame-pool.ts';
 import { Frames } from '../../src/frames.ts';
 import { readDirectly } from '../../src/net/direct-socket.ts';
 
-const seed = Number(process.env.ROBUSTMQ_SEED ?? Math.floor(Math.random() * 1e6));
 let server: Server;
 
 afterEach(() => new Promise((resolve) => server.close(resolve)));

@@ -3,7 +3,7 @@ import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { compressFrameSync } from 'lz4-napi';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { openNode } from '../../../../core/test/storage/harness.ts';
-import { cases } from '../../../../test/cases.ts';
+import { cases } from '../../../../test/support/seeds.ts';
 import { ERRORS } from '../../src/error-codes.ts';
 import { CoreClient } from '../support/core-client.ts';
 import { produceTo } from '../support/requests.ts';

@@ -3,10 +3,10 @@ import { SeededRandom } from '@robustmq/core/testing';
 import { expect, it, vi } from 'vitest';
 import { encodeBatch } from '../../../../core/src/index.ts';
 import { openNode, readAll } from '../../../../core/test/storage/harness.ts';
+import { seed } from '../../../../test/support/seeds.ts';
 import { CoreClient, settled } from '../support/core-client.ts';
 import { produceTo } from '../support/requests.ts';
 
-const seed = Number(process.env.ROBUSTMQ_SEED ?? Math.floor(Math.random() * 1e6));
 const REQUESTS = 300;
 const IN_FLIGHT = 8;
 

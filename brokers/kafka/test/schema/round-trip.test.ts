@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { cases } from '../../../../test/cases.ts';
+import { cases } from '../../../../test/support/seeds.ts';
 import { apis } from '../../src/api/registry.ts';
 import { codecOf } from '../../src/schema/compile.ts';
 import type { Encodable, MessageTable } from '../../src/schema/table.ts';

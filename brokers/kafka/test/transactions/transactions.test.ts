@@ -12,7 +12,6 @@ let producer = null;
 const call = (...request) => client.call(...request);
 const shard = (index) => storage.shard(storage.topic('t'), index);
 const seen = () => Promise.all([0, 1].map((index) => committedValues(shard(index))));
-const eventually = (what) => expect.poll(what, { timeout: 30_000 });
 
 async function restart(settings = {}) {
   await client?.coordinators.release();
@@ -114,7 +113,7 @@ it('the next coordinator finishes a commit that has reached only a part', async 
   ]);
   await restart();
   away.mockRestore();
-  await eventually(seen).toEqual([['a'], ['a']]);
+  await expect.poll(seen).toEqual([['a'], ['a']]);
   expect([await producer.offset(), (await shard(1).offsets()).committed]).toEqual([1, 2]);
 });
 
@@ -124,7 +123,7 @@ it('one that hangs is aborted by its time-out, also after a restart; its produce
   await producer.add(0);
   await producer.send(0, 'a');
   await restart();
-  await eventually(async () => (await shard(0).offsets()).lastStable).toBeGreaterThan(0);
+  await expect.poll(async () => (await shard(0).offsets()).lastStable).toBeGreaterThan(0);
   expect([await seen(), await producer.end(true), await producer.init()]).toEqual([
     [[], []],
     'PRODUCER_FENCED',
@@ -134,7 +133,7 @@ it('one that hangs is aborted by its time-out, also after a restart; its produce
 
 it('an id that is not used is forgotten', async () => {
   await restart({ transactionalIdExpiryMs: 1 });
-  await eventually(() => producer.end(true)).toBe('INVALID_PRODUCER_ID_MAPPING');
+  await expect.poll(() => producer.end(true)).toBe('INVALID_PRODUCER_ID_MAPPING');
 });
 
 it('a deleted topic holds up no transaction', async () => {
@@ -152,12 +151,10 @@ it('more offsets than one step takes are committed, but for one that was committ
     topics: [{ name: 't', partitions: [{ partitionIndex: 5, committedOffset: 9, committedMetadata: '' }] }],
   });
   await restart();
-  await eventually(() => producer.end(true)).toBe('NONE');
-  await eventually(async () => [
-    await producer.offset(0),
-    await producer.offset(5),
-    await producer.offset(399),
-  ]).toEqual([7, 9, 7]);
+  await expect.poll(() => producer.end(true)).toBe('NONE');
+  await expect
+    .poll(async () => [await producer.offset(0), await producer.offset(5), await producer.offset(399)])
+    .toEqual([7, 9, 7]);
 });
 
 it('an operator finds an open transaction, and can abort it in a partition', async () => {
@@ -198,7 +195,7 @@ it('a batch does not overtake the first one of its producer, which found no coor
   await producer.send(0, 'a');
   await producer.send(0, 'b');
   await producer.end(true);
-  await eventually(seen).toEqual([['a', 'b'], []]);
+  await expect.poll(seen).toEqual([['a', 'b'], []]);
 });
 
 it.each([
@@ -219,12 +216,12 @@ it.each([
   const words = await asked.promise;
   given.connection.close('shutdown');
   await producer.end(false);
-  await eventually(() => producer.add(2)).toBe('NONE');
+  await expect.poll(() => producer.add(2)).toBe('NONE');
   await write('b', 2);
   answer.resolve(slow[method](...words));
   await Promise.allSettled([answer.promise]);
   await settled();
   expect(await producer.end(true)).toBe('NONE');
-  await eventually(() => producer.add(2)).toBe('NONE');
+  await expect.poll(() => producer.add(2)).toBe('NONE');
   expect([await producer.offset(), await committedValues(shard(2))]).toEqual([2, []]);
 });

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import mqttPacket, { type Packet } from 'mqtt-packet';
 import { describe, expect, test } from 'vitest';
-import { cases } from '../../../../test/cases.ts';
+import { cases } from '../../../../test/support/seeds.ts';
 import { Framer } from '../../src/codec/framer.ts';
 import type { Version } from '../../src/codec/packet/connect.ts';
 import { decodePacket, encodePacket, type Incoming, type Outgoing } from '../../src/codec/packet/packet.ts';

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { cases } from '../../../../test/cases.ts';
+import { cases } from '../../../../test/support/seeds.ts';
 import { sessionMachine } from '../../src/session/session-machine.ts';
 
 /** The machine on a shard that keeps every record, and on a clock that a test turns. */

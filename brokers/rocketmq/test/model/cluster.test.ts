@@ -4,7 +4,7 @@ import { LocalNodes } from '@robustmq/core/testing';
 import { afterEach, expect, test } from 'vitest';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';
 import { STATE_TOPIC } from '../../src/model/state/commands.ts';
-import { closeSites, eventually, modelOn } from './site.ts';
+import { closeSites, modelOn } from './site.ts';
 
 let cluster: Nodes;
 
@@ -38,7 +38,7 @@ async function start({ losesAnswers = false } = {}) {
     all.push({ id, kill, ...(await modelOn({ storage, node: { id }, nodes: { ...own, call }, config }, life)) });
   }
   await all[0].model.setTopic(all[0].caller, 't', 1);
-  await eventually(() => all.every(({ storage }) => storage.topic('t') && storage.nodes().length === 3)).toBe(true);
+  await expect.poll(() => all.every(({ storage }) => storage.topic('t') && storage.nodes().length === 3)).toBe(true);
   return all;
 }
 
@@ -55,7 +55,7 @@ test('any node takes any call', async () => {
   const other = await three.model.join(three.caller, 'g', { clientId: 'x', about: '' }, () => {});
   expect(await members()).toEqual(['x', 'y']);
   other.leave();
-  await eventually(() => changes).toBe(3);
+  await expect.poll(() => changes).toBe(3);
   expect(await members()).toEqual(['y']);
 }, 120_000);
 
@@ -63,12 +63,14 @@ test('when the node of a half message dies, a producer on another is asked, and 
   const all = await start({ losesAnswers: true });
   const ids = [...'abcdef'];
   const patiently = (call) =>
-    eventually(() =>
-      call().then(
-        () => true,
-        () => false,
-      ),
-    ).toBe(true);
+    expect
+      .poll(() =>
+        call().then(
+          () => true,
+          () => false,
+        ),
+      )
+      .toBe(true);
   for (const id of ids) await patiently(() => all[0].half(id));
   const { storage } = all[0];
   const owner = storage.ownerOf(storage.topic(STATE_TOPIC), shardOf(Buffer.from('a'), 16)).node;
@@ -76,9 +78,9 @@ test('when the node of a half message dies, a producer on another is asked, and 
   await all[owner - 1].kill();
   const check = ({ id }) => producer.end(id, 'commit').catch(() => {});
   producer.model.addProducer({ caller: producer.caller, serves: () => true, check });
-  await eventually(reader.bodies).toEqual(expect.arrayContaining(ids));
+  await expect.poll(reader.bodies).toEqual(expect.arrayContaining(ids));
   for (const id of ids) await patiently(() => reader.end(id, 'commit'));
   await patiently(() => reader.send('last'));
-  await eventually(reader.bodies).toContain('last');
+  await expect.poll(reader.bodies).toContain('last');
   expect((await reader.bodies()).sort()).toEqual([...ids, 'last']);
 }, 120_000);

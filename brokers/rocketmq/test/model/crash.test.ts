@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from 'vitest';
-import { bodyOf, closeSites, eventually, site } from './site.ts';
+import { bodyOf, closeSites, site } from './site.ts';
 
 afterEach(closeSites);
 
@@ -37,11 +37,11 @@ async function run(step, secondStep) {
   const check = ({ id }) => asked.push(id) && last.end(id, FATES[id]).catch(() => {});
   last.model.addProducer({ caller: last.caller, serves: () => true, check });
   const owed = [...stored].filter((id) => FATES[id] === 'commit');
-  await eventually(last.bodies).toEqual(expect.arrayContaining(owed));
+  await expect.poll(last.bodies).toEqual(expect.arrayContaining(owed));
   // an end that comes again, or the opposite of one that was answered, does nothing
   for (const id of IDS) await last.end(id, ended.has(id) ? 'commit' : FATES[id]);
   await last.send('last');
-  await eventually(last.bodies).toContain('last');
+  await expect.poll(last.bodies).toContain('last');
   const bodies = (await last.bodies()).filter((body) => body !== 'last');
   const where = `steps ${step} and ${secondStep}`;
   expect(bodies, where).toEqual([...new Set(bodies)].filter((id) => FATES[id] === 'commit'));
@@ -87,10 +87,10 @@ test('a transaction that its producer was asked about is committed after a resta
   const asked = [];
   first.model.addProducer({ caller: first.caller, serves: () => true, check: (_, { checks }) => asked.push(checks) });
   await first.half('a');
-  await eventually(async () => asked).toContain(2);
+  await expect.poll(async () => asked).toContain(2);
   await first.close();
   await first.host.close();
   const second = await site({ world: first.world, config });
   await second.end('a', 'commit');
-  await eventually(second.bodies).toEqual(['a']);
+  await expect.poll(second.bodies).toEqual(['a']);
 });

@@ -4,7 +4,7 @@ import { decodeRecords, encodeBatch, silentLogger, systemClock, systemRandom } f
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, expect, test } from 'vitest';
 import { checkGroup, rocketNameOf, topicNameOf } from '../../src/model/names.ts';
-import { bodyOf, clientOf, closeSites, eventually, message, PEER, refused, site } from './site.ts';
+import { bodyOf, clientOf, closeSites, message, PEER, refused, site } from './site.ts';
 
 afterEach(closeSites);
 
@@ -92,12 +92,12 @@ test('a handle is good for one delivery, also after a restart; the last failure 
   const { model, caller, receive, ack, pull, bodies } = await site({ world: first.world });
   expect(await ack(a, { handle: 'none' })).toEqual([true, false]);
   await model.deadLetter(caller, 'g', 't', c.handle);
-  await eventually(() => bodies('%DLQ%g')).toEqual(['c']);
+  await expect.poll(() => bodies('%DLQ%g')).toEqual(['c']);
   await model.changeInvisible(caller, 'g', 't', b.handle, 0);
   const [again] = await receive({ ...LONG, invisibleMs: 1 });
   expect(again).toMatchObject({ id: b.id, attempt: 2 });
   await refused(model.changeInvisible(caller, 'g', 't', b.handle, 5), 'HANDLE_INVALID');
-  await eventually(() => bodies('%DLQ%g')).toEqual(['c', 'b']);
+  await expect.poll(() => bodies('%DLQ%g')).toEqual(['c', 'b']);
   expect((await pull({ topic: '%DLQ%g' })).messages[1]).toMatchObject({ id: b.id, tag: 'b', originalTopic: 't' });
   expect(await receive()).toEqual([]);
 });
@@ -158,7 +158,7 @@ test('offsets and locks go with their topic, and a new one of its name has none'
   await storage.deleteTopic('t');
   await send(1);
   expect(await model.offsets(caller, 'g', 't')).toEqual([]);
-  await eventually(() => model.groups(caller)).toEqual(['h']);
+  await expect.poll(() => model.groups(caller)).toEqual(['h']);
   expect(await model.offsets(caller, 'h')).toEqual([{ ...stays, offset: 1 }]);
 });
 
@@ -197,7 +197,7 @@ test('a half message holds up nobody, and its first end counts', async () => {
   // as a client of remoting does that tries the same message again
   await Promise.all([end('c', 'rollback'), half('c')]);
   await end('c', 'commit');
-  await eventually(bodies).toEqual(['plain', 'a', 'c']);
+  await expect.poll(bodies).toEqual(['plain', 'a', 'c']);
 });
 
 test('a commit that the topic refuses for now stays a commit', async () => {
@@ -208,7 +208,7 @@ test('a commit that the topic refuses for now stays a commit', async () => {
   await end('a', 'rollback');
   expect(await bodies()).toEqual([]);
   await storage.alterTopic('t', { maxMessageBytes: null });
-  await eventually(bodies).toHaveLength(1);
+  await expect.poll(bodies).toHaveLength(1);
 });
 
 test('producers are asked about their own half messages, and only so often', async () => {
@@ -225,15 +225,17 @@ test('producers are asked about their own half messages, and only so often', asy
   });
   // another message is refused under its id for as long as it is there
   const other = message('other', { id: 'unknown', transaction: {} });
-  await eventually(() =>
-    model.send(caller, 't', [other]).then(
-      () => true,
-      () => false,
-    ),
-  ).toBe(true);
+  await expect
+    .poll(() =>
+      model.send(caller, 't', [other]).then(
+        () => true,
+        () => false,
+      ),
+    )
+    .toBe(true);
   expect(asked).toEqual(['unknown1', 'unknown2']);
   await end('unasked', 'commit');
-  await eventually(bodies).toEqual(['unasked']);
+  await expect.poll(bodies).toEqual(['unasked']);
 });
 
 test('where anonymous clients are refused only the password lets in, and each call asks for permission', async () => {

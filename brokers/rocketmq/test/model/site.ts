@@ -11,7 +11,6 @@ export async function closeSites() {
   await closeWorlds();
 }
 
-export const eventually = (look) => expect.poll(() => look(), { timeout: 30_000, interval: 5 });
 export const bodyOf = ({ body }) => Buffer.from(body).toString();
 export const refused = (call, refusal) => expect(call).rejects.toMatchObject({ refusal });
 export const PEER = { host: '127.0.0.1', port: 1, endpoint: { host: '127.0.0.1', port: 2 }, listener: 'test' };

@@ -3,7 +3,7 @@ import zlib from 'node:zlib';
 import fc from 'fast-check';
 import { compressSync as compressRawSnappy } from 'snappy';
 import { describe, expect, it } from 'vitest';
-import { cases } from '../../../../test/cases.ts';
+import { cases } from '../../../../test/support/seeds.ts';
 import { compress, decompress } from '../../../src/batch/codec/codec.ts';
 import { CODECS, type Codec, isStorageError } from '../../../src/index.ts';
 import { JAVA_SNAPPY, LZ4_FRAMES, PLAIN } from './foreign.ts';

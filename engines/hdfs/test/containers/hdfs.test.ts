@@ -1,4 +1,4 @@
-import { startHdfsContainer } from '../../../../test/real/hdfs-container.ts';
+import { startHdfsContainer } from '../../../../test/support/servers/hdfs-container.ts';
 import { conformOn } from '../native/conform.ts';
 
 conformOn(startHdfsContainer);

@@ -1,6 +1,6 @@
 import { serviceConformance } from '@robustmq/conformance';
 import { afterAll, beforeAll, describe, it } from 'vitest';
-import type { HdfsServer } from '../../../../test/real/hdfs-server.ts';
+import type { HdfsServer } from '../../../../test/support/servers/hdfs-server.ts';
 import engine from '../../src/index.ts';
 
 const START_MS = 120_000;

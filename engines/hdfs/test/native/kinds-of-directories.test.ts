@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { systemClock } from '@robustmq/core';
 import type { FileStore } from '@robustmq/engine-objects';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { at, namesBelow } from '../../../../test/real/hdfs-request.ts';
-import { type HdfsServer, startHdfs } from '../../../../test/real/hdfs-server.ts';
+import { at, namesBelow } from '../../../../test/support/servers/hdfs-request.ts';
+import { type HdfsServer, startHdfs } from '../../../../test/support/servers/hdfs-server.ts';
 import { backendOf } from '../../src/backend.ts';
 import { settingsOf } from '../support/settings.ts';
 

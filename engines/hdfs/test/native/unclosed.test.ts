@@ -1,7 +1,7 @@
 import { systemClock } from '@robustmq/core';
 import { expect, test, vi } from 'vitest';
 import { clientOf } from '../../../../test/native/hdfs-lake.ts';
-import { startHdfs } from '../../../../test/real/hdfs-server.ts';
+import { startHdfs } from '../../../../test/support/servers/hdfs-server.ts';
 import { troubleOf } from '../../../objects/test/store/contract.ts';
 import { backendOf } from '../../src/backend.ts';
 import { settingsOf } from '../support/settings.ts';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { cases } from '../../../../test/cases.ts';
+import { cases } from '../../../../test/support/seeds.ts';
 import { World } from './world.ts';
 
 const SEEDS = cases(24);

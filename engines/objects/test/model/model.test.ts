@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { cases } from '../../../../test/cases.ts';
+import { cases } from '../../../../test/support/seeds.ts';
 import { openObjects } from '../../src/open.ts';
 import { runModel } from './model.ts';
 

@@ -4,7 +4,7 @@
 // Each is a copy of the engine's source beside it, with the change made.
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { withBrokenCopy } from '../../../../test/broken-copy.ts';
+import { withBrokenCopy } from '../../../../test/support/broken-copy.ts';
 import { runModel } from '../model/model.ts';
 import type { OpenEngine } from '../model/process.ts';
 import { OBJECT_MUTANTS, type ObjectMutant } from './mutants.ts';

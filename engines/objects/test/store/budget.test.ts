@@ -2,7 +2,7 @@ import { isStorageError } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { cases } from '../../../../test/cases.ts';
+import { cases } from '../../../../test/support/seeds.ts';
 import { RequestBudget, START_REQUESTS } from '../../src/store/budget.ts';
 import type { Priority } from '../../src/store/retrying-store.ts';
 

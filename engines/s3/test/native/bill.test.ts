@@ -8,9 +8,9 @@ import {
 } from '@robustmq/core';
 import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { type S3Proxy, s3Proxy } from '../../../../test/real/s3-proxy.ts';
-import type { S3Kind } from '../../../../test/real/s3-request.ts';
-import { type S3Server, startMinio } from '../../../../test/real/s3-server.ts';
+import { type S3Proxy, s3Proxy } from '../../../../test/support/servers/s3-proxy.ts';
+import type { S3Kind } from '../../../../test/support/servers/s3-request.ts';
+import { type S3Server, startMinio } from '../../../../test/support/servers/s3-server.ts';
 import { batch } from '../../../objects/test/batches.ts';
 import engineS3 from '../../src/index.ts';
 import { settingsOf } from '../support/settings.ts';

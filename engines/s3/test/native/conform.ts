@@ -1,6 +1,6 @@
 import { serviceConformance } from '@robustmq/conformance';
 import { afterAll, describe, it } from 'vitest';
-import type { S3Server } from '../../../../test/real/s3-server.ts';
+import type { S3Server } from '../../../../test/support/servers/s3-server.ts';
 import engine from '../../src/index.ts';
 
 const BUCKET = 'conformance';

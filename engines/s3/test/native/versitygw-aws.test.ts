@@ -1,4 +1,4 @@
-import { startVersitygw } from '../../../../test/real/s3-server.ts';
+import { startVersitygw } from '../../../../test/support/servers/s3-server.ts';
 import { conformOn } from './conform.ts';
 
 conformOn(startVersitygw, 'aws', true);

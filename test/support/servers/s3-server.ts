@@ -6,8 +6,8 @@ import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3';
-import { freePort } from './free-port.ts';
-import { stopProcess } from './stop-process.ts';
+import { freePort } from '../free-port.ts';
+import { stopProcess } from '../stop-process.ts';
 
 /** A real S3 server that a test has to itself. */
 export interface S3Server {

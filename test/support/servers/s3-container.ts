@@ -1,6 +1,6 @@
 import { GenericContainer, getContainerRuntimeClient, type StartedTestContainer, Wait } from 'testcontainers';
+import { freePort } from '../free-port.ts';
 import { canHave, isHere, withoutReaper } from './docker-images.ts';
-import { freePort } from './free-port.ts';
 import {
   createBucketAt,
   isReady,

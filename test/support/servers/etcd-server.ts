@@ -4,8 +4,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { freePort } from './free-port.ts';
-import { stopProcess } from './stop-process.ts';
+import { freePort } from '../free-port.ts';
+import { stopProcess } from '../stop-process.ts';
 
 const READY_MS = 30_000;
 

@@ -1,10 +1,10 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ClusterJson } from '../../server/src/admin/cluster-routes.ts';
-import { KafkaWire } from '../crash/kafka-wire.ts';
-import { type Ports, ServerProcess } from '../crash/server-process.ts';
-import { freePort } from '../real/free-port.ts';
-import { inTime, until } from './until.ts';
+import { freePorts } from './free-port.ts';
+import { KafkaWire } from './kafka-wire.ts';
+import { type Ports, ServerProcess } from './server-process.ts';
+import { inTime, until } from './wait.ts';
 
 const ANSWER_MS = 20_000;
 
@@ -175,16 +175,8 @@ export class ClusterNodes {
   /** @returns its id */
   async #add(): Promise<number> {
     const id = this.#ports.size + 1;
-    const taken = new Set([...this.#ports.values()].flatMap(Object.values));
-    const next = async (): Promise<number> => {
-      const port = await freePort();
-      if (taken.has(port)) return next();
-      taken.add(port);
-      return port;
-    };
-    const forClients = { kafka: await next(), mqtt: await next(), amqp: await next(), admin: await next() };
-    const forRocketMq = { rocketmq: await next(), remoting: await next() };
-    this.#ports.set(id, { ...forClients, ...forRocketMq, meta: await next(), cluster: await next() });
+    const [kafka, mqtt, amqp, admin, rocketmq, remoting, meta, cluster] = await freePorts(8);
+    this.#ports.set(id, { kafka, mqtt, amqp, admin, rocketmq, remoting, meta, cluster });
     await this.#options.prepare?.(this.diskOf(id));
     this.ids = [...this.ids, id];
     return id;

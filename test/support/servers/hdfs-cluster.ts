@@ -1,10 +1,10 @@
-import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { get as httpGet, type IncomingMessage } from 'node:http';
 import { get as httpsGet } from 'node:https';
-import { connect, createServer, type Server } from 'node:net';
+import { connect } from 'node:net';
 import { json, text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { freePort } from '../free-port.ts';
 import type { DataNode, HdfsDaemon, HdfsOptions, HdfsPair, HdfsServer, PairedNameNode } from './hdfs-server.ts';
 
 export type DaemonName = 'nn1' | 'nn2' | 'dn' | 'jn' | 'zk' | 'zkfc1' | 'zkfc2';
@@ -38,30 +38,10 @@ const READY_MS = 90_000;
 const ASK_MS = 2000;
 const POLL_MS = 100;
 
-/** Of the system's own range no port is taken: while a daemon is down, a client's connection might get it. */
 export async function freePorts(): Promise<HdfsPorts> {
-  const servers: Server[] = [];
   const ports: Record<string, number> = {};
-  for (const name of PORT_NAMES) {
-    for (;;) {
-      const server = createServer();
-      // processes that ask at the same time ask for others
-      const port = randomInt(500) + 12_000 + 500 * (process.pid % 40);
-      const listens = await new Promise<boolean>((resolve) => {
-        server.once('listening', () => resolve(true)).once('error', () => resolve(false));
-        server.listen(port, HOST);
-      });
-      if (!listens) continue;
-      servers.push(server);
-      ports[name] = port;
-      break;
-    }
-  }
-  for (const server of servers) {
-    server.close();
-    await once(server, 'close');
-  }
-  return ports;
+  for (const name of PORT_NAMES) ports[name] = await freePort();
+  return ports as HdfsPorts;
 }
 
 export function environment(ports: HdfsPorts, pair: PairKind, options: HdfsOptions): Record<string, string> {

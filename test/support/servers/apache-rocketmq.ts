@@ -4,7 +4,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { freePort } from './free-port.ts';
+import { freePort } from '../free-port.ts';
 
 /** All on 127.0.0.1. */
 export interface RocketPorts {
@@ -26,7 +26,7 @@ interface Options {
 }
 
 /** Where tools/install-rocketmq-apache.sh puts it. */
-const BUILT = join(import.meta.dirname, '../../.cache/apache-rocketmq');
+const BUILT = join(import.meta.dirname, '../../../.cache/apache-rocketmq');
 const OPENED = ['java.nio', 'sun.nio.ch', 'jdk.internal.ref', 'jdk.internal.misc'];
 const START_MS = 300_000;
 

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { stopProcess } from '../real/stop-process.ts';
 import { TLS, TLS_PORTS } from './dial.ts';
+import { stopProcess } from './stop-process.ts';
 
 const BIN = join(import.meta.dirname, '../../bin/robust-server');
 const START_TIMEOUT_MS = 60_000;

@@ -4,7 +4,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { freePort } from './free-port.ts';
+import { freePort } from '../free-port.ts';
 
 export interface RabbitMq {
   /** On 127.0.0.1, for guest/guest. */
@@ -16,7 +16,7 @@ export interface RabbitMq {
 }
 
 /** Where tools/install-rabbitmq.sh puts it. */
-const SERVER = join(import.meta.dirname, '../../.cache/rabbitmq/usr/lib/rabbitmq/bin/rabbitmq-server');
+const SERVER = join(import.meta.dirname, '../../../.cache/rabbitmq/usr/lib/rabbitmq/bin/rabbitmq-server');
 const START_MS = 180_000;
 
 /** A broker by other people, with a port mapper of its own. All its ports are on the loopback address. */

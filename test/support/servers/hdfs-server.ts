@@ -109,7 +109,7 @@ export async function startHdfsPair(options: HdfsPairOptions = {}): Promise<Hdfs
   return startPair(await nativeHost(ports, kind, options), ports, options, kind);
 }
 
-const RECIPE = join(import.meta.dirname, '../../docker/hdfs');
+const RECIPE = join(import.meta.dirname, '../../../docker/hdfs');
 const SCRIPT = join(RECIPE, 'hdfs.sh');
 const RUN_MS = 60_000;
 const LOG_LINES = 30;

@@ -3,10 +3,10 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
-import type { Ports } from './crash/server-process.ts';
+import type { Ports } from './server-process.ts';
 
 const run = promisify(execFile);
-const BIN = join(import.meta.dirname, '../bin/robust-server');
+const BIN = join(import.meta.dirname, '../../bin/robust-server');
 
 /** Real clients of a node, each as a user would type it. */
 export class Clients {
@@ -90,20 +90,5 @@ export class Clients {
 
   get #kafka(): string {
     return `127.0.0.1:${this.#ports.kafka}`;
-  }
-}
-
-/** Asks again until it holds; fails with the last answer. */
-export async function eventually<T>(
-  ask: () => Promise<T> | T,
-  holds: (answer: T) => boolean,
-  withinMs = 30_000,
-): Promise<T> {
-  const end = performance.now() + withinMs;
-  for (;;) {
-    const answer = await ask();
-    if (holds(answer)) return answer;
-    if (performance.now() > end) throw new Error(`still ${JSON.stringify(answer)?.slice(0, 500)} after ${withinMs} ms`);
-    await new Promise((resolve) => setTimeout(resolve, 50));
   }
 }

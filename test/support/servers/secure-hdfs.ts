@@ -7,7 +7,7 @@ import { request } from 'node:https';
 import { join } from 'node:path';
 import { json, text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
-import authorize from '../../engines/hdfs/examples/spnego.mjs';
+import authorize from '../../../engines/hdfs/examples/spnego.mjs';
 import { freePorts } from './hdfs-cluster.ts';
 import { type HdfsServer, startHdfs } from './hdfs-server.ts';
 import { type Kdc, startKdc } from './kdc.ts';
