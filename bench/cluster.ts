@@ -10,6 +10,7 @@ import { parseArgs } from 'node:util';
 import { median } from './closed-loop.ts';
 import { flood, floodByKcat, type GoesOn, IN_FLIGHT, steady, writeRecords } from './cluster/producers.ts';
 import { journal as journalOf, type Leader, SYSTEMS, type System } from './cluster/systems.ts';
+import { install } from './install.ts';
 import { machineFacts } from './machine.ts';
 import { usageOf } from './peers/brokers.ts';
 import { allowProfiles, printProfile } from './profile.ts';
@@ -64,6 +65,12 @@ const WORKS: Readonly<Record<string, Work>> = {
 
 if (flags.profile) allowProfiles();
 const works = chosen(WORKS, flags.only);
+const starts = chosen(
+  flags.beside ? { journal: journalOf(), beside: journalOf(flags.beside) } : SYSTEMS,
+  flags.systems,
+);
+if (works.some(([name]) => name === 'kcat')) install('commands kcat');
+if (starts.some(([name]) => name === 'kafka')) install('kafka');
 await using stack = new AsyncDisposableStack();
 const { path: folder } = stack.use(await mkdtempDisposable(join(flags.dir, 'robust-bench-')));
 // where Apache Kafka keeps its data
@@ -72,11 +79,7 @@ const recordsFile = join(folder, 'records');
 await writeRecords(recordsFile);
 console.log(await machineFacts(folder));
 const systems = new Map<string, System>();
-for (const [name, start] of chosen(
-  flags.beside ? { journal: journalOf(), beside: journalOf(flags.beside) } : SYSTEMS,
-  flags.systems,
-))
-  systems.set(name, await start(join(folder, name), stack));
+for (const [name, start] of starts) systems.set(name, await start(join(folder, name), stack));
 for (const system of systems.values()) await batchesOf(16)(await system.topic('warm-up', 1), Number(flags['warm-up']));
 for (const [name, work] of works) await compare(name, work);
 

@@ -23,6 +23,7 @@ import {
 import { MemoryMeta } from '@robustmq/core/testing';
 import { closedLoop, median } from './closed-loop.ts';
 import { createWriters, engineAppends } from './engine-appends.ts';
+import { install } from './install.ts';
 import { machineFacts } from './machine.ts';
 import { hdfsTarget } from './objects-hdfs.ts';
 import { s3Target } from './objects-s3.ts';
@@ -49,6 +50,8 @@ const BAR = 0.8;
 
 const directory = await mkdtemp(join(tmpdir(), 'robust-bench-objects-'));
 const stores = flags.store.split(',');
+if (stores.includes('s3')) install('s3-servers minio');
+if (stores.includes('hdfs')) install('hdfs');
 const verdicts: { readonly name: string; readonly ratio: number }[] = [];
 for (const store of stores)
   if (store !== 's3' && store !== 'hdfs')

@@ -6,6 +6,7 @@ import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
 import { median } from './closed-loop.ts';
+import { install } from './install.ts';
 import { machineFacts } from './machine.ts';
 import { BROKERS, beside, type RunningBroker, SECURED, usageOf } from './peers/brokers.ts';
 import { chartOf, type Group } from './peers/chart.ts';
@@ -32,6 +33,9 @@ if (rows.length < names.length) {
   console.error(`There is ${ROWS.map(({ name }) => name).join(', ')}`);
   process.exit(2);
 }
+const brokers = values.beside ? beside(values.beside) : values.tls ? SECURED : BROKERS;
+for (const row of rows.filter(({ protocol }) => brokers[protocol].length > 0))
+  install(...[row, ...brokers[row.protocol]].flatMap(({ needs }) => needs ?? []));
 const facts = await machineFacts(tmpdir());
 const groups: Group[] = [];
 /** Between two looks at the memory of a broker. */
@@ -63,7 +67,7 @@ interface Result extends Measured {
 }
 
 async function compare(own: readonly Row[], protocol: Row['protocol']): Promise<void> {
-  const kinds = (values.beside ? beside(values.beside) : values.tls ? SECURED : BROKERS)[protocol];
+  const kinds = brokers[protocol];
   if (kinds.length === 0) return;
   const running: RunningBroker[] = [];
   try {

@@ -5,11 +5,7 @@ set -euo pipefail
 name=$1
 if docker image inspect "$name" >/dev/null 2>&1; then exit 0; fi
 echo "building $name"
-if ! command -v debootstrap >/dev/null; then
-  export DEBIAN_FRONTEND=noninteractive
-  apt-get update -qq
-  apt-get install -y -qq debootstrap >/dev/null
-fi
+"$(dirname "$0")/../tools/install-commands.sh" debootstrap
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 # the mirror that this machine uses itself, if it names one

@@ -23,7 +23,7 @@ if [ "${1:-}" = down ]; then
 fi
 "$root/tools/start-docker.sh"
 if ! docker compose version >/dev/null 2>&1 && ! command -v docker-compose >/dev/null; then
-  DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends docker-compose >/dev/null
+  "$root/tools/install-commands.sh" docker-compose
 fi
 
 here_or_pulled() { docker image inspect "$1" >/dev/null 2>&1 || timeout 90 docker pull -q "$1" >/dev/null 2>&1; }
@@ -57,11 +57,9 @@ if [ "$file" = compose.yaml ] && ! here_or_pulled "$PROMETHEUS_IMAGE"; then
   PROMETHEUS_IMAGE=robustmq/prometheus:dev
   if ! docker image inspect "$PROMETHEUS_IMAGE" >/dev/null 2>&1; then
     echo "building $PROMETHEUS_IMAGE"
-    mkdir -p "$work/deb" "$work/prometheus"
-    # apt gives up root while it downloads
-    chmod 755 "$work" && chmod 777 "$work/deb"
-    (cd "$work/deb" && apt-get download -qq prometheus && dpkg -x prometheus_*.deb .)
-    cp "$work/deb/usr/bin/prometheus" "$work/prometheus/"
+    mkdir -p "$work/prometheus"
+    "$root/tools/apt-install.sh" --unpack "$root/.cache/prometheus" Prometheus prometheus
+    cp "$root/.cache/prometheus/usr/bin/prometheus" "$work/prometheus/"
     cp "$here/prometheus.Dockerfile" "$work/prometheus/Dockerfile"
     build prometheus
   fi

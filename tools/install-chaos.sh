@@ -3,7 +3,7 @@
 set -euo pipefail
 
 tools=$(dirname "$0")
-"$tools/install-s3-servers.sh"
+"$tools/install-s3-servers.sh" minio
 [ "$(id -u)" -eq 0 ] || exit 0
 # without them the run says what it leaves out
 hash ip nft mkfs.ext4 xfs_io 2>/dev/null || "$tools/apt-install.sh" "partitions and power cuts" iproute2 nftables e2fsprogs xfsprogs || true

@@ -4,7 +4,7 @@
 set -euo pipefail
 
 cd "$(dirname "$0")/.."
-tools/install-interop.sh
+tools/install-commands.sh kcat
 tools/install-kafka.sh
 tools/install-kafka.sh streams-connect
 

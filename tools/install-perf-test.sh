@@ -3,7 +3,7 @@
 set -euo pipefail
 
 cd "$(dirname "$0")/.."
-pom=$PWD/test/real/perf-test.pom.xml
+pom=$PWD/test/support/servers/perf-test.pom.xml
 built=$PWD/.cache/perf-test
 cmp -s "$pom" "$built/pom.xml" && exit 0
 

@@ -3,10 +3,4 @@
 set -euo pipefail
 
 cd "$(dirname "$0")/.."
-[ ! -d .cache/rsyslog ] || exit 0
-rm -rf .cache/rsyslog-fetched
-mkdir -p .cache/rsyslog-fetched
-cd .cache/rsyslog-fetched
-apt-get download -qq rsyslog rsyslog-kafka libestr0 libfastjson4
-for package in *.deb; do dpkg -x "$package" .; done
-mv ../rsyslog-fetched ../rsyslog
+tools/apt-install.sh --unpack .cache/rsyslog rsyslog rsyslog rsyslog-kafka libestr0 libfastjson4

@@ -1,28 +1,27 @@
 #!/usr/bin/env bash
-# Brings two S3 servers by different people, MinIO and versitygw, built from their Go modules. Does nothing when they are there: they lie outside of
-# the checkout, in ${ROBUST_CACHE:-~/.cache/robustmq}, by version. About four minutes the first time, on two cores.
+# Builds S3 servers from their Go modules: tools/install-s3-servers.sh [minio] [versitygw]; both without an argument. Does nothing when they
+# are there. They are kept by version outside the checkout, in ${ROBUST_CACHE:-~/.cache/robustmq}. Both take about four minutes on two cores.
 set -euo pipefail
 
-MINIO=v0.0.0-20260212201848-7aac2a2c5b7c
-VERSITYGW=v1.8.0
 cache=${ROBUST_CACHE:-$HOME/.cache/robustmq}/s3-servers
+[ $# -gt 0 ] || set -- minio versitygw
+mkdir -p "$cache"
+work=$(mktemp -d "$cache/.build-XXXXXX")
+trap 'rm -rf "$work"' EXIT
 
-minio=$cache/minio-$MINIO
-versitygw=$cache/versitygw-$VERSITYGW
-if [ ! -x "$minio" ] || [ ! -x "$versitygw" ]; then
-  command -v go >/dev/null || "$(dirname "$0")/apt-install.sh" "Go 1.24 or newer" golang-go ca-certificates
-  mkdir -p "$cache"
-  work=$(mktemp -d)
-  trap 'rm -rf "$work"' EXIT
-  # moved into place when it is whole, so that a build that was stopped leaves nothing half
-  build() {
-    [ -x "$2" ] && return
-    echo "building $1"
-    GOBIN=$work CGO_ENABLED=0 GOTOOLCHAIN=auto go install -trimpath -ldflags='-s -w' "$1"
-    mv "$work/$3" "$2"
-  }
-  build "github.com/minio/minio@$MINIO" "$minio" minio
-  build "github.com/versity/versitygw/cmd/versitygw@$VERSITYGW" "$versitygw" versitygw
-fi
-ln -sfn "$minio" "$cache/minio"
-ln -sfn "$versitygw" "$cache/versitygw"
+for name in "$@"; do
+  case $name in
+    minio) module=github.com/minio/minio@v0.0.0-20260212201848-7aac2a2c5b7c ;;
+    versitygw) module=github.com/versity/versitygw/cmd/versitygw@v1.8.0 ;;
+    *) echo "There is no S3 server named $name. Choose minio or versitygw." >&2 && exit 2 ;;
+  esac
+  binary=$cache/$name-${module##*@}
+  if [ ! -x "$binary" ]; then
+    command -v go >/dev/null || "$(dirname "$0")/apt-install.sh" "Go 1.24 or newer" golang-go ca-certificates
+    echo "building $module"
+    GOBIN=$work CGO_ENABLED=0 GOTOOLCHAIN=auto go install -trimpath -ldflags='-s -w' "$module"
+    # renamed when complete, so that an interrupted build leaves nothing partial
+    mv "$work/$name" "$binary"
+  fi
+  [ "$(readlink "$cache/$name")" = "$binary" ] || ln -sfn "$binary" "$cache/$name"
+done

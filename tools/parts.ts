@@ -43,7 +43,7 @@ export const PROOFS: Readonly<Record<string, Part>> = {
     what: 'nodes over one Meta and members of Meta on Raft, seed after seed, and each rule broken',
     run: `tsc -b && node core/test/sim/run.ts`,
   },
-  interop: { what: 'kcat, mosquitto and shells', run: 'tools/install-interop.sh && vitest run --project interop' },
+  interop: { what: 'kcat, mosquitto and shells', run: 'tools/install-commands.sh kcat mosquitto_pub xz && vitest run --project interop' },
   dashboard: {
     what: 'each task of the dashboard in Chromium; alerts and panels in Prometheus',
     run: 'tools/install-dashboard.sh && vitest run --project dashboard',
@@ -85,7 +85,7 @@ export const PROOFS: Readonly<Record<string, Part>> = {
   'mqtt-sequences': { what: 'packets from a folder, byte for byte', run: 'node test/mqtt-sequences/run.ts' },
   native: {
     what: 'MinIO, versitygw, HDFS and etcd as processes',
-    run: `tools/install-interop.sh && tools/install-etcd.sh && ${S3_AND_HDFS} && tools/install-kerberos.sh && vitest run --project native`,
+    run: `tools/install-commands.sh kcat mosquitto_pub xz && tools/install-commands.sh etcd && ${S3_AND_HDFS} && tools/install-kerberos.sh && vitest run --project native`,
   },
   containers: {
     what: 'the same in containers',
@@ -94,12 +94,12 @@ export const PROOFS: Readonly<Record<string, Part>> = {
   examples: { what: 'the engines of examples/ carry topics', run: 'tsc -b && vitest run --project examples' },
   released: {
     what: 'data and engines of earlier versions work unchanged',
-    run: 'tools/install-interop.sh && vitest run --project released',
+    run: 'tools/install-commands.sh kcat mosquitto_pub xz && vitest run --project released',
   },
-  root: { what: 'full disks; as root', run: 'tools/install-interop.sh && vitest run --project root' },
+  root: { what: 'full disks; as root', run: 'tools/install-commands.sh kcat mosquitto_pub xz && vitest run --project root' },
   fsync: {
     what: 'the disk has a record before the reply is sent',
-    run: 'tools/install-interop.sh && vitest run --project fsync',
+    run: 'tools/install-commands.sh kcat mosquitto_pub xz && vitest run --project fsync',
   },
   packed: {
     what: 'the packages, and all as one, as users get them on Node 20, 22 and 24',
@@ -167,7 +167,7 @@ export const PACKAGES: Readonly<Record<string, Part>> = {
   },
   meta: {
     what: 'its tests, on a real etcd too, kill -9',
-    run: `${tests('meta')} && tools/install-etcd.sh && vitest run --project native meta/ && ${CRASH} --rounds 5`,
+    run: `${tests('meta')} && tools/install-commands.sh etcd && vitest run --project native meta/ && ${CRASH} --rounds 5`,
   },
   proto: { what: 'its tests', run: tests('proto') },
   server: { what: 'its tests, kcat and mosquitto', run: `${tests('server')} && ${PROOFS.interop?.run}` },

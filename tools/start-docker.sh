@@ -29,14 +29,7 @@ if [ "$(id -u)" -ne 0 ]; then
   exit $UNAVAILABLE
 fi
 if ! command -v dockerd >/dev/null || ! command -v docker >/dev/null; then
-  if ! command -v apt-get >/dev/null; then
-    echo "No Docker engine answers, and there is no apt-get to install one with: install Docker" >&2
-    exit $UNAVAILABLE
-  fi
-  echo "installing a Docker engine"
-  export DEBIAN_FRONTEND=noninteractive
-  apt-get update -qq
-  apt-get install -y -qq --no-install-recommends docker.io containerd runc iptables >/dev/null
+  "$(dirname "$0")/apt-install.sh" "a Docker engine" docker.io containerd runc iptables || exit $UNAVAILABLE
 fi
 
 mkdir -p "$state"

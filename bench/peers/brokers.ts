@@ -23,6 +23,8 @@ export interface RunningBroker {
 
 export interface BrokerKind {
   readonly name: string;
+  /** What to install for it (see ../install.ts). */
+  readonly needs?: string;
   start(): Promise<RunningBroker>;
 }
 
@@ -69,6 +71,7 @@ const node = (protocol: Row['protocol'], isSecure = false, bin?: string): Broker
 
 const kafka = (name: string, settings: Readonly<Record<string, string | number>>): BrokerKind => ({
   name,
+  needs: 'kafka',
   start: () => startApacheKafka({ settings: { 'log.retention.bytes': 2_000_000_000, ...settings }, isQuick: false }),
 });
 
@@ -81,11 +84,14 @@ export const BROKERS: Readonly<Record<Row['protocol'], readonly BrokerKind[]>> =
   ],
   mqtt: [
     node('mqtt'),
-    { name: 'mosquitto', start: () => startMosquitto(MOSQUITTO) },
-    { name: 'aedes', start: startAedes },
+    { name: 'mosquitto', needs: 'commands mosquitto', start: () => startMosquitto(MOSQUITTO) },
+    { name: 'aedes', needs: 'aedes', start: startAedes },
   ],
-  amqp: [node('amqp'), { name: 'RabbitMQ', start: () => startRabbitMq() }],
-  rocketmq: [node('rocketmq'), { name: 'Apache RocketMQ, synchronous flush', start: startRocketMq }],
+  amqp: [node('amqp'), { name: 'RabbitMQ', needs: 'rabbitmq', start: () => startRabbitMq() }],
+  rocketmq: [
+    node('rocketmq'),
+    { name: 'Apache RocketMQ, synchronous flush', needs: 'rocketmq-apache', start: startRocketMq },
+  ],
 };
 
 /** What TLS costs. */
@@ -119,7 +125,7 @@ const aedes = await Aedes.createBroker();
 const server = createServer(aedes.handle).listen(0, '127.0.0.1', () => console.log(server.address().port));
 `;
 
-/** Where tools/install-peers.sh puts it. */
+/** Where tools/install-aedes.sh puts it. */
 async function startAedes(): Promise<RunningBroker> {
   const folder = join(process.env.ROBUST_CACHE ?? join(homedir(), '.cache/robustmq'), 'aedes');
   const child: ChildProcess = spawn(process.execPath, ['--input-type=module', '-', folder], {

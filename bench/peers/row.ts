@@ -19,6 +19,8 @@ export interface Row {
   readonly name: string;
   readonly protocol: 'kafka' | 'mqtt' | 'amqp' | 'rocketmq';
   readonly what: string;
+  /** What to install for its client (see ../install.ts). */
+  readonly needs?: string;
   /** {@link PACED_RATE} a second are sent, and no more. */
   readonly isPaced?: boolean;
   /** @param grpc RocketMQ's second port */
@@ -34,12 +36,18 @@ const mqtt = (name: string, what: string, shape: MqttShape): Row => ({
 });
 
 const amqp = (name: string, what: string, shape: AmqpShape): Row => ({
-  ...{ name, what: `AMQP durable with confirms, ${what}`, protocol: 'amqp' },
+  name,
+  what: `AMQP durable with confirms, ${what}`,
+  protocol: 'amqp',
+  needs: 'perf-test',
   run: (port, seconds) => amqpLoad(port, shape, seconds),
 });
 
 const rocketmq = (name: string, what: string, shape: RocketShape): Row => ({
-  ...{ name, what: `RocketMQ sent and consumed, ${what}`, protocol: 'rocketmq' },
+  name,
+  what: `RocketMQ sent and consumed, ${what}`,
+  protocol: 'rocketmq',
+  needs: 'rocketmq-clients',
   run: (remoting, seconds, grpc = 0) => rocketLoad({ remoting, grpc }, shape, seconds),
 });
 
@@ -62,7 +70,13 @@ export const ROWS: readonly Row[] = [
     run: (port, seconds) => produceAlone(port, PACED_RATE, seconds),
   },
   { name: 'kafka-read', protocol: 'kafka', what: 'Kafka read, from the beginning', run: consume },
-  { name: 'kafka-kcat', protocol: 'kafka', what: 'Kafka read by kcat, from the beginning', run: consumeByKcat },
+  {
+    name: 'kafka-kcat',
+    protocol: 'kafka',
+    what: 'Kafka read by kcat, from the beginning',
+    needs: 'commands kcat',
+    run: consumeByKcat,
+  },
   mqtt('mqtt-one', 'MQTT QoS 1, one to one', { qos: 1, publishers: 1, subscribers: 1 }),
   mqtt('mqtt-zero', 'MQTT QoS 0, one to one', { qos: 0, publishers: 1, subscribers: 1 }),
   mqtt('mqtt-fan-in', 'MQTT QoS 1, 100 to one', { qos: 1, publishers: 100, subscribers: 1 }),
