@@ -151,6 +151,7 @@ class NodeStorage implements Storage {
 
   async start(): Promise<void> {
     await this.#table.start();
+    await this.#shards.start();
     // before anything is written down or deleted: the others' clocks count, too
     await this.#join();
     await this.#manifests.start(this.#stopping.signal);

@@ -32,10 +32,11 @@ export const settingsSchema: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   properties: {
-    host: { type: 'string', default: '127.0.0.1', description: 'Address the listener binds.' },
+    host: { type: 'string', format: 'bind-host', default: '127.0.0.1', description: 'Address the listener binds.' },
     port: { type: 'integer', minimum: 0, maximum: 65535, default: 9092, description: 'Port; 0 takes a free one.' },
     advertised: {
       type: 'string',
+      format: 'host-port',
       pattern: '^.+:[0-9]{1,5}$',
       description:
         'host:port that Metadata returns to clients, when they reach this node by another address than `host`.',
@@ -124,9 +125,10 @@ export const settingsSchema: JsonSchema = {
     },
     offsetsRetentionMs: {
       type: 'integer',
+      allowNever: true,
       minimum: 1000,
       default: 604_800_000,
-      description: 'How long committed offsets stay after the last member of their group has left.',
+      description: 'How long committed offsets stay after the last member of their group has left; never: keep all.',
     },
     transactionMaxTimeoutMs: {
       type: 'integer',
@@ -138,9 +140,10 @@ export const settingsSchema: JsonSchema = {
     },
     transactionalIdExpiryMs: {
       type: 'integer',
+      allowNever: true,
       minimum: 1000,
       default: 604_800_000,
-      description: 'A transactional id that has not been used for this long is forgotten.',
+      description: 'A transactional id that has not been used for this long is forgotten; never: keep all.',
     },
     checkRecords: {
       type: 'string',

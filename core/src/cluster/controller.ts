@@ -4,10 +4,11 @@
  * slow Meta makes nobody look dead.
  */
 import type { Topic } from '../adapter.ts';
-import { META_LIMITS, type Meta, type MetaGuard } from '../meta/port.ts';
+import { META_LIMITS, type Meta, type MetaEntry, type MetaGuard } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { Pace } from '../pace.ts';
 import { headKey, isUnsealed, type SegmentRow, segmentCodec } from '../shard/chain.ts';
+import { epochOfHead } from '../shard/stored-epochs.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import type { Clock, Logger, Random } from '../world.ts';
 import type { Balancer } from './balancer.ts';
@@ -48,7 +49,10 @@ interface Heard {
 interface Needy {
   readonly name: string;
   readonly index: number;
+  /** Of the owner row. */
   readonly epoch: number;
+  /** Higher than `epoch` for a shard that was restored, or written before the node became a cluster. */
+  readonly headEpoch: number;
   readonly owner: MetaGuard;
   /** No row of a segment comes without changing it. */
   readonly head: MetaGuard;
@@ -237,11 +241,12 @@ export class Controller {
       epoch: cluster.ownerOf(topicId, index)?.epoch ?? 0,
       owner: cluster.ownerGuard(topicId, index),
     }));
-    const heads = new Map<string, number>();
-    for await (const { key, revision } of rowsOf(meta, `shard/${topicId}/`)) heads.set(key, revision);
+    const heads = new Map<string, MetaEntry>();
+    for await (const row of rowsOf(meta, `shard/${topicId}/`)) heads.set(row.key, row);
     return before.map((shard) => {
       const key = headKey(topicId, shard.index);
-      return { ...shard, head: { key, revision: heads.get(key) ?? 0 } };
+      const head = heads.get(key);
+      return { ...shard, headEpoch: epochOfHead(head), head: { key, revision: head?.revision ?? 0 } };
     });
   }
 
@@ -285,9 +290,9 @@ export class Controller {
     await meta.commit({
       id: random.uuid(),
       guards: [guard, ...named.flatMap(({ shard: { owner, head } }) => [owner, head])],
-      puts: named.map(({ shard: { owner, epoch }, node }) => ({
+      puts: named.map(({ shard: { owner, epoch, headEpoch }, node }) => ({
         key: owner.key,
-        value: ownerCodec.encode({ node, epoch: epoch + 1 }),
+        value: ownerCodec.encode({ node, epoch: Math.max(epoch, headEpoch) + 1 }),
       })),
     });
   }

@@ -48,6 +48,7 @@ export class ChainStore {
   #headRevision = 0;
   #liveRevision = 0;
   #ownerRevision = 0;
+  #isOwnerRowBehind = false;
   #last: Promise<void> = Promise.resolve();
   #stopped = false;
   #failingSince: number | undefined;
@@ -74,6 +75,14 @@ export class ChainStore {
     return this.#head;
   }
 
+  /**
+   * Whether {@link load} found a lower epoch in the owner row than in the head row. Earlier releases named the first owner of a restored shard, or of one that a
+   * single node had written, with epoch 1.
+   */
+  get isOwnerRowBehind(): boolean {
+    return this.#isOwnerRowBehind;
+  }
+
   /** @throws TOPIC_UNKNOWN, NOT_OWNER, CORRUPT, FORMAT_TOO_NEW */
   async load(): Promise<SegmentRow[]> {
     const key = headKey(this.#topicId, this.#shard);
@@ -84,6 +93,7 @@ export class ChainStore {
     this.#liveRevision = live.revision;
     const known = head === undefined ? NEW_HEAD : headCodec.decode(head.value, key);
     this.#head = { ...known, epoch: Math.max(known.epoch, epoch) };
+    this.#isOwnerRowBehind = this.#cluster !== undefined && epoch < known.epoch;
     this.#headRevision = head?.revision ?? 0;
     const rows: SegmentRow[] = [];
     const prefix = chainPrefix(this.#topicId, this.#shard);

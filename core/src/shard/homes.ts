@@ -53,8 +53,11 @@ export function mostAge({ segment, archive, cleanup, maxCompactionLagMs = segmen
   return archive.to === NO_ARCHIVE ? age : Math.min(age, archive.after);
 }
 
+/** With `keepLocal: never` the time must still be one that a `Date` can hold. */
+const MAX_WALL_MS = Date.UTC(9999, 11, 31);
+
 /** Until when a copy of an archived segment stays on the engine it was written to, wall time in ms; `undefined`: not at all. */
 export function keptUntil(row: SegmentRow, settings: TopicSettings, wall: number): number | undefined {
-  const until = row.appendMaxTs + settings.archive.keepLocal;
+  const until = Math.min(row.appendMaxTs + settings.archive.keepLocal, MAX_WALL_MS);
   return row.instance === settings.engine && until > wall ? until : undefined;
 }

@@ -19,6 +19,7 @@ export class Opener {
   readonly #dispatcher: Dispatcher;
   #loaded: Promise<void> | undefined;
   #isOpen = false;
+  #loadedEpoch: number | undefined;
   /** The operator has given up what can't be recovered. */
   #acceptLoss = false;
   /** Monotonic ms before which opening the shard is not tried again. */
@@ -34,6 +35,11 @@ export class Opener {
 
   get isOpen(): boolean {
     return this.#isOpen;
+  }
+
+  /** The epoch that the shard had when it was first loaded. */
+  get loadedEpoch(): number | undefined {
+    return this.#loadedEpoch;
   }
 
   /** What {@link opened} gives, if anybody has asked. */
@@ -102,11 +108,12 @@ export class Opener {
       const rows = await this.#log.store.load();
       const { head } = this.#log.store;
       this.#chain.settle([], head.logStart);
-      this.#state.epoch = head.epoch;
+      this.#loadedEpoch ??= head.epoch;
       this.#log.recorder.loaded(rows, head);
       if (this.#state.is('stopped')) throw this.#log.unavailable;
       this.#state.enter('idle');
-      if (needsRecovery(this.#log.environment, rows)) await this.#acquire(rows);
+      // acquiring the shard updates the owner row, from which the other nodes report its epoch
+      if (needsRecovery(this.#log.environment, rows) || this.#log.store.isOwnerRowBehind) await this.#acquire(rows);
       else this.#settleRows(rows, head.logStart);
     } catch (error) {
       if (!this.#state.is('stopped')) this.#state.enter('new');
@@ -131,10 +138,9 @@ export class Opener {
   async #acquire(found?: readonly SegmentRow[]): Promise<void> {
     this.#state.enter('acquiring');
     try {
-      this.#state.epoch = this.#log.store.head.epoch + 1;
       // the rows as they were found stay in the hands of the caller until they are settled: a failure begins from them again
       const taken = await takeOver(this.#log, found ?? [...this.#log.rows, ...this.#log.deleting], {
-        epoch: this.#state.epoch,
+        epoch: this.#log.epoch + 1,
         logStart: this.#log.logStart,
         acceptLoss: this.#acceptLoss,
         next: this.#dispatcher.queue.hasWaiting

@@ -21,7 +21,6 @@ export interface LogParts {
 }
 
 export class LogState {
-  epoch = 0;
   #phase: Phase = 'new';
   #waiters: (() => void)[] = [];
 

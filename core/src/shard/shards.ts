@@ -10,6 +10,7 @@ import type { TopicTable } from '../topics/table.ts';
 import type { ShardEnvironment } from './environment.ts';
 import { ShardLog } from './log.ts';
 import { LogShard } from './shard.ts';
+import { readStoredEpochs } from './stored-epochs.ts';
 
 export class Shards {
   readonly #environment: ShardEnvironment;
@@ -18,14 +19,22 @@ export class Shards {
   /** By topic id. */
   readonly #shards = new Map<string, LogShard[]>();
   readonly #followers = new Followers();
-  /** On a single node, of each shard that nobody has asked for. */
+  /** On a single node, the epochs at start, by topic id and shard index. In a cluster the owner rows have them. */
+  #storedEpochs = new Map<string, number[]>();
+  /** Shared by all shards of this node that were never written. */
   readonly #unused: ShardOwner;
 
   constructor(environment: ShardEnvironment, table: TopicTable, allocateProducerId: () => Promise<number>) {
     this.#environment = environment;
     this.#allocateProducerId = allocateProducerId;
     this.#table = table;
-    this.#unused = { node: environment.nodeId, epoch: -1, unavailable: undefined };
+    this.#unused = { node: environment.nodeId, epoch: 0, unavailable: undefined };
+  }
+
+  /** Reads what {@link ownerOf} needs to report epochs without opening shards. @throws META_UNAVAILABLE */
+  async start(): Promise<void> {
+    const { cluster, meta } = this.#environment;
+    if (cluster === undefined) this.#storedEpochs = await readStoredEpochs(meta);
   }
 
   /** `undefined`: nobody has asked for it. */
@@ -69,13 +78,14 @@ export class Shards {
   ownerOf(topic: Topic, index: number): ShardOwner {
     checkIndex(topic, index);
     const { cluster } = this.#environment;
-    const log = this.log(topic.id, index);
+    const owner = cluster?.ownerOf(topic.id, index);
     if (cluster === undefined || cluster.owns(topic.id, index)) {
-      if (log === undefined) return this.#unused;
-      return { node: this.#unused.node, epoch: log.ownedEpoch, unavailable: log.refusal() };
+      const log = this.log(topic.id, index);
+      const stored = owner?.epoch ?? this.#storedEpochs.get(topic.id)?.[index] ?? 0;
+      if (log === undefined && stored === 0) return this.#unused;
+      return { node: this.#unused.node, epoch: Math.max(stored, log?.epoch ?? 0), unavailable: log?.refusal() };
     }
     const where = `${topic.name}/${index}`;
-    const owner = cluster.ownerOf(topic.id, index);
     if (owner === undefined) return { node: -1, epoch: -1, unavailable: notOwner(where, undefined) };
     const isUp = cluster.stateOf(owner.node) === 'up';
     return { ...owner, unavailable: isUp ? undefined : ownerDown(where, owner.node) };
@@ -98,6 +108,7 @@ export class Shards {
       this.#followers.grown(topic, (index) =>
         cluster?.owns(topic.id, index) === false ? undefined : this.shard(topic, index),
       );
+    if (type === 'deleted') this.#storedEpochs.delete(topic.id);
     const shards = this.#shards.get(topic.id);
     if (shards === undefined) return;
     if (type !== 'deleted') {

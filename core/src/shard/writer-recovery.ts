@@ -61,7 +61,6 @@ export class WriterRecovery {
         const epoch = this.#log.store.head.epoch + 1;
         const head = { epoch, owner: this.#log.environment.nodeId };
         await this.#log.store.commit({ head, puts: [{ ...open.row, state: 'RECOVERING' }] });
-        this.#state.epoch = epoch;
         await this.#finishRecovery(open);
         return;
       } catch (error) {
@@ -85,7 +84,7 @@ export class WriterRecovery {
   }
 
   async #finishRecovery(open: OpenSegment): Promise<void> {
-    const { end } = await open.instance.engine.recover(open.row.id, { epoch: this.#state.epoch });
+    const { end } = await open.instance.engine.recover(open.row.id, { epoch: this.#log.epoch });
     if (end < this.#log.committed || this.#dispatcher.queue.isCutBy(end))
       throw new StorageError(
         'CORRUPT',

@@ -49,7 +49,7 @@ it('a deleted topic does not come back when the watch tells late that it was cre
   await storage.alterTopic('t', { retention: { ms: 1000 } });
   await storage.deleteTopic('t');
   open();
-  await new Promise((resolve) => setTimeout(resolve, 20)); // all of it has arrived
+  await new Promise(setImmediate); // Meta is in memory, so all of it has arrived
   expect(storage.topic('t')).toBeUndefined();
   const second = await storage.createTopic('t');
   await storage.createTopic('last');
@@ -118,7 +118,7 @@ it('who owns a shard is told without using it: nothing is made, and Meta is not 
   const topic = await storage.createTopic('t', { overrides: { shards: 10_000 } });
   for (const read of reads) read.mockClear();
   const owners = new Set(Array.from({ length: topic.shards }, (_, index) => storage.ownerOf(topic, index)));
-  expect([...owners]).toEqual([{ node: 1, epoch: -1, unavailable: undefined }]);
+  expect([...owners]).toEqual([{ node: 1, epoch: 0, unavailable: undefined }]);
   for (const read of reads) expect(read).not.toHaveBeenCalled();
   expect(() => storage.ownerOf(topic, 10_000)).toThrow(/SHARD_UNKNOWN|there is no shard 10000/);
   await storage.shard(topic, 3).append([batch(['a'])]);

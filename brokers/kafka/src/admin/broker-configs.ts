@@ -2,7 +2,7 @@
 import type { RequestContext } from '../api/api.ts';
 import { DEFAULT_SETTINGS } from '../settings.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
-import { CONFIG_TYPES, type ConfigType, wholeToText } from './config-value.ts';
+import { CONFIG_TYPES, type ConfigType } from './config-value.ts';
 import { isSetting, TOPIC_CONFIGS } from './topic-config-table.ts';
 import { type ConfigChange, type ShownConfig, SOURCES } from './topic-configs.ts';
 
@@ -50,7 +50,10 @@ function one(
   about: string,
   value: (context: RequestContext) => string | number | boolean,
 ): BrokerConfig {
-  return { name, type, about, value: (context) => String(value(context)) };
+  // `never` in the configuration is more than an int can hold
+  const fit = (given: ReturnType<typeof value>): ReturnType<typeof value> =>
+    type === 'int' && typeof given === 'number' ? Math.min(given, 2 ** 31 - 1) : given;
+  return { name, type, about, value: (context) => String(fit(value(context))) };
 }
 
 /** What topics have that say nothing themselves. */
@@ -110,7 +113,7 @@ const BROKER_CONFIGS: readonly BrokerConfig[] = [
     return services.settings.offsetMetadataMaxBytes;
   }),
   one('offsets.retention.minutes', 'int', 'How long the offsets of a group without members are kept', (context) => {
-    return wholeToText(Math.floor(context.services.settings.offsetsRetentionMs / 60_000));
+    return Math.floor(context.services.settings.offsetsRetentionMs / 60_000);
   }),
   one('offsets.topic.replication.factor', 'short', 'A partition has one replica', () => 1),
   one('process.roles', 'list', 'This node does both', () => 'broker,controller'),

@@ -100,14 +100,6 @@ async function inPieces<Named, Asked, Answer, Response>(
   });
 }
 
-/** KIP-320: a client that knows an older or a newer leader than we do has to learn first. -1: it does not ask. */
-export function checkLeaderEpoch(told: number, ours: number): KafkaFailure | undefined {
-  if (told < 0 || told === ours) return undefined;
-  return told < ours
-    ? failure('FENCED_LEADER_EPOCH', `the leader epoch is ${ours}, not ${told} any more`)
-    : failure('UNKNOWN_LEADER_EPOCH', `the leader epoch is ${ours}, not yet ${told}`);
-}
-
 export function isFailure(value: object): value is KafkaFailure {
   return 'error' in value && 'code' in value;
 }

@@ -1,6 +1,6 @@
 import type { Shard } from '@robustmq/core';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
-import { byPartition, checkLeaderEpoch, isFailure, shardFor } from '../api/partition.ts';
+import { byPartition, isFailure, shardFor } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
 import { unfiltered } from '../filtered/filtered-topics.ts';
 import { readableTopic } from '../filtered/readable-topic.ts';
@@ -9,6 +9,7 @@ import type { Decoded } from '../schema/table.ts';
 import { failure, failureOf, type KafkaFailure } from '../storage-errors.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 import { confirmedOffsets, type OffsetsOf } from './confirmed-offsets.ts';
+import { checkLeaderEpoch } from './leader-epoch.ts';
 
 type Request = Decoded<typeof listOffsetsRequest>;
 type Partition = Request['topics'][number]['partitions'][number];
@@ -90,7 +91,7 @@ async function find(
 ): Promise<Found | KafkaFailure> {
   // an old beginning does no harm
   const offsets = await (asked.timestamp === EARLIEST ? shard.offsets() : offsetsOf(shard));
-  const stale = checkLeaderEpoch(asked.currentLeaderEpoch, offsets.epoch);
+  const stale = checkLeaderEpoch(asked.currentLeaderEpoch, shard, offsets);
   if (stale !== undefined) return stale;
   const end = isolationLevel === 1 ? offsets.lastStable : offsets.committed;
   switch (asked.timestamp) {

@@ -1,6 +1,6 @@
 import type { Shard } from '@robustmq/core';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
-import { byPartition, checkLeaderEpoch, isFailure, shardFor } from '../api/partition.ts';
+import { byPartition, isFailure, shardFor } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
 import { unfiltered } from '../filtered/filtered-topics.ts';
 import { readableTopic } from '../filtered/readable-topic.ts';
@@ -9,6 +9,7 @@ import type { Decoded } from '../schema/table.ts';
 import { failureOf, type KafkaFailure } from '../storage-errors.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 import { confirmedOffsets, type OffsetsOf } from './confirmed-offsets.ts';
+import { checkLeaderEpoch, endOfEpoch } from './leader-epoch.ts';
 
 type Partition = Decoded<typeof offsetForLeaderEpochRequest>['topics'][number]['partitions'][number];
 
@@ -50,12 +51,10 @@ async function end(
   offsetsOf: OffsetsOf,
 ): Promise<KafkaFailure | { readonly leaderEpoch: number; readonly endOffset: number }> {
   const offsets = await offsetsOf(shard);
-  const stale = checkLeaderEpoch(asked.currentLeaderEpoch, offsets.epoch);
+  const stale = checkLeaderEpoch(asked.currentLeaderEpoch, shard, offsets);
   if (stale !== undefined) return stale;
   if (asked.leaderEpoch < 0 || asked.leaderEpoch > offsets.epoch) return UNDEFINED;
-  // also when nothing was written in it yet
-  if (asked.leaderEpoch === offsets.epoch) return { leaderEpoch: offsets.epoch, endOffset: offsets.committed };
-  const found = await shard.endOffsetForEpoch(asked.leaderEpoch);
+  const found = await endOfEpoch(asked.leaderEpoch, shard, offsets);
   // as Kafka has it: an epoch that has gone with retention ended where the log begins
   if (found.epoch < 0) return { leaderEpoch: asked.leaderEpoch, endOffset: offsets.logStart };
   return { leaderEpoch: found.epoch, endOffset: found.end };

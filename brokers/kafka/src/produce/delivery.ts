@@ -87,11 +87,17 @@ export function append(
       const refused = failureOf(error, context.logger);
       const told = refused.error === 'CORRUPT_MESSAGE' ? wrongBatch(batch, refused.message) : refused;
       const moved = told.error === 'NOT_LEADER_OR_FOLLOWER' && target.owner !== context.services.node.id;
-      const currentLeader = moved ? { leaderId: target.owner, leaderEpoch: -1 } : undefined;
+      const currentLeader = moved ? leaderOf(target, context) : undefined;
       const recordErrors = isStorageError(error, 'KEY_MISSING') ? await recordsWithoutKey(batch, context.pace) : NONE;
       return { ...refusal(index, told, context), currentLeader, recordErrors };
     },
   );
+}
+
+/** KIP-951: the leader and epoch that Metadata would report. */
+function leaderOf({ topic, index }: Shard, { services }: RequestContext): Outcome['currentLeader'] {
+  const { node, epoch } = services.storage.ownerOf(topic, index);
+  return { leaderId: node, leaderEpoch: epoch };
 }
 
 /** The batch is stored: that the shard went right after it is no failure of the append. */
