@@ -2,10 +2,17 @@ import { expect, it } from 'vitest';
 import { seed } from '../../../../test/support/seeds.ts';
 import { churn } from './churn.ts';
 
-it(`1,000 members in 200 groups come and go: each rebalance ends, no partition has two readers, no offset goes back (seed ${seed})`, () => {
-  const report = churn({ seed, members: 1000, groups: 200, forMs: 60_000 });
-  expect(report.problems.slice(0, 10)).toEqual([]);
-  expect(report.longestEndMs).toBeLessThanOrEqual(5000);
-  expect(report.rebalances).toBeGreaterThan(500);
-  expect(report.commits).toBeGreaterThan(5000);
-}, 120_000);
+/** With this seed the simulated consumer once retried a commit after it had joined the same generation again, and so moved its own offsets back. */
+const COMMIT_RETRIED_AFTER_JOIN = 621_321_435;
+
+it.each([...new Set([seed, COMMIT_RETRIED_AFTER_JOIN])])(
+  '1,000 members in 200 groups come and go: each rebalance ends, no partition has two readers, no offset goes back (seed %i)',
+  (one) => {
+    const report = churn({ seed: one, members: 1000, groups: 200, forMs: 60_000 });
+    expect(report.problems.slice(0, 10)).toEqual([]);
+    expect(report.longestEndMs).toBeLessThanOrEqual(5000);
+    expect(report.rebalances).toBeGreaterThan(500);
+    expect(report.commits).toBeGreaterThan(5000);
+  },
+  120_000,
+);

@@ -218,6 +218,11 @@ class Client {
   #life = 0;
   memberId = '';
   #generation = -1;
+  /**
+   * Counts its joins. Heartbeats and commits end with the next join, and the generation cannot tell that: a new coordinator continues from the last stable
+   * generation, so a member may join the same one twice.
+   */
+  #joins = 0;
   #positions = new Map<number, number>();
   #waiting: Reply<never> | undefined;
 
@@ -257,6 +262,7 @@ class Client {
   }
 
   #join(): void {
+    this.#joins++;
     this.partitions = [];
     this.#said();
     const { upTo } = this.#world;
@@ -330,13 +336,13 @@ class Client {
   }
 
   #beat(): void {
-    const generation = this.#generation;
+    const joins = this.#joins;
     this.#later(3000, () => {
-      if (generation !== this.#generation) return;
+      if (joins !== this.#joins) return;
       this.#ask<ErrorName>(
         (to) => ({ type: 'heartbeat', group: this.#group, ...this.#self(), to }),
         (error) => {
-          if (generation !== this.#generation) return;
+          if (joins !== this.#joins) return;
           if (error === 'NONE') this.#beat();
           // it has some records left to finish
           else this.#later(this.#world.upTo(this.#world.chance(0.1) ? 5000 : 100), () => this.#again(error));
@@ -346,9 +352,9 @@ class Client {
   }
 
   #work(): void {
-    const generation = this.#generation;
+    const joins = this.#joins;
     this.#later(2000 + this.#world.upTo(6000), () => {
-      if (generation !== this.#generation || this.partitions.length === 0) return;
+      if (joins !== this.#joins || this.partitions.length === 0) return;
       const offsets = this.partitions.map((partition) => {
         const offset = (this.#positions.get(partition) ?? 0) + this.#world.upTo(100);
         this.#positions.set(partition, offset);
@@ -394,6 +400,11 @@ class Client {
 
   #ask<A>(command: (to: Reply<A>) => GroupCommand, then: (answer: A) => void): void {
     const life = this.#life;
+    const joins = this.#joins;
+    // a commit that was retried after a join would overtake the positions fetched since; real clients finish or drop their commits before they join
+    const retry = (): void => {
+      if (joins === this.#joins) this.#ask(command, then);
+    };
     const ended = (run: () => void): void => {
       if (life === this.#life) {
         this.#waiting = undefined;
@@ -405,7 +416,7 @@ class Client {
     };
     const to: Reply<A> = {
       answered: (answer) => ended(() => then(answer)),
-      failed: () => ended(() => this.#later(100, () => this.#ask(command, then))),
+      failed: () => ended(() => this.#later(100, retry)),
     };
     this.#waiting = to;
     this.#world.give(command(to));
