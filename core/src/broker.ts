@@ -11,6 +11,8 @@ import type { JsonSchema } from './plugin/schema.ts';
 import type { SchemaCheck } from './schema-check.ts';
 import type { Clock, Logger, Metrics, Random } from './world.ts';
 
+export type { Authorizer, Operation, Principal, Resource } from './access.ts';
+
 export const BROKER_API_VERSION = 0.1;
 
 export interface BrokerDefinition<Config = unknown> {

@@ -1,0 +1,17 @@
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { writtenReports } from '../../tools/api-report.ts';
+
+// The test of the API report keeps docs/api equal to the build.
+const exported = new Set<string>();
+for (const page of writtenReports().values())
+  for (const [, entry, list = ''] of page.matchAll(/^## `(.+)`\n\n((?:- .*\n)*)/gm))
+    for (const [, name] of list.matchAll(/^- `([^`]+)`/gm)) exported.add(`${entry} ${name}`);
+
+test.each(['12e6491/exports.txt', '015ad3f6/surface.txt'])('every name listed in %s is still exported', (file) => {
+  const text = readFileSync(new URL(`../released/${file}`, import.meta.url), 'utf8');
+  const released = [...text.matchAll(/^(?:export|type) (.+)$/gm)].map(([, name = '']) => name);
+  expect(released.length).toBeGreaterThan(100);
+  const gone = released.filter((name) => !exported.has(name));
+  expect(gone, 'a released name must stay, at least as a deprecated alias: docs/versioning.md').toEqual([]);
+});
