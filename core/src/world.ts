@@ -93,7 +93,7 @@ export interface FileHandle {
 
 /** Blocking file I/O for a worker thread whose only job is one disk. */
 export interface SyncFileSystem {
-  /** `'r+ds'` and `'wx+ds'` open with O_DSYNC: a write that has returned is on the disk. */
+  /** `'r+ds'` and `'wx+ds'` open with O_DSYNC (on macOS each write is followed by a sync): a write that has returned is on the disk. */
   open(path: string, flags: 'r' | 'r+' | 'wx+' | 'r+ds' | 'wx+ds'): number;
   read(fd: number, into: Uint8Array, position: number): number;
   /** Writes all buffers one behind the other at `position`, or fails. */

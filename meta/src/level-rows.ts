@@ -6,7 +6,16 @@
  * carries a CRC32C over its key and itself, since LevelDB skips damaged log records and does not check blocks on plain reads. Beside the database lies `WITNESS`, the newest revision, written without a
  * sync after each commit: LevelDB takes a damaged block for the end of its log, which would else be a silent loss.
  */
-import { META_LIMITS, type Meta, type MetaCommit, type MetaEntry, StorageError } from '@robustmq/core';
+import { join } from 'node:path';
+import {
+  type FileSystem,
+  META_LIMITS,
+  type Meta,
+  type MetaCommit,
+  type MetaEntry,
+  nodeFileSystem,
+  StorageError,
+} from '@robustmq/core';
 import type { Level } from 'level';
 import { corrupt, readError } from './level-errors.ts';
 import { probeWrites } from './probe.ts';
@@ -44,17 +53,28 @@ interface Loaded {
   readonly log: readonly LoggedCommit[];
 }
 
+interface LevelRowsOptions {
+  /** Another log replays commits that are lost here, so their loss need not be detected. */
+  readonly hasLog?: boolean;
+  readonly platform?: NodeJS.Platform;
+  /** Used only to flush the drive; LevelDB does its own I/O. */
+  readonly fs?: FileSystem;
+}
+
 export class LevelRows {
   readonly #db: Database;
   readonly #dir: string;
   readonly #hasLog: boolean;
+  readonly #platform: NodeJS.Platform;
+  readonly #fs: FileSystem;
   #revisionFile: RevisionFile | undefined;
 
-  /** @param hasLog there is another log, from which commits that are lost here come again: no need to notice */
-  constructor(db: Database, dir: string, { hasLog = false }: { readonly hasLog?: boolean } = {}) {
+  constructor(db: Database, dir: string, options: LevelRowsOptions = {}) {
     this.#db = db;
     this.#dir = dir;
-    this.#hasLog = hasLog;
+    this.#hasLog = options.hasLog ?? false;
+    this.#platform = options.platform ?? process.platform;
+    this.#fs = options.fs ?? nodeFileSystem;
   }
 
   /** Of a database that has just been opened. */
@@ -115,6 +135,7 @@ export class LevelRows {
     const revision = commits.at(-1)?.revision;
     if (revision !== undefined) batch.put('!revision', seal('!revision', revision, new Uint8Array(0)));
     await batch.write({ sync: true });
+    if (this.#platform === 'darwin') await this.#flushDrive();
     if (revision !== undefined) await this.#revisionFile?.write(revision);
   }
 
@@ -159,6 +180,19 @@ export class LevelRows {
   async close(): Promise<void> {
     await this.#revisionFile?.close();
     await this.#db.close();
+  }
+
+  /**
+   * LevelDB syncs with plain `fsync`, which on macOS leaves the data in the drive's cache. Node's sync is F_FULLFSYNC
+   * there, and flushes that cache for every file on the drive. Any file will do except `LOCK`: closing it drops the lock.
+   */
+  async #flushDrive(): Promise<void> {
+    const file = await this.#fs.open(join(this.#dir, 'CURRENT'), 'r');
+    try {
+      await file.datasync();
+    } finally {
+      await file.close();
+    }
   }
 
   async #checkFormat(): Promise<void> {

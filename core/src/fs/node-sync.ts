@@ -1,8 +1,41 @@
 import * as fs from 'node:fs';
 import type { SyncFileSystem } from '../world.ts';
 
-/** The real file system for a worker thread: every call blocks until the kernel has answered. */
-export function createSyncFileSystem(_options?: unknown): SyncFileSystem {
+/**
+ * The real file system for a worker thread: every call blocks until the kernel has answered.
+ * @param options tests pass another `platform`
+ */
+export function createSyncFileSystem(options?: { readonly platform?: NodeJS.Platform }): SyncFileSystem {
+  const direct = directFileSystem();
+  return (options?.platform ?? process.platform) === 'darwin' ? syncAfterWrites(direct) : direct;
+}
+
+/**
+ * Replaces O_DSYNC by a sync after each write. On macOS an O_DSYNC write may stay in the drive's cache; only F_FULLFSYNC
+ * flushes that, and libuv uses it for `fsync` and `fdatasync` there.
+ */
+function syncAfterWrites(direct: SyncFileSystem): SyncFileSystem {
+  const durable = new Set<number>();
+  return {
+    ...direct,
+    open: (path, flags) => {
+      if (flags !== 'r+ds' && flags !== 'wx+ds') return direct.open(path, flags);
+      const fd = direct.open(path, flags === 'r+ds' ? 'r+' : 'wx+');
+      durable.add(fd);
+      return fd;
+    },
+    writev: (fd, buffers, position) => {
+      direct.writev(fd, buffers, position);
+      if (durable.has(fd)) direct.datasync(fd);
+    },
+    close: (fd) => {
+      durable.delete(fd);
+      direct.close(fd);
+    },
+  };
+}
+
+function directFileSystem(): SyncFileSystem {
   return {
     open: (path, flags) => fs.openSync(path, FLAGS[flags], 0o644),
     read: (fd, into, position) => {
