@@ -79,7 +79,8 @@ function tryRootOn(major: string): number {
   try {
     const env = { ...process.env, PATH: `${dirname(nodeOf(major, home))}${delimiter}${process.env.PATH}` };
     const ways = major === '20' && !isShort ? (['tarball', 'git'] as const) : (['tarball'] as const);
-    const failed = ways.filter((from) => !installsAsOne({ folder: join(home, from), env, from })).length;
+    const isOldNode = Number(major) < 22;
+    const failed = ways.filter((from) => !installsAsOne({ folder: join(home, from), env, from, isOldNode })).length;
     console.log(`as one package on Node ${major}: passed ${ways.length - failed}, failed ${failed}`);
     return failed;
   } finally {

@@ -15,13 +15,15 @@ export interface RootInstall {
   readonly env: NodeJS.ProcessEnv;
   /** `git`: npm installs all that the development of this repository needs first, which takes two minutes. */
   readonly from: 'tarball' | 'git';
+  /** The Node on the `PATH` of `env` is too old to import the package. */
+  readonly isOldNode: boolean;
 }
 
-export function installsAsOne({ folder, env, from }: RootInstall): boolean {
+export function installsAsOne({ folder, env, from, isOldNode }: RootInstall): boolean {
   const began = performance.now();
   mkdirSync(folder);
   writeFileSync(join(folder, 'package.json'), '{ "private": true, "type": "module" }');
-  cpSync(join(ROOT, 'test/packed/root/program.mjs'), join(folder, 'program.mjs'));
+  cpSync(join(ROOT, 'test/packed/root'), folder, { recursive: true });
   const promise = `npm install of ${from === 'git' ? 'a git URL' : 'the tarball of npm pack'}, then npx robust-server start`;
   try {
     npmInstall(
@@ -31,16 +33,19 @@ export function installsAsOne({ folder, env, from }: RootInstall): boolean {
       INSTALL_MS,
     );
     // the Node that has come with it
-    const { status, error, stdout, stderr } = spawnSync(join(folder, 'node_modules/node/bin/node'), ['program.mjs'], {
-      ...{ cwd: folder, env, encoding: 'utf8', timeout: 120_000 },
-    });
-    if (status !== 0) throw new Error(`${error?.message ?? status}\n${stdout}${stderr}`);
+    runProgram(join(folder, 'node_modules/node/bin/node'), 'program.mjs', folder, env);
+    if (isOldNode) runProgram('node', 'old-node.mjs', folder, env);
   } catch (error) {
     console.log(`not ok ${promise}\n${error instanceof Error ? error.message : error}`);
     return false;
   }
   console.log(`ok     ${promise} (${Math.round((performance.now() - began) / 1000)} s)`);
   return true;
+}
+
+function runProgram(node: string, file: string, cwd: string, env: NodeJS.ProcessEnv): void {
+  const { status, error, stdout, stderr } = spawnSync(node, [file], { cwd, env, encoding: 'utf8', timeout: 120_000 });
+  if (status !== 0) throw new Error(`${file}: ${error?.message ?? status}\n${stdout}${stderr}`);
 }
 
 /** One of its own, with what lies here: whoever has only the files, or not under his name, can try it too. */

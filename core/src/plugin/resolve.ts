@@ -1,5 +1,6 @@
+import '../node-version.ts';
 import { readFileSync, statSync } from 'node:fs';
-import { createRequire, findPackageJSON } from 'node:module';
+import nodeModule, { createRequire } from 'node:module';
 import { dirname, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { suggest } from '../config/suggest.ts';
@@ -55,7 +56,7 @@ function findPackage(name: string, from: string): string | undefined {
   for (const base of [join(resolve(from), 'package.json'), import.meta.filename]) {
     let manifest: string | undefined;
     try {
-      manifest = findPackageJSON(name, pathToFileURL(base));
+      manifest = nodeModule.findPackageJSON(name, pathToFileURL(base));
     } catch {
       // not there: the next place
     }

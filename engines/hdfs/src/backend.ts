@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { isAbsolute, resolve } from 'node:path';
-import { createSecureContext, getCACertificates } from 'node:tls';
+import tls, { createSecureContext } from 'node:tls';
 import { pathToFileURL } from 'node:url';
 import { type Clock, type Logger, StorageError } from '@robustmq/core';
 import type { Hints, ObjectBackend } from '@robustmq/engine-objects';
@@ -106,7 +106,7 @@ export function tlsOf({ caFile, certFile, keyFile }: HdfsSettings): Tls {
 
 /** What is given takes the place of what Node knows. */
 export function trustedBeside(own: string): string[] {
-  return [...getCACertificates(), own];
+  return [...tls.getCACertificates(), own];
 }
 
 async function authorizeOf(module: string | undefined): Promise<Authorize | undefined> {

@@ -1,4 +1,5 @@
 /** Compression for background work: the slow codecs run in a thread of libuv's pool, so that the event loop goes on meanwhile. */
+import '../../node-version.ts';
 import { promisify } from 'node:util';
 import zlib from 'node:zlib';
 import type { Codec } from '../header.ts';

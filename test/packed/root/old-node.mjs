@@ -1,0 +1,13 @@
+// Run on a Node that is too old: every entry either loads, or says in one sentence which Node it needs.
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { createRequire } from 'node:module';
+
+const SENTENCE = `RobustMQ needs Node 22.18 or newer, but this is Node ${process.versions.node}.`;
+const { exports } = createRequire(import.meta.url)('robustmq/package.json');
+for (const key of Object.keys(exports).filter((each) => each !== './package.json')) {
+  const program = `import 'robustmq${key.slice(1)}';`;
+  // a process each, because a module that has failed once fails the same way for every later entry
+  const { status, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', program], { encoding: 'utf8' });
+  if (status !== 0 || key === '.') assert.ok(stderr.includes(SENTENCE), `${program}\n${stderr}`);
+}
