@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -20,4 +20,23 @@ test.each([
   const env = { PATH: `${dirname(process.execPath)}:${process.env.PATH}`, NODE_OPTIONS: `--require ${pretend}` };
   const { stdout, stderr } = spawnSync(join(root, 'bin/robust-server'), { env, encoding: 'utf8' });
   expect(stdout + stderr).toMatch(said);
+});
+
+test('the launcher finds its files through a chain of symbolic links, without readlink -f', () => {
+  const home = mkdtempSync(join(tmpdir(), 'robust launcher '));
+  onTestFinished(() => rmSync(home, { recursive: true }));
+  const at = (path: string): string => {
+    mkdirSync(dirname(join(home, path)), { recursive: true });
+    return join(home, path);
+  };
+  cpSync(join(ROOT, 'bin'), at('lib/robustmq/bin'), { recursive: true });
+  writeFileSync(at('lib/robustmq/server/src/cli.ts'), 'console.log("runs");');
+  symlinkSync('../robustmq/bin/robust-server', at('lib/.bin/robust-server'));
+  symlinkSync(at('lib/.bin'), at('linked/folder'));
+  symlinkSync(at('linked/folder/robust-server'), at('command'));
+  const readlink = `#!/bin/sh\n[ "$1" != -f ] || exit 1\nPATH='${process.env.PATH}' exec readlink "$@"\n`;
+  writeFileSync(at('stubs/readlink'), readlink, { mode: 0o755 });
+  const env = { PATH: `${at('stubs')}:${dirname(process.execPath)}:${process.env.PATH}` };
+  const { stdout, stderr } = spawnSync(at('command'), { env, encoding: 'utf8' });
+  expect(stdout + stderr).toBe('runs\n');
 });
