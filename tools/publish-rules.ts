@@ -10,8 +10,6 @@ export interface Manifest {
   readonly keywords?: readonly string[];
   readonly license?: string;
   readonly author?: unknown;
-  readonly homepage?: string;
-  readonly bugs?: unknown;
   readonly repository?: { readonly url?: string; readonly directory?: string };
   readonly type?: string;
   readonly engines?: { readonly node?: string };
@@ -44,11 +42,12 @@ function manifestRules(manifest: Manifest): string[] {
     keywords: manifest.keywords?.length,
     license: manifest.license,
     author: manifest.author,
-    homepage: manifest.homepage,
-    bugs: manifest.bugs,
-    'repository.url': manifest.repository?.url,
-    'repository.directory': manifest.repository?.directory,
     'engines.node': manifest.engines?.node,
+    // optional, but complete if present
+    ...(manifest.repository && {
+      'repository.url': manifest.repository.url,
+      'repository.directory': manifest.repository.directory,
+    }),
   };
   for (const [field, value] of Object.entries(needed)) if (!value) broken.push(`package.json has no ${field}`);
   if (manifest.exports !== undefined && manifest.sideEffects === undefined)

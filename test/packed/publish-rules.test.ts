@@ -11,9 +11,6 @@ const MANIFEST: Manifest = {
   keywords: ['x'],
   license: 'Apache-2.0',
   author: 'x',
-  homepage: 'https://example.org',
-  bugs: 'https://example.org',
-  repository: { url: 'git+https://example.org/x.git', directory: 'x' },
   type: 'module',
   engines: { node: '>=22' },
   sideEffects: false,
@@ -53,7 +50,8 @@ test('a package that keeps every rule has nothing said of it', () => expect(brok
 
 describe('a package is held back when', () => {
   test.each<[string, string, Partial<Manifest>, Record<string, string | undefined>]>([
-    ['nobody can tell where it comes from', 'no repository.url', { repository: { directory: 'x' } }, {}],
+    ['it names a repository without a URL', 'no repository.url', { repository: { directory: 'x' } }, {}],
+    ['it does not state which Node it needs', 'no engines.node', { engines: {} }, {}],
     ['it has no keywords', 'no keywords', { keywords: [] }, {}],
     [
       'its entries are sources',
