@@ -9,11 +9,11 @@ export {
 export type { ClusterValues } from './config/cluster-schema.ts';
 export * from './config/config.ts';
 export { Draft, dotted, type Json, type JsonObject, type Path } from './config/draft.ts';
+export { ENV_PREFIX } from './config/env-names.ts';
 export { inferUnits } from './config/infer-units.ts';
 export * from './config/issue.ts';
 export { type LoadConfigOptions, loadConfig } from './config/load.ts';
 export type { MetaValues } from './config/meta-schema.ts';
-export { ENV_PREFIX } from './config/overrides.ts';
 export { type ConfigLine, configLines, configValues } from './config/print.ts';
 export { CONFIG_LIMITS, parseConfig, readConfigFile } from './config/read-file.ts';
 export { CORE_SCHEMA, composeSchema, type PluginSchemas, TOPIC_SETTINGS, topicOverrides } from './config/schema.ts';

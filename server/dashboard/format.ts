@@ -31,7 +31,7 @@ export function time(ms: Maybe): string {
 
 /** As a setting is written. */
 export function exact(unit: 'ms' | 'bytes', value: number): string {
-  if (value === -1) return unit === 'ms' ? 'never' : 'unlimited';
+  if (value === -1 || value === Number.MAX_SAFE_INTEGER) return unit === 'ms' ? 'never' : 'unlimited';
   const [name, per] = (unit === 'ms' ? TIMES : SIZES).find(([, one]) => value > 0 && value % one === 0) ?? ['', 1];
   return `${value / per}${name}`;
 }

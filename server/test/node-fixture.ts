@@ -76,7 +76,7 @@ export async function command(
   options: {
     readonly node?: RunningNode;
     readonly cwd?: string;
-    readonly stdin?: string;
+    readonly stdin?: string | Uint8Array;
     readonly signal?: AbortSignal;
     readonly env?: Io['env'];
   } = {},
@@ -104,7 +104,7 @@ export function withoutProgress(error: string): string {
   return error.replaceAll(/^\d\S* (of \d.*|shards to go)\n/gm, '');
 }
 
-async function* inputOf(text: string): AsyncGenerator<Uint8Array> {
+async function* inputOf(text: string | Uint8Array): AsyncGenerator<Uint8Array> {
   yield Buffer.from(text);
 }
 

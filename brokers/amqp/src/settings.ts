@@ -23,7 +23,12 @@ export const settingsSchema: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   properties: {
-    host: { type: 'string', default: '127.0.0.1', description: 'Address to listen on; 0.0.0.0 for all.' },
+    host: {
+      type: 'string',
+      format: 'bind-host',
+      default: '127.0.0.1',
+      description: 'Address to listen on; 0.0.0.0 for all.',
+    },
     port: { type: 'integer', minimum: 0, maximum: 65_535, default: 5672, description: 'TCP port; 0 for any free one.' },
     listeners: listenersSchema({}),
     virtualHosts: {

@@ -25,7 +25,12 @@ export const settingsSchema: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   properties: {
-    host: { type: 'string', default: '127.0.0.1', description: 'Address to listen on; 0.0.0.0 for all.' },
+    host: {
+      type: 'string',
+      format: 'bind-host',
+      default: '127.0.0.1',
+      description: 'Address to listen on; 0.0.0.0 for all.',
+    },
     port: { type: 'integer', minimum: 0, maximum: 65_535, default: 1883, description: 'TCP port; 0 for any free one.' },
     listeners: listenersSchema({ webSocket: true }),
     maxConnections: {
@@ -92,10 +97,11 @@ export const settingsSchema: JsonSchema = {
     },
     maxSessionExpiryMs: {
       type: 'integer',
+      allowNever: true,
       minimum: 0,
       default: 2_592_000_000,
       description:
-        'How long the session of a client that is away is kept at most: its subscriptions, and what it missed; 0: no session outlives its connection.',
+        'How long the session of a client that is away is kept at most: its subscriptions, and what it missed; 0: no session outlives its connection; never: no limit.',
     },
     maxKeepAliveMs: {
       type: 'integer',
@@ -113,6 +119,7 @@ export const settingsSchema: JsonSchema = {
     },
     catchAll: {
       type: 'string',
+      format: 'topic-name',
       pattern: '^[A-Za-z0-9._-]{1,249}$',
       default: 'mqtt',
       description: 'Topic for MQTT names that no mapping matches and no topic is named after.',
@@ -127,7 +134,12 @@ export const settingsSchema: JsonSchema = {
         required: ['match', 'topic'],
         properties: {
           match: { type: 'string', description: 'A topic filter: sensors/#.' },
-          topic: { type: 'string', pattern: '^[A-Za-z0-9._-]{1,249}$', description: 'Topic for these names.' },
+          topic: {
+            type: 'string',
+            format: 'topic-name',
+            pattern: '^[A-Za-z0-9._-]{1,249}$',
+            description: 'Topic for these names.',
+          },
           shards: { type: 'integer', minimum: 1, description: 'Shards of the topic when it is created by this rule.' },
           template: {
             type: 'string',

@@ -23,6 +23,7 @@ export interface RocketSettings {
 
 const ADVERTISED: JsonSchema = {
   type: 'string',
+  format: 'host-port',
   pattern: '^.+:[0-9]{1,5}$',
   description: 'host:port that clients are told to connect to, when they reach this port by another address.',
 };
@@ -36,7 +37,12 @@ export const settingsSchema: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   properties: {
-    host: { type: 'string', default: '127.0.0.1', description: 'Address to listen on; 0.0.0.0 for all.' },
+    host: {
+      type: 'string',
+      format: 'bind-host',
+      default: '127.0.0.1',
+      description: 'Address to listen on; 0.0.0.0 for all.',
+    },
     port: port('gRPC, for clients of RocketMQ 5', 8081),
     advertised: ADVERTISED,
     listeners: listenersSchema({ advertised: true }),

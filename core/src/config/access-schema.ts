@@ -9,7 +9,12 @@ export const RULE_SCHEMA: JsonSchema = {
   properties: {
     effect: { type: 'string', enum: ['allow', 'deny'], description: 'Deny wins over allow' },
     user: { type: 'string', minLength: 1, description: 'Name of the user; * for everybody' },
-    host: { type: 'string', minLength: 1, default: '*', description: 'Address of the client; * for any' },
+    host: {
+      type: 'string',
+      minLength: 1,
+      default: '*',
+      description: 'IP address of the client, or a network such as 10.0.0.0/8; * for any',
+    },
     operations: {
       type: 'array',
       minItems: 1,
@@ -55,6 +60,7 @@ export const ACCESS_SCHEMA: JsonSchema = {
     },
     auditFile: {
       type: 'string',
+      format: 'output-file',
       minLength: 1,
       description: 'Audit log: logins, refusals, and who created, altered or deleted what, as JSON lines',
     },
@@ -66,6 +72,7 @@ export const ACCESS_SCHEMA: JsonSchema = {
       properties: {
         keys: {
           type: 'string',
+          format: 'jwks-source',
           minLength: 1,
           description: 'URL of a JWKS, or a file with a JWKS or a public key in PEM',
         },
@@ -87,6 +94,7 @@ export const ACCESS_SCHEMA: JsonSchema = {
       properties: {
         url: {
           type: 'string',
+          format: 'http-url',
           pattern: '^https?://',
           secret: true,
           description: 'Its URL; a user and password in it are sent as basic authorization',

@@ -17,7 +17,13 @@ export const CLUSTER_SCHEMA: JsonSchema = {
   default: {},
   description: 'How the nodes of a cluster reach each other; a single node does not listen there',
   properties: {
-    host: { type: 'string', minLength: 1, default: '127.0.0.1', description: 'Address to bind for the other nodes' },
+    host: {
+      type: 'string',
+      format: 'bind-host',
+      minLength: 1,
+      default: '127.0.0.1',
+      description: 'Address to bind for the other nodes',
+    },
     port: {
       type: 'integer',
       minimum: 0,
@@ -27,6 +33,7 @@ export const CLUSTER_SCHEMA: JsonSchema = {
     },
     advertised: {
       type: 'string',
+      format: 'host-port',
       pattern: '^(\\[.+\\]|[^:]+):[0-9]+$',
       description: 'host:port where the other nodes reach this one, if not by host and port',
     },

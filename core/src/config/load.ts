@@ -7,6 +7,7 @@ import { clashes } from './clashes.ts';
 import { clusterIssues } from './cluster-schema.ts';
 import type { Config, ConfiguredBroker, ConfiguredEngine, CoreValues } from './config.ts';
 import { Draft, dotted, isObject, type Json, type Path } from './draft.ts';
+import { suggestVariable, variablesOf } from './env-names.ts';
 import { inferUnits } from './infer-units.ts';
 import { ConfigError, type ConfigIssue, describeIssue, describeOrigin } from './issue.ts';
 import { metaIssues } from './meta-schema.ts';
@@ -14,8 +15,10 @@ import { applyEnv, applyFlag, applySet } from './overrides.ts';
 import { readConfigFile } from './read-file.ts';
 import { CORE_SCHEMA } from './schema.ts';
 import { snapshotIssues, snapshotsOf } from './snapshots.ts';
-import { didYouMean } from './suggest.ts';
+import { didYouMean, suggest } from './suggest.ts';
+import { applyTypes } from './typed-values.ts';
 import { validatePart } from './validate.ts';
+import { expandVariables, isReferenced, printableMessage, withVariableIssues } from './variables.ts';
 
 export interface LoadConfigOptions {
   readonly file?: string | undefined;
@@ -46,16 +49,27 @@ export async function loadConfig(options: LoadConfigOptions): Promise<Config> {
   applyEnv(draft, options.env);
   for (const set of options.sets ?? []) applySet(draft, set);
   if (options.data !== undefined) applyFlag(draft, `--data ${options.data}`, ['data'], options.data);
+  expandVariables(draft, options.env);
   for (const [key, value] of Object.entries(PREDEFINED)) draft.setDefault([key], value);
 
-  const warnings: string[] = [];
-  failOn(check(draft, [], CORE_SCHEMA, warnings));
+  try {
+    return await configOf(draft, file, options);
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+    const [first, ...rest] = withVariableIssues(draft, await withSuggestions(draft, error.issues, options.brokers));
+    throw first === undefined ? error : new ConfigError([first, ...rest]);
+  }
+}
+
+async function configOf(draft: Draft, file: string | undefined, options: LoadConfigOptions): Promise<Config> {
+  const ignored: ConfigIssue[] = [];
+  failOn(check(draft, [], CORE_SCHEMA, ignored));
   // the schema has just said so
   const values = draft.root as unknown as CoreValues;
 
   const from = file === undefined ? options.cwd : dirname(file);
-  const engines = await loadEngines(draft, values, { from, table: options.engines }, warnings);
-  const enabled = await loadBrokers(draft, values, { from, table: options.brokers }, warnings);
+  const engines = await loadEngines(draft, values, { from, table: options.engines }, ignored);
+  const enabled = await loadBrokers(draft, values, { from, table: options.brokers }, ignored);
   const brokers = values.roles.includes('broker') ? enabled : [];
   const { meta, cluster } = values;
   failOn([
@@ -66,6 +80,10 @@ export async function loadConfig(options: LoadConfigOptions): Promise<Config> {
     ...snapshotIssues(draft, values, engines),
   ]);
 
+  typeEngineSettings(draft, values, engines);
+  const warnings = (await withSuggestions(draft, ignored, options.brokers, engines)).map(
+    (issue) => `${describeIssue(issue)} (ignored)`,
+  );
   const dataFrom = draft.exactOrigin(['data']).kind === 'file' ? from : options.cwd;
   return {
     data: resolve(dataFrom, values.data),
@@ -93,6 +111,57 @@ export async function loadConfig(options: LoadConfigOptions): Promise<Config> {
   };
 }
 
+/** An issue with the name of a `ROBUST_` variable gets the variable that was probably meant as its hint. */
+async function withSuggestions(
+  draft: Draft,
+  issues: readonly ConfigIssue[],
+  table: PluginTable,
+  engines: readonly ConfiguredEngine[] = [],
+): Promise<readonly ConfigIssue[]> {
+  if (!issues.some(({ origin }) => origin.kind === 'env')) return issues;
+  const known = variablesOf(CORE_SCHEMA);
+  for (const { name, definition } of engines)
+    known.push(...variablesOf(schemaOf(definition.configSchema, ENGINE_OWN), ['engines', name]));
+  // brokers that are not enabled, too: setting one of their variables enables them
+  for (const name of table.keys()) {
+    const { definition } = await loadBroker(name, { from: '.', table });
+    known.push(...variablesOf(schemaOf(definition.configSchema, BROKER_OWN), ['brokers', name]));
+  }
+  return issues.map((issue) => {
+    const { origin, code, message } = issue;
+    const isAboutName = code === 'CONFIG_UNKNOWN_KEY' || message.startsWith('the name ');
+    if (origin.kind !== 'env') return issue;
+    const meant = isAboutName ? suggestVariable(origin.name, known) : instanceMeant(draft, issue);
+    return meant === undefined ? issue : { ...issue, hint: `Did you mean ${meant}?` };
+  });
+}
+
+/** A variable with a mistyped instance name defines a new engine instance, which then lacks `use`. */
+function instanceMeant(draft: Draft, { code, path }: ConfigIssue): string | undefined {
+  const [, name] = /^engines\.(.+)\.use$/.exec(path) ?? [];
+  if (code !== 'CONFIG_MISSING' || name === undefined) return undefined;
+  const others = Object.keys(draft.get(['engines']) ?? {}).filter((other) => other !== name);
+  const meant = suggest(name, others);
+  return meant === undefined ? undefined : `the instance ${meant}`;
+}
+
+/** The core schema leaves `engineSettings` open, so `replicas: ${N}` gets its type from the schema of the engine. */
+function typeEngineSettings(draft: Draft, values: CoreValues, engines: readonly ConfiguredEngine[]): void {
+  for (const place of topicPlaces(values)) {
+    const engine = draft.get([...place, 'engine']) ?? values.defaults.engine;
+    const schema = engines.find(({ name }) => name === engine)?.definition.segmentConfigSchema;
+    const path: Path = [...place, 'engineSettings'];
+    if (schema !== undefined)
+      applyTypes(schema, draft.get(path) ?? null, (inner, value) => {
+        draft.set([...path, ...inner], value, draft.origin([...path, ...inner]));
+      });
+  }
+}
+
+function topicPlaces(values: CoreValues): Path[] {
+  return [['defaults'], ...values.topics.map((_, i): Path => ['topics', i])];
+}
+
 interface Plugins {
   readonly from: string;
   readonly table: PluginTable;
@@ -102,7 +171,7 @@ async function loadEngines(
   draft: Draft,
   values: CoreValues,
   plugins: Plugins,
-  warnings: string[],
+  ignored: ConfigIssue[],
 ): Promise<ConfiguredEngine[]> {
   const loaded: ConfiguredEngine[] = [];
   const issues: ConfigIssue[] = [];
@@ -111,7 +180,7 @@ async function loadEngines(
     const plugin = await at(draft, ['engines', name, 'use'], () => loadEngine(use, plugins));
     const { definition, source } = plugin;
     refuseNamesakes(loaded, { name, source, definition });
-    const wrong = checkPlugin(draft, ['engines', name], definition, ENGINE_OWN, warnings);
+    const wrong = checkPlugin(draft, ['engines', name], definition, ENGINE_OWN, ignored);
     const config = settingsOf(draft, ['engines', name], ENGINE_OWN);
     issues.push(...(wrong.length > 0 ? wrong : checkByPlugin(draft, ['engines', name], definition, config)));
     loaded.push({ name, use, definition, source, config });
@@ -131,7 +200,8 @@ function checkByPlugin(
     return [];
   } catch (error) {
     if (!(error instanceof RobustError)) throw error;
-    const { message, hint } = error as RobustError;
+    const { hint } = error as RobustError;
+    const message = printableMessage(draft, path, (error as RobustError).message);
     const issue: ConfigIssue = { code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path), message };
     return [hint === undefined ? issue : { ...issue, hint }];
   }
@@ -141,7 +211,7 @@ async function loadBrokers(
   draft: Draft,
   values: CoreValues,
   plugins: Plugins,
-  warnings: string[],
+  ignored: ConfigIssue[],
 ): Promise<ConfiguredBroker[]> {
   const loaded: ConfiguredBroker[] = [];
   const issues: ConfigIssue[] = [];
@@ -150,7 +220,7 @@ async function loadBrokers(
     const plugin = await at(draft, ['brokers', name], () => loadBroker(use, plugins));
     const { definition, source } = plugin;
     refuseNamesakes(loaded, { name, source, definition });
-    const wrong = checkPlugin(draft, ['brokers', name], definition, BROKER_OWN, warnings);
+    const wrong = checkPlugin(draft, ['brokers', name], definition, BROKER_OWN, ignored);
     const config = settingsOf(draft, ['brokers', name], BROKER_OWN);
     issues.push(...(wrong.length > 0 ? wrong : checkByPlugin(draft, ['brokers', name], definition, config)));
     loaded.push({ name, use, definition, source, config });
@@ -168,9 +238,9 @@ function checkPlugin(
   path: Path,
   definition: LoadedPlugin<{ readonly name: string; readonly configSchema: JsonSchema }>['definition'],
   own: Readonly<Record<string, JsonSchema>>,
-  warnings: string[],
+  ignored: ConfigIssue[],
 ): ConfigIssue[] {
-  return check(draft, path, schemaOf(definition.configSchema, own), warnings);
+  return check(draft, path, schemaOf(definition.configSchema, own), ignored);
 }
 
 /** By a plug-in's own: compiled once, however many instances there are and however often the configuration is read. */
@@ -216,13 +286,14 @@ function refuseNamesakes(loaded: readonly Named[], added: Named): void {
 }
 
 /** Runs a check; what an unknown environment variable set is taken out again with a warning. */
-function check(draft: Draft, path: Path, schema: JsonSchema, warnings: string[]): ConfigIssue[] {
+function check(draft: Draft, path: Path, schema: JsonSchema, ignored: ConfigIssue[]): ConfigIssue[] {
   for (let round = 0; ; round++) {
     const issues = validatePart(draft, path, schema);
-    const ignored = issues.filter((issue) => issue.code === 'CONFIG_UNKNOWN_KEY' && issue.origin.kind === 'env');
-    if (ignored.length === 0 || round > 0) return issues;
-    for (const issue of ignored) {
-      warnings.push(`${describeIssue(issue)} (ignored)`);
+    const unknown = issues.filter((issue) => issue.code === 'CONFIG_UNKNOWN_KEY' && issue.origin.kind === 'env');
+    if (unknown.length === 0 || round > 0) return issues;
+    for (const issue of unknown) {
+      // a variable that the file refers to is in use, whatever its name
+      if (!isReferenced(draft, describeOrigin(issue.origin))) ignored.push(issue);
       draft.remove(issue.path.split('.'));
     }
   }
@@ -246,8 +317,7 @@ async function at<T>(draft: Draft, path: Path, run: () => Promise<T>): Promise<T
 
 function unknownEngines(draft: Draft, values: CoreValues): ConfigIssue[] {
   const names = Object.keys(values.engines);
-  const places: Path[] = [['defaults'], ...values.topics.map((_, i): Path => ['topics', i])];
-  const uses = places.flatMap((place): Path[] => [
+  const uses = topicPlaces(values).flatMap((place): Path[] => [
     [...place, 'engine'],
     [...place, 'archive', 'to'],
   ]);

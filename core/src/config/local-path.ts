@@ -24,8 +24,8 @@ const FLAWS: readonly PathFlaw[] = [
   },
   {
     pattern: /\$[({]|(^|[/\\])\$[A-Za-z_]|%[A-Za-z_]+%|\{\{/,
-    message: 'has a variable, which nothing here replaces by its value',
-    hint: 'Write the whole path, or set it by --set or the environment, where a shell replaces variables; rename a folder that is really named so',
+    message: 'has a variable that is not expanded',
+    hint: `Write the whole path, or \${NAME} in the configuration file; rename a folder that is really named so`,
   },
   {
     // `"C:\temp"` has a tab in it

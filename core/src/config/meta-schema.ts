@@ -30,6 +30,7 @@ export const META_SCHEMA: JsonSchema = {
     },
     host: {
       type: 'string',
+      format: 'bind-host',
       minLength: 1,
       default: '127.0.0.1',
       description: 'Of a member: address to bind for the others',
@@ -43,6 +44,7 @@ export const META_SCHEMA: JsonSchema = {
     },
     advertised: {
       type: 'string',
+      format: 'host-port',
       pattern: '^(\\[.+\\]|[^:]+):[0-9]+$',
       description: 'Of a member: host:port where the others reach it, if not by host and port',
     },
@@ -50,7 +52,12 @@ export const META_SCHEMA: JsonSchema = {
       type: 'array',
       default: [],
       maxItems: 16,
-      items: { type: 'string', pattern: '^https?://[^/]+/?$', description: 'http://host:port, or https://host:port' },
+      items: {
+        type: 'string',
+        format: 'http-url',
+        pattern: '^https?://[^/]+/?$',
+        description: 'http://host:port, or https://host:port',
+      },
       description: 'URLs of the members of the etcd',
     },
     prefix: {
@@ -69,14 +76,16 @@ export const META_SCHEMA: JsonSchema = {
       properties: {
         authorities: {
           type: 'string',
+          format: 'pem-file',
           description:
             'PEM file of the authorities that may sign the certificate of the etcd; the usual ones by default',
         },
         certificate: {
           type: 'string',
+          format: 'pem-file',
           description: 'PEM file with the certificate of this node, where the etcd asks for one',
         },
-        key: { type: 'string', description: 'PEM file with its private key' },
+        key: { type: 'string', format: 'pem-file', description: 'PEM file with its private key' },
       },
     },
   },

@@ -2,17 +2,16 @@ import { readFileSync } from 'node:fs';
 import { isAlias, isMap } from 'yaml';
 import { dataOf, parseYaml } from './document.ts';
 import { type Draft, isObject, type Json } from './draft.ts';
+import { ENV_PREFIX, namesSetting, SECRET_FILE } from './env-names.ts';
 import { ConfigError, type Origin } from './issue.ts';
 import { CONFIG_LIMITS } from './read-file.ts';
 import { decodeText, plainText } from './text.ts';
-
-export const ENV_PREFIX = 'ROBUST_';
 
 /** A variable names its setting so: `ROBUST_BROKERS__KAFKA__PORT`; `__` between levels, `_` between the words of a name. */
 export function applyEnv(draft: Draft, env: Readonly<Record<string, string | undefined>>): void {
   for (const name of Object.keys(env).toSorted()) {
     const value = env[name];
-    if (!name.startsWith(ENV_PREFIX) || value === undefined) continue;
+    if (!namesSetting(name) || value === undefined) continue;
     const origin: Origin = { kind: 'env', name };
     const [, setting = name, isFile] = SECRET_FILE.exec(name) ?? [];
     const path: (string | number)[] = [];
@@ -21,9 +20,6 @@ export function applyEnv(draft: Draft, env: Readonly<Record<string, string | und
     else draft.set(path, readSecret(value, origin, path.join('.')), origin);
   }
 }
-
-/** As containers are given secrets: the variable names a file that holds the value. */
-const SECRET_FILE = /^(.*_(?:PASSWORD|KEY|SECRET|SESSION_TOKEN))(_FILE)$/i;
 
 function readSecret(file: string, origin: Origin, path: string): string {
   try {

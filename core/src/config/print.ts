@@ -3,6 +3,7 @@ import type { Config } from './config.ts';
 import { dotted, isObject, type Json, type JsonObject, type Path } from './draft.ts';
 import { describeOrigin } from './issue.ts';
 import { CORE_SCHEMA } from './schema.ts';
+import { printableValue } from './variables.ts';
 
 export interface ConfigLine {
   /** `brokers.kafka.port` */
@@ -17,7 +18,8 @@ const COVER = '********';
 
 /** Every setting in force, with secrets covered. */
 export function configValues({ draft, engines, brokers }: Config): JsonObject {
-  const shown = structuredClone(draft.root);
+  // the root is a map
+  const shown = printableValue(draft, []) as JsonObject;
   cover(shown, CORE_SCHEMA);
   for (const [part, plugins] of Object.entries({ engines, brokers })) {
     const instances = shown[part];

@@ -1,10 +1,11 @@
 import { open, stat } from 'node:fs/promises';
-import { type Document, LineCounter } from 'yaml';
+import { type Document, LineCounter, visit } from 'yaml';
 import { dataOf, parseYaml } from './document.ts';
 import { Draft, dotted, type Path, put } from './draft.ts';
 import { type ConfigCode, ConfigError, type ConfigIssue, type Origin } from './issue.ts';
 import { slipNear, syntaxFlaws } from './syntax.ts';
 import { decodeText, plainText } from './text.ts';
+import { REFERENCE } from './variables.ts';
 
 export const CONFIG_LIMITS = {
   /** Bytes of the file. */
@@ -23,11 +24,10 @@ export async function readConfigFile(file: string, shownAs: string = file): Prom
 export function parseConfig(text: string, file: string): Draft {
   const written = text.replace(/^\uFEFF/, '');
   const plain = plainText(written);
-  const lines = new LineCounter();
+  const { document, lines } = parseWithReferences(plain);
   const fail = (code: ConfigCode, offset: number, path: Path, message: string, hint?: string): never => {
     throw new ConfigError([issue(code, position(lines, file, offset), message, hint, path)]);
   };
-  const document = parseNested(plain, lines);
   if (document === undefined) return fail('CONFIG_TOO_COMPLEX', 0, [], 'the file is nested too deeply');
   const [first, ...rest] = syntaxFlaws([...document.errors, ...document.warnings], plain).map((flaw) =>
     issue(flaw.code, position(lines, file, flaw.offset), flaw.message, flaw.hint),
@@ -52,14 +52,39 @@ export function parseConfig(text: string, file: string): Draft {
   return draft;
 }
 
-/** Undefined when nesting overflows the parser's stack. */
-function parseNested(text: string, lineCounter: LineCounter): Document.Parsed | undefined {
+interface Parsed {
+  /** Undefined when nesting overflows the parser's stack. */
+  readonly document: Document.Parsed | undefined;
+  readonly lines: LineCounter;
+}
+
+/** Unicode noncharacters, which take the place of the braces of a reference during parsing. */
+const [OPEN, CLOSE] = ['\uFDD0', '\uFDD1'];
+
+/** `{ port: ${PORT} }` is not YAML because of the inner braces, but people write it. Valid YAML is never read differently. */
+function parseWithReferences(text: string): Parsed {
+  const asWritten = parseNested(text);
+  if (asWritten.document?.errors.length === 0 || !text.includes('${')) return asWritten;
+  const masked = parseNested(text.replace(REFERENCE, (found) => found.replaceAll('{', OPEN).replaceAll('}', CLOSE)));
+  const restore = (value: string): string => value.replaceAll(OPEN, '{').replaceAll(CLOSE, '}');
+  visit(masked.document ?? null, {
+    Scalar: (_, node) => {
+      if (typeof node.value === 'string') node.value = restore(node.value);
+      if (node.source !== undefined) node.source = restore(node.source);
+    },
+  });
+  return masked;
+}
+
+function parseNested(text: string): Parsed {
+  const lines = new LineCounter();
   try {
-    const document = parseYaml(text, { lineCounter });
+    const document = parseYaml(text, { lineCounter: lines });
     // or the parser turns that into an error of its own
-    return document.errors.some(({ message }) => message.includes('Maximum call stack')) ? undefined : document;
+    const hasOverflowed = document.errors.some(({ message }) => message.includes('Maximum call stack'));
+    return { document: hasOverflowed ? undefined : document, lines };
   } catch (error) {
-    if (error instanceof RangeError) return undefined;
+    if (error instanceof RangeError) return { document: undefined, lines };
     throw error;
   }
 }

@@ -4,6 +4,7 @@ import type { JsonSchema } from '../plugin/schema.ts';
 import { DEFAULT_MESSAGE_BYTES } from '../topics/policy.ts';
 import { ACCESS_SCHEMA } from './access-schema.ts';
 import { CLUSTER_SCHEMA } from './cluster-schema.ts';
+import { FORMATS } from './formats.ts';
 import { inferUnits } from './infer-units.ts';
 import { META_SCHEMA } from './meta-schema.ts';
 import { TLS_SCHEMA } from './tls-schema.ts';
@@ -39,6 +40,8 @@ const duration = (description: string, fallback?: number, minimum = 1): JsonSche
   ...(fallback === undefined ? {} : { default: fallback }),
 });
 
+const orNever = (schema: JsonSchema): JsonSchema => ({ ...schema, allowNever: true });
+
 const size = (description: string, fallback?: number, minimum = 1): JsonSchema => ({
   type: 'integer',
   unit: 'bytes',
@@ -62,10 +65,12 @@ export const TOPIC_SETTINGS: Readonly<Record<string, JsonSchema>> = {
     default: 1,
     description: 'Number of shards (Kafka partitions) of a new topic',
   },
-  retention: section('How long a shard keeps its segments', {
-    ms: duration('Delete a segment this long after its last append; never: keep all', 604_800_000, -1),
-    bytes: size('Delete the oldest segments of a shard that is larger than this', -1, -1),
-  }),
+  retention: orNever(
+    section('How long a shard keeps its segments; never: no limit by age or size', {
+      ms: duration('Delete a segment this long after its last append; never: keep all', 604_800_000, -1),
+      bytes: size('Delete the oldest segments of a shard that is larger than this', -1, -1),
+    }),
+  ),
   segment: section('When a shard rolls to a new segment', {
     bytes: size('Roll the segment at this size', 134_217_728, 1024),
     ms: duration('Roll the segment at this age', 86_400_000),
@@ -76,10 +81,10 @@ export const TOPIC_SETTINGS: Readonly<Record<string, JsonSchema>> = {
     default: 'delete',
     description: 'delete: delete old segments; compact: keep the newest record of each key; compact,delete: both',
   },
-  deleteRetentionMs: duration('How long a compacted topic keeps a tombstone', 86_400_000, 0),
+  deleteRetentionMs: orNever(duration('How long a compacted topic keeps a tombstone; never: keep all', 86_400_000, 0)),
   minCompactionLagMs: duration('Keep each record at least this long before compaction may drop it', 0, 0),
-  maxCompactionLagMs: duration(
-    'Compact once a record has waited this long, however little is new; no limit unless set',
+  maxCompactionLagMs: orNever(
+    duration('Compact once a record has waited this long, however little is new; no limit unless set'),
   ),
   minDirtyRatio: {
     type: 'number',
@@ -129,7 +134,13 @@ export const TOPIC_SETTINGS: Readonly<Record<string, JsonSchema>> = {
       description: 'Engine instance to archive to, such as one on S3; none: no archive',
     },
     after: duration('Archive a segment this long after its last append', 600_000),
-    keepLocal: duration("Keep a copy on the topic's own engine until this long after the last append", 3_600_000, 0),
+    keepLocal: orNever(
+      duration(
+        "Delete the copy on the topic's own engine this long after the last append; never: only by retention",
+        3_600_000,
+        0,
+      ),
+    ),
   }),
 };
 
@@ -173,6 +184,7 @@ export const CORE_SCHEMA: JsonSchema = {
     data: {
       type: 'string',
       localPath: true,
+      format: 'directory',
       minLength: 1,
       default: './data',
       description: 'Data directory; a relative path in a file starts from the folder of the file',
@@ -245,6 +257,7 @@ export const CORE_SCHEMA: JsonSchema = {
     later: section('Delayed messages', {
       topic: {
         type: 'string',
+        format: 'topic-name',
         pattern: '^[A-Za-z0-9._-]{1,249}$',
         description: 'Topic to which Kafka producers send delayed messages; none unless set',
       },
@@ -257,7 +270,7 @@ export const CORE_SCHEMA: JsonSchema = {
       },
     }),
     admin: section('Admin HTTP: health, metrics, topics', {
-      host: { type: 'string', minLength: 1, default: '127.0.0.1', description: 'Address to bind' },
+      host: { type: 'string', format: 'bind-host', minLength: 1, default: '127.0.0.1', description: 'Address to bind' },
       port: port(9644, 'the Admin HTTP'),
       tls: TLS_SCHEMA,
     }),
@@ -289,6 +302,7 @@ export const CORE_SCHEMA: JsonSchema = {
       dir: {
         type: 'string',
         localPath: true,
+        format: 'directory',
         minLength: 1,
         description: 'A directory; a relative path in a file starts from the folder of the file',
       },
@@ -382,9 +396,14 @@ function editorForm(schema: JsonSchema): JsonSchema {
       Object.entries(value)
         // below `properties` it would be a setting of that name, and no boolean
         .filter(([key, inner]) => inner !== true || (key !== 'localPath' && key !== 'secret'))
+        .filter(([key, inner]) => key !== 'format' || !FORMATS.has(inner))
         .map(([key, inner]) => [key, walk(inner)]),
     );
+    const allowsNever = entries.allowNever === true;
+    if (allowsNever) delete entries.allowNever;
     const { unit, minimum, maximum, type, ...rest } = entries;
+    if (allowsNever && type === 'object')
+      return { ...entries, type: ['object', 'string'], pattern: '^(never|unlimited)$' };
     if (unit !== 'ms' && unit !== 'bytes') return entries;
     const number = {
       type,

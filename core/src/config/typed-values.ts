@@ -57,7 +57,10 @@ function walk(job: Walk, schema: unknown, data: Json, place: Place): void {
 }
 
 /** Undefined when the data is to stay as it is. */
-function typedValue({ type, unit, enum: choices }: JsonSchema, data: Json, certain: boolean): Json | undefined {
+function typedValue(schema: JsonSchema, data: Json, certain: boolean): Json | undefined {
+  const { type, unit, enum: choices } = schema;
+  if (schema.allowNever === true && (typeof data === 'string' ? parseUnit('ms', data) : data) === -1)
+    return neverOf(schema);
   if (typeof data === 'string' && typeof unit === 'string') return parseUnit(unit === 'bytes' ? 'bytes' : 'ms', data);
   if (!certain) return undefined;
   const choice = Array.isArray(choices) ? choiceOf(choices, data) : undefined;
@@ -69,6 +72,15 @@ function typedValue({ type, unit, enum: choices }: JsonSchema, data: Json, certa
   if (!types.includes('boolean')) return undefined;
   if (/^(true|yes|on)$/i.test(text)) return true;
   return /^(false|no|off)$/i.test(text) ? false : undefined;
+}
+
+/**
+ * What `never` means where a schema has `allowNever`. A duration becomes the largest one, as in Kafka, so that no code that
+ * compares or stores it needs a special case. A section becomes -1 for each of its limits.
+ */
+function neverOf({ properties }: JsonSchema): Json {
+  if (!isRecord(properties)) return Number.MAX_SAFE_INTEGER;
+  return Object.fromEntries(Object.keys(properties).map((name) => [name, -1]));
 }
 
 /** In any letter case; of a list with commas, in any order and as a list of YAML too. */

@@ -38,7 +38,7 @@ const SIZE = `(${AMOUNT}) *(${SIZES.map(anyCase).join('|')})`;
 /** What may stand where a unit is asked for, as a regular expression an editor understands. */
 export const UNIT_PATTERNS: Readonly<Record<Unit, string>> = {
   ms: `^ *(${WHOLE}|${anyCase('never|unlimited')}|${DURATION}( *${DURATION})*) *$`,
-  bytes: `^ *(${WHOLE}|${anyCase('unlimited')}|${SIZE}) *$`,
+  bytes: `^ *(${WHOLE}|${anyCase('never|unlimited')}|${SIZE}) *$`,
 };
 
 export const UNIT_EXAMPLES: Readonly<Record<Unit, string>> = {
@@ -86,7 +86,7 @@ export function twoMeanings(text: string, unit?: Unit): string | undefined {
 
 /** The shortest exact form, for messages and `config print`: 5400000 is `1h30m`, 134217728 is `128MiB`. */
 export function formatUnit(unit: Unit, value: number): string {
-  if (value === -1) return unit === 'ms' ? 'never' : 'unlimited';
+  if (value === -1 || value === Number.MAX_SAFE_INTEGER) return unit === 'ms' ? 'never' : 'unlimited';
   if (value === 0 || !Number.isSafeInteger(value) || value < 0) return String(value);
   return unit === 'ms' ? formatDuration(value) : formatSize(value);
 }

@@ -1,17 +1,39 @@
-/** What a configuration asks for and no topic can get: `check` refuses it, a start goes on and warns. */
+/** Values that match their schema and still cannot work: `check` fails on them, and `start` warns and continues. */
 import { RobustError } from '../errors.ts';
 import { checkPolicyPart, type Holders } from '../topics/check-policy.ts';
 import { globMatches } from '../topics/settings.ts';
 import type { Config } from './config.ts';
 import { dotted, type Path } from './draft.ts';
+import { formatIssues } from './formats.ts';
 import type { ConfigIssue } from './issue.ts';
+import { CORE_SCHEMA } from './schema.ts';
+import { withVariableIssues } from './variables.ts';
 
-export function unusable({ draft, engines, policy }: Pick<Config, 'draft' | 'engines' | 'policy'>): ConfigIssue[] {
+export function unusable(
+  config: Pick<Config, 'draft' | 'engines' | 'policy'> & Partial<Pick<Config, 'brokers' | 'data' | 'snapshots'>>,
+): ConfigIssue[] {
+  const { draft, engines, brokers = [] } = config;
+  const resolved = { data: config.data, 'snapshots.dir': config.snapshots?.dir };
+  return withVariableIssues(draft, [
+    ...formatIssues(draft, [], CORE_SCHEMA, resolved),
+    ...Object.entries({ engines, brokers }).flatMap(([section, plugins]) =>
+      plugins.flatMap(({ name, definition }) =>
+        formatIssues(draft, [section, name], definition.configSchema, resolved),
+      ),
+    ),
+    ...topicRuleIssues(config),
+  ]);
+}
+
+function topicRuleIssues({ draft, engines, policy }: Pick<Config, 'draft' | 'engines' | 'policy'>): ConfigIssue[] {
   const holders: Holders = new Map(
     engines.map(({ name, definition }) => [name, { name, definition, capabilities: definition.capabilities }]),
   );
   const issue = (path: Path, message: string, hint?: string): ConfigIssue => ({
-    ...{ code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path), message },
+    code: 'CONFIG_VALUE',
+    origin: draft.origin(path),
+    path: dotted(path),
+    message,
     ...(hint === undefined ? {} : { hint }),
   });
   const held = (path: Path, overrides: Parameters<typeof checkPolicyPart>[0]): ConfigIssue[] => {

@@ -8,6 +8,7 @@ import { mismatchHint, strayHint } from './mismatch.ts';
 import { didYouMean, suggest } from './suggest.ts';
 import { applyTypes } from './typed-values.ts';
 import { formatUnit, UNIT_EXAMPLES, type Unit } from './units.ts';
+import { printableValue } from './variables.ts';
 
 /**
  * Checks the part of a draft at `path` against a schema: texts become what they mean, defaults are filled in, and each thing
@@ -22,7 +23,8 @@ export function validatePart(draft: Draft, path: Path, schema: JsonSchema): Conf
     const parent = draft.get(at.slice(0, -1));
     const key = at.at(-1);
     // in place: the draft keeps where the text stood
-    if (Array.isArray(parent)) parent[Number(key)] = value;
+    if (isObject(value)) draft.set(at, value, draft.origin(at));
+    else if (Array.isArray(parent)) parent[Number(key)] = value;
     else if (isObject(parent) && key !== undefined) parent[String(key)] = value;
   });
   if (validate(part)) return [];
@@ -87,6 +89,7 @@ function createAjv(): Ajv {
     logger: false,
   });
   ajv.addKeyword({ keyword: 'unit', schemaType: 'string' });
+  ajv.addKeyword({ keyword: 'allowNever', schemaType: 'boolean' });
   ajv.addKeyword({ keyword: 'secret', schemaType: 'boolean' });
   ajv.addKeyword({
     keyword: 'localPath',
@@ -112,7 +115,8 @@ function mostTelling(errors: readonly ErrorObject[]): ErrorObject[] {
 }
 
 function toIssue(draft: Draft, base: Path, error: ErrorObject): ConfigIssue {
-  const { code, path, message, hint } = describe(error);
+  const data = printableValue(draft, [...base, ...parsePointer(error.instancePath)]);
+  const { code, path, message, hint } = describe(error, data);
   const at = [...base, ...path];
   const origin =
     code === 'CONFIG_UNKNOWN_KEY' || error.keyword === 'propertyNames' ? draft.keyOrigin(at) : draft.origin(at);
@@ -126,12 +130,13 @@ interface Described {
   readonly hint: string | undefined;
 }
 
-function describe(error: ErrorObject): Described {
+/** `printable` is what the message may quote of the value. */
+function describe(error: ErrorObject, printable: unknown = error.data): Described {
   const path = parsePointer(error.instancePath);
   const schema: Record<string, unknown> = isRecord(error.parentSchema) ? error.parentSchema : {};
   const unit = schema.unit === 'ms' || schema.unit === 'bytes' ? schema.unit : undefined;
   const params: Record<string, unknown> = error.params;
-  const given = schema.secret === true ? 'the value' : show(error.data);
+  const given = schema.secret === true ? 'the value' : show(printable);
   switch (error.keyword) {
     case 'additionalProperties': {
       const key = String(params.additionalProperty);
@@ -158,7 +163,7 @@ function describe(error: ErrorObject): Described {
         code: 'CONFIG_TYPE',
         path,
         message: `${given} is not ${unit === undefined ? typeName(params.type) : UNIT_EXAMPLES[unit]}`,
-        hint: mismatchHint(error.data, { type: params.type, unit, properties: schema.properties }),
+        hint: mismatchHint(printable, { type: params.type, unit, properties: schema.properties }),
       };
     case 'enum': {
       const allowed = Array.isArray(params.allowedValues)
@@ -173,7 +178,8 @@ function describe(error: ErrorObject): Described {
     }
     case 'localPath': {
       const { message = '', hint } = pathFlaw(String(error.data)) ?? {};
-      return { code: 'CONFIG_VALUE', path, message: `${given} ${message}`, hint };
+      const shownHint = hint?.replace(String(error.data), () => String(printable));
+      return { code: 'CONFIG_VALUE', path, message: `${given} ${message}`, hint: shownHint };
     }
     case 'minimum':
     case 'exclusiveMinimum':

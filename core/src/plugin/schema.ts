@@ -1,7 +1,8 @@
 /**
- * A JSON Schema, draft-07. Kept open on purpose: ajv judges it. Two keywords are this project's own: `unit: 'ms'` or `unit: 'bytes'`
+ * A JSON Schema, draft-07. Kept open on purpose: ajv judges it. These keywords are this project's own: `unit: 'ms'` or `unit: 'bytes'`
  * beside `type: 'integer'` lets people write `10m` or `128MiB`, and the plug-in gets the number; `localPath: true` beside `type: 'string'` refuses
- * what only a shell understands, such as `~`.
+ * what only a shell understands, such as `~`; `allowNever: true` beside a duration turns `never` into `Number.MAX_SAFE_INTEGER`.
+ * A `format` such as `bind-host`, `host-port`, `http-url` or `input-file` makes `check` fail, and `start` warn, on a value that cannot work.
  */
 export interface JsonSchema {
   readonly [keyword: string]: unknown;

@@ -99,8 +99,8 @@ test('--set reaches into lists and takes whole maps and lists', async () => {
 test('an environment variable that is no setting is ignored with a warning', async () => {
   const config = await load({ env: { ROBUST_ADMIN__PROT: '1', ROBUST_BROKERS__KAFKA__PROT: '2' } });
   expect(config.warnings).toEqual([
-    'ROBUST_ADMIN__PROT: admin.prot: there is no such setting. Did you mean port? (ignored)',
-    'ROBUST_BROKERS__KAFKA__PROT: brokers.kafka.prot: there is no such setting. Did you mean port? (ignored)',
+    'ROBUST_ADMIN__PROT: admin.prot: there is no such setting. Did you mean ROBUST_ADMIN__PORT? (ignored)',
+    'ROBUST_BROKERS__KAFKA__PROT: brokers.kafka.prot: there is no such setting. Did you mean ROBUST_BROKERS__KAFKA__PORT? (ignored)',
   ]);
   expect(config.admin.port).toBe(9644);
 });

@@ -47,7 +47,7 @@ export const SETTINGS_SCHEMA: JsonSchema = {
       type: 'array',
       minItems: 1,
       maxItems: 8,
-      items: { type: 'string', minLength: 1 },
+      items: { type: 'string', format: 'http-url', minLength: 1 },
       description:
         'Addresses of WebHDFS: all NameNodes of the cluster, such as http://nn1:9870; or a gateway with its path, such as https://knox:8443/gateway/default/webhdfs/v1',
     },
@@ -60,9 +60,12 @@ export const SETTINGS_SCHEMA: JsonSchema = {
     },
     user: text('Sent as user.name, where the cluster does not authenticate users'),
     delegationToken: { ...text('A delegation token, in place of user'), secret: true },
-    delegationTokenFile: text(
-      'A file with a delegation token in one line of text: read at the start, again when it changes, and when the cluster refuses the token',
-    ),
+    delegationTokenFile: {
+      ...text(
+        'A file with a delegation token in one line of text: read at the start, again when it changes, and when the cluster refuses the token',
+      ),
+      format: 'input-file',
+    },
     authorize: {
       ...text(
         'A module (path, or name of a package) whose default export is called with {method, url} before each request and gives its headers: for SPNEGO and the like',

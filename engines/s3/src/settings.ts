@@ -30,8 +30,17 @@ export const SETTINGS_SCHEMA: JsonSchema = {
       maxLength: 63,
       description: 'The bucket; it can be shared with others',
     },
-    endpoint: text('URL of the store, such as http://127.0.0.1:9000 for MinIO; without one: AWS, by region'),
-    region: { type: 'string', minLength: 1, default: 'us-east-1', description: 'Region of the bucket' },
+    endpoint: {
+      ...text('URL of the store, such as http://127.0.0.1:9000 for MinIO; without one: AWS, by region'),
+      format: 'http-url',
+    },
+    region: {
+      type: 'string',
+      format: 'region',
+      minLength: 1,
+      default: 'us-east-1',
+      description: 'Region of the bucket',
+    },
     pathStyle: {
       type: 'boolean',
       description: 'The bucket stands in the path, not in the host name; true by default with an endpoint',

@@ -36,6 +36,7 @@ export const STORE_DEFAULTS: SegmentStoreSettings = {
 export const STORE_PROPERTIES: Readonly<Record<string, JsonSchema>> = {
   dir: {
     type: 'string',
+    format: 'directory',
     minLength: 1,
     description: 'Directory of this instance; by default one in the data directory of the node',
   },

@@ -82,8 +82,10 @@ function strongestRole(names: readonly unknown[]): Role | undefined {
 
 /** A URL whose keys are fetched again when there are new ones; a file with a set of keys (JWKS) or one public key or certificate (PEM). */
 async function keysOf(from: string, jose: Jose): Promise<JWTVerifyGetKey> {
-  if (/^https?:\/\//.test(from)) return jose.createRemoteJWKSet(new URL(from));
   try {
+    if (/^https?:\/\//.test(from)) return jose.createRemoteJWKSet(new URL(from));
+    // the error of a missing file would quote the key
+    if (/^\s*(-----BEGIN|\{\s*")/.test(from)) throw new Error('the value is a key, not the path of a file');
     const text = await readFile(from, 'utf8');
     if (text.trimStart().startsWith('{')) return jose.createLocalJWKSet(JSON.parse(text));
     // JSON's parser would quote the file, which may be a shared secret

@@ -1,4 +1,4 @@
-import { type Access, type Rule, rulesOf, type UserChange, userUnknown } from '@robustmq/broker-common';
+import { type Access, checkRule, type Rule, rulesOf, type UserChange, userUnknown } from '@robustmq/broker-common';
 import type { Operation, Quota, Resource } from '@robustmq/core';
 import { RULE_SCHEMA, type RuleValues, validateData } from '@robustmq/core/config';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
@@ -58,6 +58,8 @@ export function accessRoutes(app: FastifyInstance, { access }: AdminContext): vo
   app.post(RULES, async (request, reply) => {
     const rules = rulesIn(request.body);
     allow(request, 'alter', withBody(request));
+    // all operations of the request are added, or none
+    for (const rule of rules) checkRule(rule);
     for (const rule of rules) await access.addRule(rule);
     return reply.code(204).send();
   });

@@ -87,7 +87,7 @@ export function toJson(record: StoredRecord, shard: number): RecordJson {
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-function jsonOf(name: 'key' | 'value', bytes: Uint8Array | null): Record<string, string | null> {
+export function jsonOf(name: 'key' | 'value', bytes: Uint8Array | null): Record<string, string | null> {
   if (bytes === null) return { [name]: null };
   try {
     return { [name]: utf8.decode(bytes) };

@@ -8,7 +8,7 @@ import {
   type RuleOperation,
 } from '@robustmq/core';
 import { filterCovers, filtersMeet, topicFilterProblem } from '../topics/names.ts';
-import { canonicalHost } from './canonical-host.ts';
+import { type HostMatcher, hostMatcher, isHostPattern } from './host-pattern.ts';
 
 export type Rule = AccessRule;
 
@@ -20,14 +20,28 @@ export function rulesOf({
   return operations.map((operation) => ({ ...rule, operation }));
 }
 
-/** @throws RULE_INVALID */
-export function checkRule({ resource, name }: Rule): void {
+/** Refuses a rule that can never match. @throws RULE_INVALID */
+export function checkRule({ effect, host, operation, resource, name }: Rule): void {
   const fail = (what: string, hint: string): RobustError => new RobustError('RULE_INVALID', what, { hint });
+  if (!isHostPattern(host))
+    throw fail(
+      `the host ${JSON.stringify(host)} matches no client`,
+      'Use an IP address, a network such as 10.0.0.0/8 or fd00::/8, or *; host names are not resolved',
+    );
+  if (operation === 'connect' && resource !== 'cluster')
+    throw fail(`connect is not an operation on a ${resource}`, 'Use the resource cluster');
   if (resource === 'cluster') {
     if (name === '') return;
     throw fail('a rule about the cluster has no name', 'Leave the name out');
   }
   if (name === '') throw fail(`a rule about a ${resource} needs a name`, 'Use * for all');
+  // a deny rule for a topic also applies to MQTT names, as a filter
+  const isMqttFilter = effect === 'deny' && /[/#+]/.test(name) && topicFilterProblem(name) === undefined;
+  if (resource === 'topic' && !/^[A-Za-z0-9._-]*\*?$/.test(name) && !isMqttFilter)
+    throw fail(
+      `${JSON.stringify(name)} matches no topic`,
+      'Topic names have letters, digits, ".", "_" and "-", and * may only end a name; for MQTT names use mqtt-topic',
+    );
   const problem = resource === 'mqtt-topic' ? topicFilterProblem(name) : undefined;
   if (problem !== undefined) throw fail(`the filter ${name} ${problem}`, 'Use a topic filter such as devices/%c/#');
 }
@@ -53,12 +67,12 @@ const LETS_DESCRIBE: ReadonlySet<Rule['operation']> = new Set(['read', 'write', 
 
 /** Rules by user. What denies wins, then what allows, then the role. */
 export class RuleBook {
-  readonly #byUser = new Map<string, { readonly rule: Rule; readonly host: string }[]>();
+  readonly #byUser = new Map<string, { readonly rule: Rule; readonly matchesHost: HostMatcher }[]>();
 
   constructor(rules: Iterable<Rule>) {
     for (const rule of rules) {
       const known = this.#byUser.get(rule.user);
-      const entry = { rule, host: canonicalHost(rule.host) };
+      const entry = { rule, matchesHost: hostMatcher(rule.host) };
       if (known === undefined) this.#byUser.set(rule.user, [entry]);
       else known.push(entry);
     }
@@ -68,8 +82,8 @@ export class RuleBook {
     if (role === 'admin') return ALLOWED;
     let allowing: Rule | undefined;
     for (const user of [principal.name, '*'])
-      for (const { rule, host } of this.#byUser.get(user) ?? []) {
-        if (host !== '*' && host !== principal.host && rule.host !== principal.host) continue;
+      for (const { rule, matchesHost } of this.#byUser.get(user) ?? []) {
+        if (!matchesHost(principal.host)) continue;
         if (rule.effect === 'deny') {
           if (isDenied(rule, principal, operation, resource)) return { allowed: false, rule };
         } else if (allowing === undefined && isAllowed(rule, principal, operation, resource)) allowing = rule;

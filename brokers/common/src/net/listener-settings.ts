@@ -17,7 +17,12 @@ export interface ListenerSettings {
 const PORT: JsonSchema = { type: 'integer', minimum: 0, maximum: 65_535, description: 'TCP port; 0 for any free one.' };
 
 const COMMON: Readonly<Record<string, JsonSchema>> = {
-  host: { type: 'string', default: '127.0.0.1', description: 'Address to listen on; 0.0.0.0 for all.' },
+  host: {
+    type: 'string',
+    format: 'bind-host',
+    default: '127.0.0.1',
+    description: 'Address to listen on; 0.0.0.0 for all.',
+  },
   port: PORT,
   tls: TLS_SCHEMA,
   proxyProtocol: {
@@ -45,6 +50,7 @@ const COMMON: Readonly<Record<string, JsonSchema>> = {
 
 const ADVERTISED: JsonSchema = {
   type: 'string',
+  format: 'host-port',
   pattern: '^.+:[0-9]{1,5}$',
   description: 'host:port that clients are told to connect to, when they reach this listener by another address.',
 };

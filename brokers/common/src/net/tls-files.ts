@@ -13,6 +13,8 @@ export function readTlsFiles(settings: TlsValues, setting: string): SecureContex
   const read = (name: keyof TlsValues): Buffer | undefined => {
     const path = settings[name];
     if (path === undefined) return undefined;
+    // the error of a missing file would quote the key
+    if (path.includes('-----BEGIN')) throw invalid(`${setting}.${name}: the value is PEM text, not the path of a file`);
     try {
       return readFileSync(path);
     } catch (cause) {

@@ -8,7 +8,7 @@ import { ADMIN_FLAG, answer, type Call, type Flag, JSON_FLAG, type Verb } from '
 const A_RULE = { operands: 'allow|deny USER OPERATIONS RESOURCE [NAME]', minOperands: 4, maxOperands: 5 } as const;
 
 const HOST_FLAG: Readonly<Record<string, Flag>> = {
-  host: { value: 'ADDRESS', help: 'Only for clients of this address' },
+  host: { value: 'ADDRESS', help: 'IP address of the client; in a rule also a network such as 10.0.0.0/8' },
 };
 
 const NOTES = [

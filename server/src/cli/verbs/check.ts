@@ -1,5 +1,5 @@
 import { RobustError, silentLogger } from '@robustmq/core';
-import { type Config, ConfigError, type ConfigIssue, unusable } from '@robustmq/core/config';
+import { type Config, ConfigError, type ConfigIssue } from '@robustmq/core/config';
 import { configure } from '../configure.ts';
 import { CONFIG_FLAGS, EXIT, JSON_FLAG, type Verb } from '../verb.ts';
 
@@ -10,7 +10,8 @@ export const check: Verb = {
   async run(call) {
     const { io, flags } = call;
     const config = await configure(call);
-    const [first, ...rest] = [...unusable(config), ...(await unusableFiles(config))];
+    const issues = (await import('../../node/config-issues.ts')).configIssues(config);
+    const [first, ...rest] = [...issues, ...(await unusableFiles(config, issues))];
     if (first !== undefined) throw new ConfigError([first, ...rest]);
     for (const warning of config.warnings) io.error(`warning: ${warning}\n`);
     const engines = config.engines.map(({ name, use, source }) => ({ name, use, source }));
@@ -26,9 +27,13 @@ export const check: Verb = {
 };
 
 /** Keys and certificates that the node itself reads at its start; brokers have checked those of their listeners. */
-async function unusableFiles({ access, admin, cluster, draft }: Config): Promise<ConfigIssue[]> {
+async function unusableFiles(
+  { access, admin, cluster, draft }: Config,
+  reported: readonly ConfigIssue[],
+): Promise<ConfigIssue[]> {
   const issues: ConfigIssue[] = [];
   const attempt = async (path: string, read: () => Promise<unknown>): Promise<void> => {
+    if (reported.some((issue) => issue.path.startsWith(path))) return;
     try {
       await read();
     } catch (error) {

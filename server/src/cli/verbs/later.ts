@@ -4,7 +4,7 @@ import { AdminClient } from '../admin-client.ts';
 import { usage } from '../parse.ts';
 import { printable, table } from '../table.ts';
 import { ADMIN_FLAG, answer, EXIT, JSON_FLAG, type Verb } from '../verb.ts';
-import { lineGroups, recordOf } from './pub.ts';
+import { recordGroups } from './pub.ts';
 
 const PAGE = 1000;
 const SHOWN_CHARACTERS = 40;
@@ -24,19 +24,19 @@ export const laterAdd: Verb = {
     key: { short: 'k', value: 'KEY', help: 'Key of the record' },
     header: { value: 'NAME=VALUE', repeatable: true, help: 'A header; may be repeated' },
     shard: { value: 'N', help: 'Shard; without it the key chooses, as with Kafka clients' },
+    whole: { help: 'All of standard input is one record, line ends included' },
     json: JSON_FLAG,
   },
   notes: ['Without VALUE each line of standard input is one record.'],
   async run(call) {
     const { flags, io } = call;
-    const [topic = '', value] = call.operands;
+    const [topic = ''] = call.operands;
     const [delay, at, cron, timeZone] = ['delay', 'at', 'cron', 'time-zone'].map((flag) => flags.get(flag));
     if ([delay, at, cron].filter((text) => text !== undefined).length !== 1)
       throw usage(laterAdd, 'later add needs one of --delay, --at and --cron');
     const client = new AdminClient(call);
-    const template = recordOf(laterAdd, call);
-    for await (const values of value === undefined ? lineGroups(io.stdin) : [[value]]) {
-      const body = { delay, at, cron, timeZone, records: values.map((each) => ({ ...template, value: each })) };
+    for await (const records of recordGroups(laterAdd, call)) {
+      const body = { delay, at, cron, timeZone, records };
       for (const one of (await client.json<ScheduledJson>('POST', pathOf(topic), body)).scheduled)
         io.out(flags.has('json') ? `${JSON.stringify(one)}\n` : `Scheduled ${one.id} for ${timeText(one.dueAt)}.\n`);
     }

@@ -118,7 +118,7 @@ function subjectPath({ operands: [subject = ''] }: Call): string {
 }
 
 async function schemaOf({ operands: [, file = ''], flags, io }: Call): Promise<SchemaJson> {
-  const named = flags.get('type')?.toUpperCase() ?? TYPE_OF_EXTENSION[extname(file)];
+  const named = flags.get('type')?.toUpperCase() ?? TYPE_OF_EXTENSION[extname(file).toLowerCase()];
   const schemaType = SCHEMA_TYPES.find((type) => type === named);
   if (schemaType === undefined) throw usage(schemaAdd, 'schema add needs --type avro, json or protobuf');
   const references = flags.all('reference').map(referenceOf);

@@ -1,5 +1,4 @@
 import { resolve } from 'node:path';
-import { describeIssue, unusable } from '@robustmq/core/config';
 import type { Beginning } from '@robustmq/meta';
 import { configure } from '../configure.ts';
 import { usage } from '../parse.ts';
@@ -33,6 +32,7 @@ export const start: Verb = {
       { startUpJson, startUpText },
       { settleMemory },
       { wideBindWarnings },
+      { configWarnings },
     ] = await Promise.all([
       import('../../node/node.ts'),
       import('../../node/logger.ts'),
@@ -40,9 +40,10 @@ export const start: Verb = {
       import('../../node/start-up-message.ts'),
       import('../../node/settle-memory.ts'),
       import('../../node/wide-bind.ts'),
+      import('../../node/config-issues.ts'),
     ]);
     const logger = createLogger(config.log);
-    for (const warning of [...config.warnings, ...unusable(config).map(describeIssue)]) logger.warn({}, warning);
+    for (const warning of configWarnings(config)) logger.warn({}, warning);
     const guard = guardProcess(logger);
     const node = await startNode(config, { logger, signal: io.signal, begin });
     guard.watch(node);
@@ -54,6 +55,7 @@ export const start: Verb = {
         .then((now) => {
           const waiting = node.reload(now);
           logger.setLevel(now.log.level);
+          for (const warning of configWarnings(now)) logger.warn({}, warning);
           logger.info(
             { file: now.file ?? 'none' },
             'read the configuration again: topic rules, defaults and log level',

@@ -42,7 +42,7 @@ const SETTING_FLAGS: Readonly<Record<string, Flag & { readonly path: readonly st
   },
   'keep-local': {
     value: 'TIME',
-    help: "Keep a copy on the topic's own engine this long, such as 1h",
+    help: "Keep a copy on the topic's own engine this long, such as 1h; never: as long as the retention",
     path: ['archive', 'keepLocal'],
   },
   'dead-letter-topic': {

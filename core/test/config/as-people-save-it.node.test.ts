@@ -135,8 +135,7 @@ test.each<readonly [string, Given, string]>([
 test.each([
   ['~/robust', 'begins with ~'],
   ['$HOME/robust', 'has a variable'],
-  // biome-ignore lint/suspicious/noTemplateCurlyInString: as it stands in a file
-  ['/srv/${HOSTNAME}', 'has a variable'],
+  ['/srv/$(hostname)', 'has a variable'],
   ['%APPDATA%/robust', 'has a variable'],
   ['s3://bucket/robust', 'is a URL, not a path'],
 ])('%s never becomes a folder of that name', async (path, message) => {

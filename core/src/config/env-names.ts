@@ -1,0 +1,45 @@
+/** The names of `ROBUST_` variables: which are not settings, and which one a mistyped name meant. */
+import type { JsonSchema } from '../plugin/schema.ts';
+import { isObject } from './draft.ts';
+import { suggest } from './suggest.ts';
+
+export const ENV_PREFIX = 'ROBUST_';
+
+const COMMAND_LINE_VARIABLES: readonly string[] = ['ROBUST_ADMIN_URL', 'ROBUST_USER', 'ROBUST_PASSWORD'];
+/** Of the launcher, and of this project's tests, benchmarks and tools. */
+const TOOL_VARIABLE = /^ROBUST_(SERVER_COMMAND|CACHE|PICTURES|MINIO_IMAGE|(BENCH|CONFORMANCE|TEST)_.+)$/;
+
+export function namesSetting(name: string): boolean {
+  return name.startsWith(ENV_PREFIX) && !COMMAND_LINE_VARIABLES.includes(name) && !TOOL_VARIABLE.test(name);
+}
+
+/** The variables of all settings in a schema whose place is `path`. */
+export function variablesOf(schema: unknown, path: readonly string[] = []): string[] {
+  // `properties` of a schema that ajv has compiled
+  const { properties, secret } = schema as JsonSchema;
+  if (isObject(properties))
+    return Object.entries(properties).flatMap(([key, inner]) => variablesOf(inner, [...path, key]));
+  const levels = path.map((key) => key.replace(/(?<=[a-z0-9])(?=[A-Z])|-/g, '_').toUpperCase());
+  const name = ENV_PREFIX + levels.join('__');
+  return secret === true && SECRET_FILE.test(`${name}_FILE`) ? [name, `${name}_FILE`] : [name];
+}
+
+/** As containers are given secrets: the variable names a file that holds the value. */
+export const SECRET_FILE: RegExp = /^(.*_(?:PASSWORD|KEY|SECRET|SESSION_TOKEN))(_FILE)$/i;
+
+/** Finds typos, `_` in place of `__`, and a missing first level, as in `ROBUST_KAFKA_PORT`. */
+export function suggestVariable(given: string, settings: readonly string[]): string | undefined {
+  const names = [...settings, ...COMMAND_LINE_VARIABLES];
+  const spellings = new Map(names.map((name) => [name.slice(ENV_PREFIX.length), name]));
+  const shorten = (name: string): string => name.slice(name.indexOf('__') + 2);
+  const nested = names.filter((name) => name.includes('__'));
+  for (const name of nested) {
+    const short = shorten(name);
+    if (!spellings.has(short) && nested.every((other) => other === name || shorten(other) !== short))
+      spellings.set(short, name);
+  }
+  const wanted = given.slice(ENV_PREFIX.length);
+  const best = suggest(wanted, spellings.keys()) ?? suggest(wanted.replace(/_(DIR|PATH)$/, ''), spellings.keys());
+  const name = best === undefined ? undefined : spellings.get(best);
+  return name === given ? undefined : name;
+}

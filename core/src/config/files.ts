@@ -1,0 +1,65 @@
+/** Why a file or directory that a setting names cannot be used on this machine. */
+import { accessSync, constants, existsSync, readFileSync, statSync } from 'node:fs';
+import { dirname, resolve, sep } from 'node:path';
+import type { ValueProblem } from './addresses.ts';
+import { pathFlaw } from './local-path.ts';
+
+export function inputFileProblem(path: string): ValueProblem | undefined {
+  const reason = unusableBecause(path, constants.R_OK);
+  return reason === undefined ? undefined : fileProblem(path, `cannot be read: ${reason}`);
+}
+
+export function pemFileProblem(path: string): ValueProblem | undefined {
+  const problem = inputFileProblem(path);
+  // reading a pipe would wait for its writer
+  if (problem !== undefined || !statSync(path).isFile() || readFileSync(path).includes('-----BEGIN')) return problem;
+  return { message: 'is not a PEM file', hint: 'Convert it to PEM, which has a line that begins with -----BEGIN' };
+}
+
+/** Its directory must exist, unless the node creates it on the way to `data`. */
+export function outputFileProblem(path: string, data: string): ValueProblem | undefined {
+  const directory = dirname(resolve(path));
+  if (existsSync(path)) {
+    const reason = unusableBecause(path, constants.W_OK);
+    return reason === undefined ? undefined : fileProblem(path, `cannot be written: ${reason}`);
+  }
+  if (path.endsWith('/')) return fileProblem(path, 'cannot be written: it names a directory');
+  if (!existsSync(directory) && `${data}${sep}`.startsWith(`${directory}${sep}`)) return undefined;
+  const reason = failureOf(() => accessSync(`${directory}${sep}`, constants.W_OK));
+  return reason === undefined ? pathFlaw(path) : fileProblem(path, `cannot be created in its directory: ${reason}`);
+}
+
+/** The node creates it with its parents. Permissions are not checked: `check` often runs as another user than the node. */
+export function directoryProblem(path: string): ValueProblem | undefined {
+  let existing = resolve(path);
+  while (!existsSync(existing) && dirname(existing) !== existing) existing = dirname(existing);
+  if (statSync(existing).isDirectory()) return undefined;
+  return { message: `cannot be a directory: ${existing} is a file`, hint: 'Name a directory' };
+}
+
+function unusableBecause(path: string, mode: number): string | undefined {
+  return failureOf(() => accessSync(path, mode)) ?? (statSync(path).isDirectory() ? 'it is a directory' : undefined);
+}
+
+const REASONS: Readonly<Record<string, string>> = {
+  ENOENT: 'no such file or directory',
+  ENOTDIR: 'a part of the path is not a directory',
+  EACCES: 'permission denied',
+  EROFS: 'the file system is read-only',
+};
+
+function failureOf(attempt: () => void): string | undefined {
+  try {
+    attempt();
+    return undefined;
+  } catch (error) {
+    // as node:fs throws it
+    const { code = 'unknown error' } = error as NodeJS.ErrnoException;
+    return REASONS[code] ?? code;
+  }
+}
+
+/** A `~` or a Windows path explains more than "no such file". */
+function fileProblem(path: string, message: string): ValueProblem {
+  return pathFlaw(path) ?? { message, hint: 'A relative path starts from the directory that the server is started in' };
+}

@@ -1,0 +1,72 @@
+/**
+ * The `format` of a text setting says what its value is used for. A value that cannot serve that purpose is not a schema
+ * error, because earlier releases started with it: `check` fails on it, and `start` warns.
+ */
+import type { JsonSchema } from '../plugin/schema.ts';
+import { isInternal } from '../topics/internal.ts';
+import { bindHostProblem, hostPortProblem, httpUrlProblem, type ValueProblem } from './addresses.ts';
+import { type Draft, dotted, isObject, type Path } from './draft.ts';
+import { directoryProblem, inputFileProblem, outputFileProblem, pemFileProblem } from './files.ts';
+import type { ConfigIssue } from './issue.ts';
+import { printableValue } from './variables.ts';
+
+/** Absolute paths of the settings that are not relative to the working directory, by their dotted names. */
+export type ResolvedPaths = Readonly<Record<string, string | undefined>>;
+
+type Check = (value: string, resolved: ResolvedPaths) => ValueProblem | undefined;
+
+export const FORMATS: ReadonlyMap<unknown, Check> = new Map<string, Check>([
+  ['bind-host', bindHostProblem],
+  ['host-port', hostPortProblem],
+  ['http-url', httpUrlProblem],
+  ['jwks-source', jwksSourceProblem],
+  ['region', regionProblem],
+  ['topic-name', topicNameProblem],
+  ['input-file', inputFileProblem],
+  ['pem-file', pemFileProblem],
+  ['output-file', (path, { data = '' }) => outputFileProblem(path, data)],
+  ['directory', directoryProblem],
+]);
+
+/** Checks every value at and below `path` that has one of these formats. */
+export function formatIssues(draft: Draft, path: Path, schema: unknown, resolved: ResolvedPaths): ConfigIssue[] {
+  if (!isObject(schema)) return [];
+  const { format, secret, items, properties, additionalProperties }: JsonSchema = schema;
+  const value = draft.get(path);
+  if (Array.isArray(value)) return value.flatMap((_, index) => formatIssues(draft, [...path, index], items, resolved));
+  if (isObject(value))
+    return Object.keys(value).flatMap((key) => {
+      const inner = isObject(properties) && Object.hasOwn(properties, key) ? properties[key] : additionalProperties;
+      return formatIssues(draft, [...path, key], inner, resolved);
+    });
+  if (typeof value !== 'string') return [];
+  const problem = FORMATS.get(format)?.(resolved[dotted(path)] ?? value, resolved);
+  if (problem === undefined) return [];
+  const text = String(printableValue(draft, path));
+  const subject = secret === true || MAY_HOLD_SECRET.test(text) ? 'the value' : JSON.stringify(text.slice(0, 200));
+  const message = `${subject} ${problem.message}`;
+  return [{ code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path), message, hint: problem.hint }];
+}
+
+/** Credentials in a URL, or a key that was pasted in place of its path. */
+const MAY_HOLD_SECRET = /[@?]|-----BEGIN/;
+
+/** A file is checked by reading the keys in it. */
+function jwksSourceProblem(source: string): ValueProblem | undefined {
+  if (!source.includes('://')) return undefined;
+  const url = URL.parse(source);
+  if (url !== null && (url.username !== '' || url.password !== ''))
+    return { message: 'has credentials, which are not sent for a JWKS', hint: 'Use a public URL, or a file' };
+  return httpUrlProblem(source);
+}
+
+function regionProblem(region: string): ValueProblem | undefined {
+  if (!/[\s/,()]/.test(region)) return undefined;
+  return { message: 'is not the code of a region', hint: 'Write a code such as eu-west-1' };
+}
+
+/** The pattern of each such setting has checked the characters. */
+function topicNameProblem(name: string): ValueProblem | undefined {
+  if (name !== '.' && name !== '..' && !isInternal(name)) return undefined;
+  return { message: 'is a reserved name', hint: 'Name a topic of your own' };
+}

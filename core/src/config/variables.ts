@@ -1,0 +1,135 @@
+/** `${NAME}` and `${NAME:-default}` in the values of a configuration file. */
+import { type Draft, dotted, isObject, type Json, type Path, pointer, put } from './draft.ts';
+import type { ConfigIssue } from './issue.ts';
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+/** The first group is the escape. One level of braces may be inside, for defaults such as `${B}` or `a/{key}`. */
+export const REFERENCE: RegExp = /(\$?)\$\{((?:[^{}\n]|\{[^{}\n]*\})*)\}/g;
+const NAME_AND_DEFAULT = /^([A-Za-z_][A-Za-z0-9_]*)(?::-(.*))?$/;
+
+/** Names of settings and variables that hold a secret, whether or not a schema says so. */
+const SECRET_NAME = /passw|passphrase|secret|credential|(token|key|pass|pwd?)$/i;
+const URL_WITH_SECRET = /:\/\/.*[@?]/s;
+
+/** One value of the file that contains references. */
+interface Expansion {
+  readonly path: Path;
+  readonly written: string;
+  readonly value: string;
+  readonly names: readonly string[];
+  /** Of the first reference that could not be expanded. */
+  readonly problem: Problem | undefined;
+  readonly isSecret: boolean;
+}
+
+type Problem = Required<Pick<ConfigIssue, 'message' | 'hint'>>;
+
+const expansions: WeakMap<Draft, readonly Expansion[]> = new WeakMap();
+
+/**
+ * Expands the values that came from the file. It runs after parsing, so a variable cannot change the structure of the
+ * configuration; the schema later turns text into numbers and booleans. A reference that cannot be expanded stays as written.
+ */
+export function expandVariables(draft: Draft, env: Environment): void {
+  const found: Expansion[] = [];
+  const visit = (path: Path, value: Json): void => {
+    for (const [step, inner] of childrenOf(value)) visit([...path, step], inner);
+    if (typeof value !== 'string' || value.search(REFERENCE) < 0) return;
+    const origin = draft.exactOrigin(path);
+    if (origin.kind !== 'file') return;
+    const expansion = expand(path, value, env);
+    draft.set(path, expansion.value, origin);
+    found.push(expansion);
+  };
+  // anchors under x- are expanded where an alias uses them
+  for (const [key, value] of Object.entries(draft.root)) if (!key.startsWith('x-')) visit([key], value);
+  expansions.set(draft, found);
+}
+
+/** The references that could not be expanded, except in brokers that are disabled. */
+export function variableIssues(draft: Draft): ConfigIssue[] {
+  const isDisabled = ([section, name = '']: Path): boolean =>
+    section === 'brokers' && draft.get([section, name, 'enabled']) === false;
+  return (expansions.get(draft) ?? []).flatMap(({ path, problem }): ConfigIssue[] =>
+    problem === undefined || isDisabled(path)
+      ? []
+      : [{ code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path), ...problem }],
+  );
+}
+
+/** A value that is invalid because its variable is unset is reported once, with that cause. */
+export function withVariableIssues(draft: Draft, issues: readonly ConfigIssue[]): ConfigIssue[] {
+  const unexpanded = variableIssues(draft);
+  return [...unexpanded, ...issues.filter((issue) => !unexpanded.some(({ path }) => path === issue.path))];
+}
+
+export function isReferenced(draft: Draft, name: string): boolean {
+  return (expansions.get(draft) ?? []).some(({ names }) => names.includes(name));
+}
+
+/** A copy of the value at `path`, in which secrets from variables appear as the file has them. */
+export function printableValue(draft: Draft, path: Path): Json | undefined {
+  const secrets = new Map(secretsOf(draft).map((secret) => [pointer(secret.path), secret.written]));
+  const copy = (at: Path, value: Json): Json => {
+    if (typeof value === 'string') return secrets.get(pointer(at)) ?? value;
+    if (Array.isArray(value)) return value.map((item, index) => copy([...at, index], item));
+    if (!isObject(value)) return value;
+    const object = {};
+    for (const [key, inner] of Object.entries(value)) put(object, key, copy([...at, key], inner));
+    return object;
+  };
+  const value = draft.get(path);
+  return value === undefined ? undefined : copy(path, value);
+}
+
+/** The same for a message that a plug-in wrote about its settings at `path`. */
+export function printableMessage(draft: Draft, path: Path, message: string): string {
+  return secretsOf(draft)
+    .filter((secret) => secret.value !== '' && pointer(secret.path).startsWith(`${pointer(path)}/`))
+    .reduce((text, { value, written }) => text.replaceAll(value, () => written), message);
+}
+
+function secretsOf(draft: Draft): Expansion[] {
+  return (expansions.get(draft) ?? []).filter(({ isSecret }) => isSecret);
+}
+
+function childrenOf(value: Json): [string | number, Json][] {
+  if (Array.isArray(value)) return [...value.entries()];
+  return isObject(value) ? Object.entries(value) : [];
+}
+
+function expand(path: Path, written: string, env: Environment): Expansion {
+  const names: string[] = [];
+  const problems: Problem[] = [];
+  const replace = (text: string): string =>
+    text.replace(REFERENCE, (reference: string, escaped: string, inner: string) => {
+      if (escaped !== '') return reference.slice(1);
+      const [, name, fallback] = NAME_AND_DEFAULT.exec(inner) ?? [];
+      if (name === undefined) {
+        problems.push(MALFORMED);
+        return reference;
+      }
+      names.push(name);
+      const value = Object.hasOwn(env, name) ? env[name] : undefined;
+      if (fallback !== undefined) return value || replace(fallback);
+      if (value === undefined) problems.push(unset(name));
+      return value ?? reference;
+    });
+  const value = replace(written);
+  const isSecret = [...path, ...names].some((name) => SECRET_NAME.test(String(name))) || URL_WITH_SECRET.test(value);
+  return { path, written, value, names, problem: problems[0], isSecret };
+}
+
+/** It does not quote the text, which may be part of a password. */
+const MALFORMED: Problem = {
+  message: `the value contains \${...} in a form that is not expanded`,
+  hint: `Write \${NAME} or \${NAME:-default}, or $\${...} to keep the text`,
+};
+
+function unset(name: string): Problem {
+  return {
+    message: `the environment variable ${name} is not set, so the value contains the literal text \${${name}}`,
+    hint: `Set ${name}, give a default with \${${name}:-default}, or write $\${${name}} to keep the text`,
+  };
+}

@@ -1,0 +1,141 @@
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: references as they are written in a file
+import { configLines, configValues, describeIssue, unusable } from '@robustmq/core/config';
+import { expect, test } from 'vitest';
+import { load, refusal } from './fixture.ts';
+
+async function password(written, env = {}) {
+  const config = await load({ yaml: `access:\n  adminPassword: ${written}\n`, env });
+  return { value: config.access.adminPassword, issues: unusable(config).map(describeIssue) };
+}
+
+test.each([
+  ['${A}', 'one'],
+  ['"${A}"', 'one'],
+  ["'x${A}-${A}y'", 'xone-oney'],
+  ['${A:-other}', 'one'],
+  ['${UNSET:-other}', 'other'],
+  ['${EMPTY:-other}', 'other'],
+  ['x${EMPTY}${UNSET:-}', 'x'],
+  ['${UNSET:-${A}}', 'one'],
+  ['${UNSET:-a/{key}}', 'a/{key}'],
+  ['${constructor:-other}', 'other'],
+  ['$${A}', '${A}'],
+  ['$${any thing}', '${any thing}'],
+  ['pa$$w$A${rd', 'pa$$w$A${rd'],
+])('%s expands to %s', async (written, value) => {
+  expect(await password(written, { A: 'one', EMPTY: '' })).toEqual({ value, issues: [] });
+});
+
+test.each(['0123', 'true', 'null', 'a: b # c', '[1, 2]', '"x\nadmin: {port: 1}', '*alias', '${A}', '$& $1', ' x '])(
+  'the value %j of a variable is text, not YAML or another reference',
+  async (value) => {
+    expect(await password('${A}', { A: value })).toEqual({ value, issues: [] });
+  },
+);
+
+test('numbers, booleans, durations and paths come from variables, in flow style too', async () => {
+  const config = await load({
+    yaml: `data: \${DIR}/robust
+autoCreateTopics: \${AUTO}
+roles: [\${ROLE}, meta]
+defaults: { retention: { ms: \${KEEP:-2h} } }
+brokers: { kafka: { port: \${PORT} }, mqtt: { enabled: \${AUTO}, port: \${UNSET} } }`,
+    env: { DIR: '/srv', AUTO: 'false', ROLE: 'broker', PORT: '9093' },
+  });
+  expect(config).toMatchObject({
+    data: '/srv/robust',
+    roles: ['broker', 'meta'],
+    policy: { autoCreate: false, defaults: { retention: { ms: 7_200_000 } } },
+    brokers: [{ name: 'kafka', config: { port: 9093 } }],
+  });
+  expect(unusable(config)).toEqual([]);
+});
+
+test('an unset variable keeps its text and is reported with its position', async () => {
+  expect(await password('${ADMIN_PASSWORD}')).toEqual({
+    value: '${ADMIN_PASSWORD}',
+    issues: [expect.stringMatching(/^robust.yaml:2:18: access.adminPassword: .* ADMIN_PASSWORD is not set/)],
+  });
+});
+
+test.each(['${A-x}', '${A:?x}', '${env:A}', '${ A }', '${}'])('%s keeps its text and is reported', async (written) => {
+  expect(await password(written, { A: 'one' })).toEqual({
+    value: written,
+    issues: [expect.stringContaining('in a form that is not expanded')],
+  });
+});
+
+test.each(['admin: { port: ${X} }', 'data: /srv/${X}', 'log: { level: "${X}" }'])(
+  'where the text cannot be kept, the unset variable is the one error: %s',
+  async (yaml) => {
+    expect(await refusal({ yaml })).toMatch(/^CONFIG_VALUE robust.yaml:1:\d+: [a-z.]+: [^\n]* X is not set[^\n]*$/);
+  },
+);
+
+test('overridden values, unused anchors, flags and the environment are not expanded', async () => {
+  const config = await load({
+    yaml: 'x-a: &a { port: "${PORT}" }\nx-b: ${UNSET}\nadmin: *a\nnode: { zone: "${UNSET}" }',
+    env: { PORT: '1', ROBUST_ACCESS__ADMIN_PASSWORD: '${PORT}' },
+    sets: ['node.zone=${PORT}'],
+  });
+  expect(config).toMatchObject({ admin: { port: 1 }, node: { zone: '${PORT}' }, access: { adminPassword: '${PORT}' } });
+  expect(unusable(config)).toEqual([]);
+});
+
+test('secrets from variables are not printed', async () => {
+  const config = await load({
+    yaml: `x-shared: &shared \${A}
+access: { adminPassword: *shared, tokens: { keys: "\${URL}", issuer: "\${MY_SECRET}", audience: "\${PLAIN}" } }
+brokers: { other: { enabled: false, secretKeys: { ann: "\${A}" } } }`,
+    env: { A: 'hunter2', MY_SECRET: 'hunter2', URL: 'https://a:hunter2@example.com', PLAIN: 'shown' },
+  });
+  expect(JSON.stringify([configValues(config), configLines(config), unusable(config)])).not.toContain('hunter2');
+  expect(configValues(config).access).toMatchObject({ tokens: { issuer: '${MY_SECRET}', audience: 'shown' } });
+});
+
+test.each([
+  'admin: { port: "${PASSWORD}" }',
+  'access: [{ adminPassword: "${A}" }]',
+  'data: ~${PASSWORD}',
+  'access: { hook: "https://a:${A}@example.com" }',
+])('secrets from variables are not quoted in errors: %s', async (yaml) => {
+  expect(await refusal({ yaml, env: { A: 'hunter2', PASSWORD: 'hunter2' } })).not.toContain('hunter2');
+});
+
+test.each([
+  ['ROBUST_ADMIN_PORT', 'ROBUST_ADMIN__PORT'],
+  ['ROBUST_ADMN__PORT', 'ROBUST_ADMIN__PORT'],
+  ['ROBUST_LOG_LEVEL', 'ROBUST_LOG__LEVEL'],
+  ['ROBUST_KAFKA_PORT', 'ROBUST_BROKERS__KAFKA__PORT'],
+  ['ROBUST_BROKERS_MQTT_PORT', 'ROBUST_BROKERS__MQTT__PORT'],
+  ['ROBUST_ENGINES_LOCAL_DIR', 'ROBUST_ENGINES__LOCAL__DIR'],
+  ['ROBUST_ADMIN_PASSWORD', 'ROBUST_ACCESS__ADMIN_PASSWORD'],
+  ['ROBUST_DATA_DIR', 'ROBUST_DATA'],
+  ['ROBUST_ADMIN_ULR', 'ROBUST_ADMIN_URL'],
+])('%s is ignored with the suggestion %s', async (name, meant) => {
+  const { warnings } = await load({ env: { [name]: '1' } });
+  expect(warnings).toEqual([expect.stringContaining(`Did you mean ${meant}?`)]);
+});
+
+test('a mistyped variable that makes the configuration invalid gets a suggestion too', async () => {
+  expect(await refusal({ env: { ROBUST_BROKERS__KAFKA_PORT: '1' } })).toContain(
+    'Did you mean ROBUST_BROKERS__KAFKA__PORT?',
+  );
+  expect(await refusal({ env: { ROBUST_ENGINES__LOCL__DIR: '/x' } })).toContain('Did you mean the instance local?');
+});
+
+test('variables of the command line, of the tools and of the file are not mistyped settings', async () => {
+  const names = [
+    'USER',
+    'PASSWORD',
+    'SERVER_COMMAND',
+    'CACHE',
+    'TEST_WHOLE',
+    'CONFORMANCE_EFFORT',
+    'BENCH_LAG',
+    'RACK',
+  ];
+  const env = Object.fromEntries(names.map((name) => [`ROBUST_${name}`, 'x']));
+  const config = await load({ yaml: 'node: { zone: "${ROBUST_USER}${ROBUST_RACK}" }', env });
+  expect(config).toMatchObject({ warnings: [], node: { zone: 'xx' } });
+});

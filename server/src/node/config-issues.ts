@@ -1,0 +1,50 @@
+/** Settings that match their schema and cannot work: `check` fails on them, and `start` warns and continues. */
+import { checkRule, filterCovers, type MappingRule, rulesOf } from '@robustmq/broker-common';
+import { RobustError } from '@robustmq/core';
+import { type Config, type ConfigIssue, describeIssue, dotted, type Path, unusable } from '@robustmq/core/config';
+
+export function configIssues(config: Config): ConfigIssue[] {
+  const issues = unusable(config);
+  // a rule with an unset variable is reported once, with that cause
+  const isReported = (issue: ConfigIssue): boolean => issues.some(({ path }) => path.startsWith(`${issue.path}.`));
+  return [...issues, ...[...accessRuleIssues(config), ...mappingIssues(config)].filter((issue) => !isReported(issue))];
+}
+
+/** For the log of a node that starts or reloads its configuration. */
+export function configWarnings(config: Config): string[] {
+  return [...config.warnings, ...configIssues(config).map(describeIssue)];
+}
+
+function accessRuleIssues(config: Config): ConfigIssue[] {
+  return config.access.rules.flatMap((values, index) => {
+    try {
+      for (const rule of rulesOf(values)) checkRule(rule);
+      return [];
+    } catch (error) {
+      if (!(error instanceof RobustError)) throw error;
+      return [issueAt(config, ['access', 'rules', index], error.message, error.hint)];
+    }
+  });
+}
+
+/** A mapping without a template takes every name that its filter matches, so it can hide later ones. */
+function mappingIssues(config: Config): ConfigIssue[] {
+  return config.brokers.flatMap(({ name, definition, source, config: settings }) => {
+    if (source !== 'first-party' || definition.name !== 'mqtt') return [];
+    // the broker's schema has checked them
+    const mappings = (settings.mappings ?? []) as readonly MappingRule[];
+    return mappings.flatMap(({ match }, index) => {
+      const earlier = mappings
+        .slice(0, index)
+        .find((other) => (other.template ?? '{key}') === '{key}' && filterCovers(other.match, match));
+      if (earlier === undefined) return [];
+      const message = `"${match}" is never reached: the mapping "${earlier.match}" before it takes all that it matches`;
+      const hint = 'The first mapping that matches wins: put this one before it';
+      return [issueAt(config, ['brokers', name, 'mappings', index], message, hint)];
+    });
+  });
+}
+
+function issueAt({ draft }: Config, path: Path, message: string, hint: string | undefined): ConfigIssue {
+  return { code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path), message, ...(hint && { hint }) };
+}

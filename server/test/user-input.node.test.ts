@@ -1,0 +1,62 @@
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { command, urlOf, withNode } from './node-fixture.ts';
+
+test('pub stores bytes that are not UTF-8, by line and as a whole', () =>
+  withNode({}, async (node) => {
+    const stdin = Buffer.from('Z\xfcrich\r\n\xff\0\n', 'latin1');
+    await command(['pub', 'bytes'], { node, stdin });
+    await command(['pub', 'bytes', '--whole'], { node, stdin });
+    const { out } = await command(['sub', 'bytes', '--from', 'start', '--no-follow', '--json'], { node });
+    const values = out
+      .trimEnd()
+      .split('\n')
+      .map((line) => Buffer.from(JSON.parse(line).valueBase64, 'base64').toString('latin1'));
+    expect(values).toEqual(['Z\xfcrich', '\xff\0', 'Z\xfcrich\r\n\xff\0\n']);
+  }));
+
+test('a deny rule for a network applies, and one for a host name is refused', () =>
+  withNode({ sets: ['access.anonymous=admin'] }, async (node, cwd) => {
+    const run = (line) => command(line.split(' '), { node, cwd });
+    await writeFile(join(cwd, 'password'), 'secret\n');
+    await run('user add bob --role read --password-file password');
+    await run('pub salaries 100');
+    const headers = { authorization: `Basic ${btoa('bob:secret')}` };
+    const status = async () => (await fetch(`${urlOf(node)}/api/v1/topics/salaries/records`, { headers })).status;
+    await run('acl add deny bob read topic salaries --host 10.0.0.0/8');
+    expect(await status()).toBe(200);
+    await run('acl add deny bob read topic salaries --host 127.0.0.0/8');
+    expect(await status()).toBe(403);
+    expect(await run('acl add deny bob read topic salaries --host localhost')).toMatchObject({
+      code: 1,
+      error: expect.stringContaining('matches no client'),
+    });
+  }));
+
+test('the extension of a schema file may be upper case', () =>
+  withNode({}, async (node, cwd) => {
+    const files = { 'A.AVSC': '"string"', 'B.Json': '{"type":"object"}', 'C.PROTO': 'syntax = "proto3"; message C {}' };
+    for (const [name, text] of Object.entries(files)) {
+      await writeFile(join(cwd, name), text);
+      await command(['schema', 'add', name, name], { node, cwd });
+    }
+    const { out } = await command(['schema', 'ls', '--json'], { node });
+    expect(JSON.parse(out).map(({ schemaType }) => schemaType)).toEqual(['AVRO', 'JSON', 'PROTOBUF']);
+  }));
+
+test('never is accepted by the command line and the Admin HTTP, and shown as never', () =>
+  withNode({}, async (node) => {
+    const flags = ['--retention', 'never', '--retention-bytes', 'never', '--keep-local', 'never'];
+    expect(await command(['topic', 'create', 'a', ...flags], { node })).toMatchObject({ code: 0 });
+    expect((await command(['topic', 'describe', 'a'], { node })).out).toMatch(/archive\.keepLocal +never/);
+    const answer = await fetch(`${urlOf(node)}/api/v1/topics`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ name: 'b', settings: { retention: 'never', deleteRetentionMs: 'never' } }),
+    });
+    expect((await answer.json()).settings).toMatchObject({
+      retention: { ms: -1, bytes: -1 },
+      deleteRetentionMs: Number.MAX_SAFE_INTEGER,
+    });
+  }));
