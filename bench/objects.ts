@@ -21,9 +21,9 @@ import {
   unreadMetrics,
 } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
+import { install } from '../tools/install.ts';
 import { closedLoop, median } from './closed-loop.ts';
 import { createWriters, engineAppends } from './engine-appends.ts';
-import { install } from './install.ts';
 import { machineFacts } from './machine.ts';
 import { hdfsTarget } from './objects-hdfs.ts';
 import { s3Target } from './objects-s3.ts';

@@ -5,8 +5,8 @@
 import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
+import { install } from '../tools/install.ts';
 import { median } from './closed-loop.ts';
-import { install } from './install.ts';
 import { machineFacts } from './machine.ts';
 import { BROKERS, beside, type RunningBroker, SECURED, usageOf } from './peers/brokers.ts';
 import { chartOf, type Group } from './peers/chart.ts';

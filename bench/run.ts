@@ -1,11 +1,11 @@
 /** `npm run bench -- NAME [flags]`: runs one benchmark, and brings what it needs first. Without a name it says which there are. */
-import { install } from './install.ts';
+import { install } from '../tools/install.ts';
 
 interface Benchmark {
   readonly what: string;
   /** Beside this file; its first lines say which flags it takes. */
   readonly file: string;
-  /** What it always needs (see install.ts). What depends on its flags, it installs itself. */
+  /** What it always needs (see tools/install.ts). What depends on its flags, it installs itself. */
   readonly needs?: readonly string[];
 }
 

@@ -19,6 +19,7 @@ import {
   loadSubject,
   prove,
 } from '@robustmq/conformance';
+import { seed as defaultSeed } from '../test/support/seeds.ts';
 import { unshownFaults } from './shown-faults.ts';
 
 const ROOT = join(import.meta.dirname, '..');
@@ -29,7 +30,7 @@ const { values } = parseArgs({
     engine: { type: 'string' },
     short: { type: 'boolean', default: false },
     only: { type: 'string' },
-    seed: { type: 'string', default: '1' },
+    seed: { type: 'string', default: String(defaultSeed) },
   },
 });
 

@@ -1,4 +1,4 @@
-// The pages of docs/ that follow from the source: error codes, metrics, settings. `npm run docs` writes them; test/docs.test.ts compares.
+// The pages of docs/ that follow from the source: error codes, metrics, settings. `npm run docs` writes them; test/docs.node.test.ts compares.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { STORAGE_CODES } from '@robustmq/core';

@@ -23,7 +23,7 @@ export interface RunningBroker {
 
 export interface BrokerKind {
   readonly name: string;
-  /** What to install for it (see ../install.ts). */
+  /** What to install for it (see tools/install.ts). */
   readonly needs?: string;
   start(): Promise<RunningBroker>;
 }

@@ -19,7 +19,7 @@ export interface Row {
   readonly name: string;
   readonly protocol: 'kafka' | 'mqtt' | 'amqp' | 'rocketmq';
   readonly what: string;
-  /** What to install for its client (see ../install.ts). */
+  /** What to install for its client (see tools/install.ts). */
   readonly needs?: string;
   /** {@link PACED_RATE} a second are sent, and no more. */
   readonly isPaced?: boolean;

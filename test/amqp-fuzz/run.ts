@@ -8,11 +8,12 @@ import type { AmqpSettings } from '../../brokers/amqp/src/settings.ts';
 import { openVirtualHosts } from '../../brokers/amqp/src/topology/virtual-hosts.ts';
 import { fuzz } from '../../brokers/amqp/test/v091/fuzz.ts';
 import { withNode } from '../../server/test/node-fixture.ts';
+import { seed as defaultSeed } from '../support/seeds.ts';
 
 const { values } = parseArgs({
   options: {
     frames: { type: 'string', default: '1000000' },
-    seed: { type: 'string', default: '1' },
+    seed: { type: 'string', default: String(defaultSeed) },
     node: { type: 'boolean', default: false },
   },
 });

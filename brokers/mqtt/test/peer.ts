@@ -66,6 +66,11 @@ export class Peer {
     return found;
   }
 
+  /** Waits for `count` payloads, and adds any that follow them, so that a comparison also notices one too many. */
+  async atLeast(count) {
+    return [...(await this.take(count)), ...(await this.payloads())];
+  }
+
   /** Acknowledges it. @returns its payload, if it is a message */
   #take({ cmd, qos, messageId, payload }) {
     if (cmd === 'publish' && qos > 0) this.send({ cmd: qos === 1 ? 'puback' : 'pubrec', messageId });

@@ -12,6 +12,7 @@ import { loadMetaWorld } from '../../../meta/test/raft/sim/load.ts';
 import { LOG_MUTANTS, META_MUTANTS } from '../../../meta/test/raft/sim/mutants.ts';
 import { World as Members } from '../../../meta/test/raft/sim/world.ts';
 import { withBrokenCopy } from '../../../test/support/broken-copy.ts';
+import { seed as defaultSeed } from '../../../test/support/seeds.ts';
 import { MUTANTS } from './mutants.ts';
 import { World as Nodes } from './world.ts';
 
@@ -47,7 +48,7 @@ const { values } = parseArgs({
   options: {
     seeds: { type: 'string', default: '200' },
     seed: { type: 'string' },
-    from: { type: 'string', default: '1' },
+    from: { type: 'string', default: String(defaultSeed) },
     mutants: { type: 'boolean', default: false },
     only: { type: 'string' },
   },

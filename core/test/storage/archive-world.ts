@@ -21,6 +21,8 @@ export class Steps {
   /** The step at which the process dies: before it is taken, or after it was and before anybody hears of it. */
   crashAt: { readonly step: number; readonly applied: boolean } | undefined;
   crashed = false;
+  /** Resolves at that step. */
+  readonly crash = Promise.withResolvers<void>();
 
   async take<T>(run: () => Promise<T>): Promise<T> {
     if (this.crashed) throw gone();
@@ -28,11 +30,13 @@ export class Steps {
     const isLast = step === this.crashAt?.step;
     if (isLast && this.crashAt?.applied === false) {
       this.crashed = true;
+      this.crash.resolve();
       throw gone();
     }
     const result = await run();
     if (isLast) {
       this.crashed = true;
+      this.crash.resolve();
       throw gone();
     }
     if (this.crashed) throw gone();

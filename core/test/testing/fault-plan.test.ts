@@ -105,7 +105,8 @@ test('holds what makes durable, and answers late what is done already', async ()
   await file.write(Buffer.from('1'), 0);
   const states: string[] = [];
   const sync = file.datasync().then(() => states.push('synced'));
-  await new Promise((resolve) => setTimeout(resolve, 10));
+  await expect.poll(held).toBe(1);
+  await new Promise(setImmediate);
   expect([held(), states]).toEqual([1, []]);
   plan.release();
   await sync;

@@ -1,16 +1,17 @@
 // Runs seeds of the model: `npm test -- s3-model --seeds 10000`.
 //   --seeds N      how many; 1000 by default
-//   --seed N       the first; 1 by default
+//   --seed N       the first; ROBUSTMQ_SEED or 1 by default
 //   --kind KIND    objects (S3) by default, or files (HDFS)
 //   --seconds N    stops after so long, and says how many it was
 import { parseArgs } from 'node:util';
+import { seed as defaultSeed } from '../../../../test/support/seeds.ts';
 import { openObjects } from '../../src/open.ts';
 import { runModel } from './model.ts';
 
 const { values } = parseArgs({
   options: {
     seeds: { type: 'string', default: '1000' },
-    seed: { type: 'string', default: '1' },
+    seed: { type: 'string', default: String(defaultSeed) },
     kind: { type: 'string', default: 'objects' },
     seconds: { type: 'string', default: '36000' },
   },

@@ -68,15 +68,12 @@ it('gives what counts now when compaction has removed what it knew, before it ha
     return keys;
   };
   for (let i = 0; i < 20; i++) await shard.append([keyed('filler', 'x'.repeat(4000))]);
-  await expect.poll(left, { timeout: 5000 }).not.toContain(0);
+  await expect.poll(left).not.toContain(0);
   await expect
-    .poll(
-      async () => {
-        await shard.append([keyed('filler', 'x'.repeat(9000))]);
-        return (await left()).some((offset) => offset === 1 || offset === 3);
-      },
-      { timeout: 5000 },
-    )
+    .poll(async () => {
+      await shard.append([keyed('filler', 'x'.repeat(9000))]);
+      return (await left()).some((offset) => offset === 1 || offset === 3);
+    })
     .toBe(false);
   const asked = ['changed', 'deleted'].map((key) => index.get(Buffer.from(key)));
   setTimeout(open, 20);

@@ -1,5 +1,5 @@
 import { createServer, type Server } from 'node:http';
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type S3Moment, type S3Proxy, s3Proxy } from './support/servers/s3-proxy.ts';
 import type { S3Request } from './support/servers/s3-request.ts';
 
@@ -162,14 +162,14 @@ test('stops at each moment of a request, and in the middle of a part', async () 
   const moments: string[] = [];
   const pause = async ({ kind }: S3Request, moment: S3Moment): Promise<void> => {
     // what was sent of the part comes to the server before the rest of it
-    if (moment === 'half') await vi.waitFor(() => expect(asked).toHaveLength(1));
+    if (moment === 'half') await expect.poll(() => asked).toHaveLength(1);
     moments.push(`${kind} ${moment}`);
   };
   const slow = await s3Proxy(target, { pause });
   try {
     for (const path of ['big?partNumber=1&uploadId=u', 'k'])
       expect((await fetch(`${slow.endpoint}/b/${path}`, { method: 'PUT', body: 'xy' })).status).toBe(200);
-    await vi.waitFor(() => expect(moments).toHaveLength(7));
+    await expect.poll(() => moments).toHaveLength(7);
     expect(moments.slice(0, 4)).toEqual(['PART asked', 'PART half', 'PART done', 'PART answered']);
     expect(moments.slice(4)).toEqual(['PUT asked', 'PUT done', 'PUT answered']);
     expect(cut).toEqual([]);
@@ -186,10 +186,10 @@ test('a client that goes in the middle of a part takes its request with it', asy
     const part = { method: 'PUT', body: 'xy', signal: client.signal };
     const put = fetch(`${slow.endpoint}/b/big?partNumber=1&uploadId=u`, part);
     const gone = expect(put).rejects.toThrow();
-    await vi.waitFor(() => expect(asked).toHaveLength(1));
+    await expect.poll(() => asked).toHaveLength(1);
     client.abort();
     await gone;
-    await vi.waitFor(() => expect(cut).toHaveLength(1));
+    await expect.poll(() => cut).toHaveLength(1);
   } finally {
     await slow.close();
   }

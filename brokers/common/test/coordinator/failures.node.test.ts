@@ -56,10 +56,15 @@ describe('An answer', () => {
 
   it('comes late when there was no room for a while', async () => {
     let full = true;
-    const append = (call) => (full ? Promise.reject(new StorageError('DISK_FULL', 'no room')) : call());
+    let refusals = 0;
+    const append = (call) => {
+      if (!full) return call();
+      refusals++;
+      return Promise.reject(new StorageError('DISK_FULL', 'no room'));
+    };
     const host = await new World().host({ faults: { append } });
     await host.run(add);
-    await new Promise((resolve) => setTimeout(resolve, 120));
+    await expect.poll(() => refusals).toBeGreaterThan(1);
     expect(host.answers).toEqual([]);
     full = false;
     await host.until(() => host.answers.length === 1);

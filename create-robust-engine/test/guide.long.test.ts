@@ -29,7 +29,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(folder, { recursive: true }));
 
-/** Run elsewhere: by create.test.ts, by `npm test -- packed`, by bench/engine.test.ts; or only by those who publish. */
+/** Run elsewhere: by create.long.test.ts, by `npm test -- packed`, by bench/engine.long.test.ts; or only by those who publish. */
 const ELSEWHERE = [
   /^npm create robust-engine my-engine$/,
   /^cd robust-engine-my-engine$/,

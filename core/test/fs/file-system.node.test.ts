@@ -105,7 +105,8 @@ test('a stalled operation waits until it is released, and a budget is a disk of 
   const sync = file.datasync().then(() => {
     synced = true;
   });
-  await new Promise((resolve) => setTimeout(resolve, 10));
+  await expect.poll(held).toBe(1);
+  await new Promise(setImmediate);
   expect([held(), synced]).toEqual([1, false]);
   faults.release();
   await sync;

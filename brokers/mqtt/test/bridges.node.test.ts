@@ -17,8 +17,8 @@ test.each([
     await watcher.subscribe('#');
     await bridge.publish('a', 'from the other side');
     await (await Peer.connect(port, 'other')).publish('a', 'from here');
-    expect(await bridge.payloads()).toEqual(['from here']);
-    expect(await watcher.payloads()).toEqual(['from the other side', 'from here']);
+    expect(await bridge.atLeast(1)).toEqual(['from here']);
+    expect(await watcher.atLeast(2)).toEqual(['from the other side', 'from here']);
   },
 );
 
@@ -39,5 +39,5 @@ test('the state that a bridge tells of itself is there for dashboards', async ()
   await bridge.publish(topic, '1', { retain: true });
   const dashboard = await Peer.connect(port, 'dashboard');
   await dashboard.subscribe(topic);
-  expect(await dashboard.payloads()).toEqual(['1']);
+  expect(await dashboard.atLeast(1)).toEqual(['1']);
 });

@@ -229,7 +229,7 @@ test('a log that fills up while it is being shortened goes on by itself', async 
     const wait = writer.ready(9000);
     if (wait !== undefined) {
       const quiet = new Promise((resolve) => setTimeout(resolve, 200, 'quiet'));
-      if ((await Promise.race([wait, quiet])) === 'quiet') break;
+      if ((await Promise.race([wait, quiet])) === 'quiet' && held() > 0) break;
       continue;
     }
     appends.push(writer.append([batch(base, 8900)], { base }));

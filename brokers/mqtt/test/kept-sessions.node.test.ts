@@ -1,4 +1,5 @@
 import { DeletionClock, StorageError, systemClock } from '@robustmq/core';
+import { VirtualClock } from '@robustmq/core/testing';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { closeWorlds, World } from '../../common/test/coordinator/world.ts';
 import { Peer } from './peer.ts';
@@ -7,7 +8,6 @@ import { startBroker, startOn } from './start-broker.ts';
 afterEach(closeWorlds);
 
 const KEPT = { clean: false, properties: { sessionExpiryInterval: 600 } };
-const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 /** A node whose storage outlives it: `kill` is the end of everything that it does. */
 async function node(world, settings = {}, options = {}) {
@@ -30,9 +30,9 @@ describe('a session that outlives its connection', () => {
     for (const [at, qos] of [1, 2, 0, 1].entries()) await other.publish('a/b', `${at}`, { qos, messageId: at + 1 });
     const back = await Peer.connect(port, 'away', KEPT);
     expect(back.connack.sessionPresent).toBe(true);
-    expect(await back.payloads()).toEqual(['0', '1', '3']);
+    expect(await back.atLeast(3)).toEqual(['0', '1', '3']);
     await other.publish('a/b', 'now');
-    expect(await back.payloads()).toEqual(['now']);
+    expect(await back.atLeast(1)).toEqual(['now']);
     await back.leave();
     expect((await Peer.connect(port, 'away')).connack.sessionPresent).toBe(false); // a clean start
     expect((await Peer.connect(port, 'away', KEPT)).connack.sessionPresent).toBe(false);
@@ -71,7 +71,7 @@ describe('a session that outlives its connection', () => {
     await (await Peer.connect(port, 'other')).publish('a', 'missed');
     const back = await Peer.connect(port, 'away', options);
     expect(back.connack.sessionPresent).toBe(false);
-    expect(await back.payloads()).toEqual(['missed']);
+    expect(await back.atLeast(1)).toEqual(['missed']);
   });
 
   test('holds what its client missed, and what is retained, though a clock that is months ahead says that it has expired', async () => {
@@ -84,10 +84,10 @@ describe('a session that outlives its connection', () => {
     const properties = { messageExpiryInterval: 3600 };
     await (await Peer.connect(port, 'other')).publish('a', 'missed', { retain: true, properties });
     machine.shift = 90 * 86_400_000;
-    expect(await (await Peer.connect(port, 'away', KEPT)).payloads()).toEqual(['missed']);
+    expect(await (await Peer.connect(port, 'away', KEPT)).atLeast(1)).toEqual(['missed']);
     const late = await Peer.connect(port, 'late');
     await late.subscribe('a');
-    expect(await late.payloads()).toEqual(['missed']);
+    expect(await late.atLeast(1)).toEqual(['missed']);
   });
 
   test('is there again when its client left by a clock that was years behind, and that is right now', async () => {
@@ -153,11 +153,13 @@ describe('a session that outlives its connection', () => {
   });
 
   test('ends when its time is over', async () => {
-    const { port } = await startBroker();
+    const clock = new VirtualClock();
+    const { port, broker } = await startBroker({}, { clock });
     const properties = { sessionExpiryInterval: 1 };
     const client = await Peer.connect(port, 'c', { clean: false, properties });
     await client.leave();
-    await sleep(1200);
+    await expect.poll(() => [...broker.clients.list()]).toEqual([]);
+    await clock.advance(1200);
     expect((await Peer.connect(port, 'c', { clean: false, properties })).connack.sessionPresent).toBe(false);
   });
 
@@ -173,16 +175,24 @@ describe('the will of a session', () => {
   const will = { topic: 'will', payload: 'gone', qos: 1, retain: false, properties: { willDelayInterval: 1 } };
 
   test('[MQTT-3.1.3-9] waits for its delay, and is not sent if the client is back by then', async () => {
-    const { port } = await startBroker();
+    const clock = new VirtualClock();
+    const { port, broker } = await startBroker({}, { clock });
     const watcher = await Peer.connect(port, 'watcher');
+    const drop = async (client) => {
+      client.drop();
+      await expect.poll(() => [...broker.clients.list()]).toHaveLength(1);
+    };
     await watcher.subscribe('will');
-    (await Peer.connect(port, 'c', { ...KEPT, will })).drop();
-    await sleep(300);
+    await drop(await Peer.connect(port, 'c', { ...KEPT, will }));
+    await clock.advance(300);
     const back = await Peer.connect(port, 'c', { ...KEPT, will });
-    expect(await watcher.payloads(1200)).toEqual([]);
-    back.drop();
-    expect(await watcher.payloads(500)).toEqual([]);
-    expect(await watcher.payloads(1000)).toEqual(['gone']);
+    await clock.advance(1200);
+    expect(await watcher.payloads()).toEqual([]);
+    await drop(back);
+    await clock.advance(900);
+    expect(await watcher.payloads()).toEqual([]);
+    await clock.advance(200);
+    expect(await watcher.atLeast(1)).toEqual(['gone']);
   });
 });
 
@@ -195,10 +205,10 @@ describe('a shared subscription', () => {
     for (let at = 0; at < 10; at++) await other.publish('a', `${at}`);
     const held = [];
     for (let at = 0; at < 5; at++) held.push((await members[0].next()).payload.toString());
-    const taken = await members[1].payloads();
+    const taken = await members[1].atLeast(5);
     expect(taken).toHaveLength(5);
     members[0].drop();
-    expect((await members[1].payloads()).sort()).toEqual(held.sort());
+    expect((await members[1].atLeast(5)).sort()).toEqual(held.sort());
   });
 
   test('waits for members that are all away, also when the node is killed meanwhile', async () => {
@@ -212,12 +222,12 @@ describe('a shared subscription', () => {
     await member.leave();
     await other.publish('a', '1');
     const back = await Peer.connect(one.port, 'member', KEPT);
-    expect((await back.payloads()).sort()).toEqual(['0', '1']);
+    expect((await back.atLeast(2)).sort()).toEqual(['0', '1']);
     await back.leave();
     await other.publish('a', '2');
     one.kill();
     const two = await node(world);
-    expect(await (await Peer.connect(two.port, 'member', KEPT)).payloads()).toEqual(['2']);
+    expect(await (await Peer.connect(two.port, 'member', KEPT)).atLeast(1)).toEqual(['2']);
   });
 });
 
@@ -234,10 +244,10 @@ describe('retained messages', () => {
       [0, ['new']],
     ]) {
       await client.subscribe('a/+', { qos: 1, rh });
-      expect(await client.payloads()).toEqual(expected);
+      expect(await client.atLeast(expected.length)).toEqual(expected);
     }
     await other.publish('a/b', '', { retain: true });
-    expect(await client.payloads()).toEqual(['']);
+    expect(await client.atLeast(1)).toEqual(['']);
     await client.subscribe('a/+', { qos: 1, rh: 0 });
     expect(await client.payloads()).toEqual([]);
   });
@@ -250,9 +260,9 @@ describe('history', () => {
     for (const payload of ['1', '2', '3']) await client.publish('a', payload);
     const from = (text) => ({ userProperties: { from: text } });
     expect(await client.subscribe('a', { qos: 1 }, from('1h'))).toEqual([1]);
-    expect(await client.payloads()).toEqual(['1', '2', '3']);
+    expect(await client.atLeast(3)).toEqual(['1', '2', '3']);
     expect(await client.subscribe('a', { qos: 1 }, from('2'))).toEqual([1]);
-    expect(await client.payloads()).toEqual(['3']);
+    expect(await client.atLeast(1)).toEqual(['3']);
     expect(await client.subscribe('a', { qos: 1 }, from('yesterday'))).toEqual([0x83]);
     expect(await client.subscribe('a', { qos: 1 }, from('2026-02-31'))).toEqual([0x83]);
   });

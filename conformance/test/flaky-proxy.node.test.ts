@@ -160,7 +160,7 @@ test('once cut nothing gets through, nor later, and the port stays taken', async
   proxy.fail(2, { how: 'delay' });
   await put('one');
   const waiting = put('two').catch((error: { code?: string }) => error.code);
-  while (served.length < 2) await new Promise((resolve) => setTimeout(resolve, 1));
+  await expect.poll(() => served).toHaveLength(2);
   proxy.cut();
   expect(await waiting).toMatch(/^E/);
   for (let i = 0; i < 3; i++) await expect(put('more')).rejects.toMatchObject({ code: expect.stringMatching(/^E/) });

@@ -145,7 +145,7 @@ describe('Upkeep', () => {
         at = next;
       }
     };
-    await expect.poll(async () => [...(await records()).values()].flat().length, { timeout: 5000 }).toBeLessThan(60);
+    await expect.poll(async () => [...(await records()).values()].flat().length).toBeLessThan(60);
     for (const [key, offset] of newest) expect((await records()).get(key)?.at(-1)).toBe(offset);
     expect((await shard.offsets()).committed).toBe(300);
   });
@@ -160,7 +160,7 @@ describe('Upkeep', () => {
     await storage.alterTopic('probe', { minCompactionLagMs: 0, minDirtyRatio: 0 });
     for (let i = 0; i < 100; i++) await Promise.all([shard, probe].map((one) => one.append([keyed('k', value(i))])));
     machine.shift = 90 * 86_400_000;
-    await expect.poll(async () => (await readAll(probe)).length, { timeout: 5000 }).toBeLessThan(20);
+    await expect.poll(async () => (await readAll(probe)).length).toBeLessThan(20);
     expect(await readAll(shard)).toHaveLength(100);
   });
 
@@ -205,7 +205,7 @@ describe('Upkeep', () => {
     await shard.append([encodeBatch(tombstone)]);
     const keys = async () => (await readAll(shard)).map((record) => record.split('-')[0]);
     for (let i = 0; i < 40; i++) await shard.append([keyed('filler', value(i))]);
-    await expect.poll(async () => (await keys()).length, { timeout: 5000 }).toBeLessThan(20);
+    await expect.poll(async () => (await keys()).length).toBeLessThan(20);
     expect((await keys()).filter((one) => /^[0-9]:/.test(one ?? ''))).toEqual([]);
   });
 

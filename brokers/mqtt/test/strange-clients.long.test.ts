@@ -29,7 +29,7 @@ test('two clients that fight for one id take it from each other, and a session o
     peer = other;
   }
   await peer.publish('a', 'once');
-  expect(await peer.payloads()).toEqual(['once']);
+  expect(await peer.atLeast(1)).toEqual(['once']);
 });
 
 test('names without end cost nothing once their messages are stored', async () => {
@@ -51,7 +51,7 @@ test('what a client sends in a rush before it leaves is taken, to its last word'
   for (let at = 0; at < 5000; at++) hasty.send({ cmd: 'publish', topic: 'bulk', payload, qos: 0 });
   hasty.send({ cmd: 'publish', topic: 'end/word', payload: 'last', qos: 0 });
   await hasty.leave();
-  expect(await other.payloads(500)).toEqual(['last']);
+  expect(await other.atLeast(1)).toEqual(['last']);
 });
 
 test('a password without a user name is looked at, also where strangers may come in', async () => {

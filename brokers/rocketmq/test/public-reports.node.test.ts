@@ -44,10 +44,10 @@ test('apache/rocketmq#6984: a delayed message that cannot be stored does not rep
   for (const body of ['a', large, 'b']) await send(body, { deliverAt: wall + 1 });
   await storage.alterTopic('t', { maxMessageBytes: 2000 });
   wall += 1;
-  await expect.poll(bodies).toEqual(['first', 'a', 'b']);
+  await expect.poll(() => bodies()).toEqual(['first', 'a', 'b']);
   await storage.alterTopic('t', { maxMessageBytes: null });
   wall += 60_000;
-  await expect.poll(bodies).toEqual(['first', 'a', 'b', large]);
+  await expect.poll(() => bodies()).toEqual(['first', 'a', 'b', large]);
 });
 
 test('apache/pulsar#21898: the time to live of a delayed message counts from its delivery', async () => {

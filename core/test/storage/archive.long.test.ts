@@ -95,7 +95,7 @@ describe('Archiving', () => {
     });
     const shard = await world.shard();
     await shard.append([batch(['v0'])]);
-    await new Promise((resolve) => setTimeout(resolve, 40));
+    world.clock.shift += 40;
     await world.rounds();
     expect(await world.chain()).toEqual(['0-1 cold', '~0-1 hot']);
   });
@@ -257,9 +257,9 @@ describe('A shard that always has more to move', () => {
     const archived = async (shard: Shard) =>
       (await shard.segments()).some(({ instance, state }) => instance === 'cold' && state === 'SEALED');
     try {
-      await vi.waitFor(async () => expect(await archived(busy)).toBe(true), { timeout: 5000 });
+      await expect.poll(() => archived(busy)).toBe(true);
       await late.append([batch(['y'.repeat(1000)])]);
-      await vi.waitFor(async () => expect(await archived(late)).toBe(true), { timeout: 5000 });
+      await expect.poll(() => archived(late)).toBe(true);
     } finally {
       isMoved = true;
       await writing;
@@ -298,8 +298,7 @@ describe('A shard that nobody has used since the start', () => {
   });
 
   /** Without anybody's doing. */
-  const isOpened = () =>
-    vi.waitFor(async () => expect(await world.node?.storage.archiveStatus()).toMatchObject({ shardsNotOpen: 0 }));
+  const isOpened = () => expect.poll(() => world.node?.storage.archiveStatus()).toMatchObject({ shardsNotOpen: 0 });
 });
 
 describe('A crash at any step of archiving', () => {
@@ -312,7 +311,7 @@ describe('A crash at any step of archiving', () => {
         await world.restart();
         await (await world.shard()).log.opened();
         world.steps.crashAt = { step: world.steps.count + step, applied };
-        await Promise.race([archiveThenForget(), new Promise((resolve) => setTimeout(resolve, 150))]);
+        await Promise.race([archiveThenForget(), world.steps.crash.promise]);
         const { crashed } = world.steps;
         await world.restart();
         expect(await world.read(), `step ${step}`).toEqual(values(3));

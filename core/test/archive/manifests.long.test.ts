@@ -59,7 +59,7 @@ describe('Manifests', () => {
       });
     await world.start();
     await world.shard();
-    await vi.waitFor(() => expect(rounds).toBeGreaterThan(0));
+    await expect.poll(() => rounds).toBeGreaterThan(0);
     await world.node?.storage.drain();
     expect((await world.manifest()).number).toBe(before.number);
   });

@@ -37,11 +37,11 @@ async function run(step, secondStep) {
   const check = ({ id }) => asked.push(id) && last.end(id, FATES[id]).catch(() => {});
   last.model.addProducer({ caller: last.caller, serves: () => true, check });
   const owed = [...stored].filter((id) => FATES[id] === 'commit');
-  await expect.poll(last.bodies).toEqual(expect.arrayContaining(owed));
+  await expect.poll(() => last.bodies()).toEqual(expect.arrayContaining(owed));
   // an end that comes again, or the opposite of one that was answered, does nothing
   for (const id of IDS) await last.end(id, ended.has(id) ? 'commit' : FATES[id]);
   await last.send('last');
-  await expect.poll(last.bodies).toContain('last');
+  await expect.poll(() => last.bodies()).toContain('last');
   const bodies = (await last.bodies()).filter((body) => body !== 'last');
   const where = `steps ${step} and ${secondStep}`;
   expect(bodies, where).toEqual([...new Set(bodies)].filter((id) => FATES[id] === 'commit'));
@@ -92,5 +92,5 @@ test('a transaction that its producer was asked about is committed after a resta
   await first.host.close();
   const second = await site({ world: first.world, config });
   await second.end('a', 'commit');
-  await expect.poll(second.bodies).toEqual(['a']);
+  await expect.poll(() => second.bodies()).toEqual(['a']);
 });

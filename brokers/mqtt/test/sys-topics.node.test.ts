@@ -6,7 +6,7 @@ import { startBroker } from './start-broker.ts';
 /** The values that come until it is silent, by their names behind `$SYS/broker/`. */
 async function values(peer) {
   const found = {};
-  for (let packet = await peer.next(150); packet.cmd !== undefined; packet = await peer.next(150))
+  for (let packet = await peer.next(); packet.cmd !== undefined; packet = await peer.next(150))
     found[packet.topic.replace('$SYS/broker/', '')] = packet.payload.toString();
   return found;
 }
@@ -43,10 +43,10 @@ test('[MQTT-4.7.2-1] the state of the broker does not come with #, and clients c
   await client.subscribe('#');
   await client.publish('$SYS/broker/version', 'mine');
   await client.publish('a', 'x', { messageId: 2 });
-  expect(await client.payloads()).toEqual(['x']);
+  expect(await client.atLeast(1)).toEqual(['x']);
   const late = await Peer.connect(port, 'late');
   await late.subscribe('$SYS/broker/version');
-  expect(await late.payloads()).toEqual([expect.stringMatching(/^RobustMQ/)]);
+  expect(await late.atLeast(1)).toEqual([expect.stringMatching(/^RobustMQ/)]);
 });
 
 test('[MQTT-3.3.1-10, 3.3.1-11] retain handling holds for the state of the broker, too', async () => {

@@ -1,4 +1,4 @@
-/** Longer, or with another seed: `FUZZ_FRAMES=1000000 SEED=7 npm test -- brokers/amqp/test/v10/fuzz.test.ts`. */
+/** Longer, or with another seed: `FUZZ_FRAMES=1000000 SEED=7 npm test -- brokers/amqp/test/v10/fuzz.node.test.ts`. */
 import { SeededRandom } from '@robustmq/core/testing';
 import rhea from 'rhea';
 import { expect, test, vi } from 'vitest';

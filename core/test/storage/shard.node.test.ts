@@ -140,13 +140,14 @@ describe('Shard', () => {
         await new Promise((resolve) => setImmediate(resolve));
       }
     })();
+    const moreAppends = (before = sent) => expect.poll(() => sent).toBeGreaterThan(before + 20);
     for (const engine of ['other', 'memory', 'other']) {
-      await new Promise((resolve) => setTimeout(resolve, 20));
+      await moreAppends();
       const topic = await storage.alterTopic('t', { engine });
       expect(topic.settings.engine).toBe(engine);
       expect(topic.origins.engine).toBe('topic');
     }
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await moreAppends();
     stop = true;
     await producing;
     await expect

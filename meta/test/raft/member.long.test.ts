@@ -1,4 +1,5 @@
 import { afterEach, expect, it } from 'vitest';
+import { eventually } from '../../../test/support/wait.ts';
 import { put } from '../port-suite.ts';
 import { chaos } from './chaos.ts';
 import { LocalMembers } from './local-members.ts';
@@ -11,13 +12,7 @@ afterEach(() => local?.close());
 
 const voters = (status) => status.members.filter(({ isVoter }) => isVoter).map(({ id }) => id);
 
-async function until(client, isSo) {
-  for (;;) {
-    const status = await client.status();
-    if (isSo(status)) return status;
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
-}
+const until = (client, isSo) => eventually(() => client.status(), isSo);
 
 /** Of the member that leads. */
 async function leader(but) {

@@ -197,7 +197,7 @@ test('a half message holds up nobody, and its first end counts', async () => {
   // as a client of remoting does that tries the same message again
   await Promise.all([end('c', 'rollback'), half('c')]);
   await end('c', 'commit');
-  await expect.poll(bodies).toEqual(['plain', 'a', 'c']);
+  await expect.poll(() => bodies()).toEqual(['plain', 'a', 'c']);
 });
 
 test('a commit that the topic refuses for now stays a commit', async () => {
@@ -208,7 +208,7 @@ test('a commit that the topic refuses for now stays a commit', async () => {
   await end('a', 'rollback');
   expect(await bodies()).toEqual([]);
   await storage.alterTopic('t', { maxMessageBytes: null });
-  await expect.poll(bodies).toHaveLength(1);
+  await expect.poll(() => bodies()).toHaveLength(1);
 });
 
 test('producers are asked about their own half messages, and only so often', async () => {
@@ -235,7 +235,7 @@ test('producers are asked about their own half messages, and only so often', asy
     .toBe(true);
   expect(asked).toEqual(['unknown1', 'unknown2']);
   await end('unasked', 'commit');
-  await expect.poll(bodies).toEqual(['unasked']);
+  await expect.poll(() => bodies()).toEqual(['unasked']);
 });
 
 test('where anonymous clients are refused only the password lets in, and each call asks for permission', async () => {

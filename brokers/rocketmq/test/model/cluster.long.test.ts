@@ -78,9 +78,9 @@ test('when the node of a half message dies, a producer on another is asked, and 
   await all[owner - 1].kill();
   const check = ({ id }) => producer.end(id, 'commit').catch(() => {});
   producer.model.addProducer({ caller: producer.caller, serves: () => true, check });
-  await expect.poll(reader.bodies).toEqual(expect.arrayContaining(ids));
+  await expect.poll(() => reader.bodies()).toEqual(expect.arrayContaining(ids));
   for (const id of ids) await patiently(() => reader.end(id, 'commit'));
   await patiently(() => reader.send('last'));
-  await expect.poll(reader.bodies).toContain('last');
+  await expect.poll(() => reader.bodies()).toContain('last');
   expect((await reader.bodies()).sort()).toEqual([...ids, 'last']);
 }, 120_000);

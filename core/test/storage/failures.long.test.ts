@@ -358,9 +358,7 @@ describe('Shard whose writer fails', () => {
     abort.abort();
     await expect(aborted).rejects.toMatchObject({ code: 'ABORTED', outcome: 'none' });
     await expect(timedOut).rejects.toMatchObject({ code: 'TIMEOUT', outcome: 'none' });
-    await expect
-      .poll(() => storage.status().problems, { timeout: 6000 })
-      .toMatchObject([{ code: 'META_UNAVAILABLE', where: 't/0' }]);
+    await expect.poll(() => storage.status().problems).toMatchObject([{ code: 'META_UNAVAILABLE', where: 't/0' }]);
     away = false;
     expect(await shard.append([batch(['c'])])).toMatchObject({ base: 0 });
     await expect.poll(() => storage.status().ready).toBe(true);

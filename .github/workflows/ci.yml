@@ -1,0 +1,56 @@
+name: CI
+
+on:
+  push:
+  pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.event_name }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  test:
+    name: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 'ci' || 'test:all' }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 300
+    steps:
+      - uses: actions/checkout@v4
+      # the oldest Node that the README allows; npm ci installs the one that the tests run on
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+          cache: npm
+      - uses: actions/setup-go@v5
+        with:
+          go-version: stable
+          cache-dependency-path: test/**/go.sum
+      - uses: actions/setup-java@v4
+        with:
+          distribution: temurin
+          java-version: 17
+          cache: maven
+      - uses: actions/cache@v4
+        with:
+          path: ~/.cache/robustmq
+          key: servers-${{ github.event_name }}-${{ hashFiles('tools/install-*.sh', '**/*pom.xml') }}
+          restore-keys: servers-
+      - if: github.event_name == 'push' || github.event_name == 'pull_request'
+        run: .ci/run
+        timeout-minutes: 45
+      # as root: some suites mount file systems and create network namespaces
+      - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+        run: |
+          npm ci
+          sudo --preserve-env env "PATH=$PATH" npm run test:all
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs
+          path: .cache/logs
+          include-hidden-files: true

@@ -1,0 +1,77 @@
+/** What CI and `npm run test:all` run. Steps start in this order, so the long ones come first. */
+import { LOCAL_FILE_CONFORMANCE } from './parts.ts';
+
+export interface Step {
+  /** A name of `SUITES` in parts.ts. */
+  readonly suite: string;
+  /** Tells two steps of one suite apart. */
+  readonly label?: string;
+  readonly flags?: readonly string[];
+  readonly env?: Readonly<Record<string, string>>;
+  /** It counts as hung after this time, which does not include installation. */
+  readonly minutes: number;
+  /** It selects tests by name, so vitest reports the others as skipped. Elsewhere a skipped test counts as failed. */
+  readonly isFiltered?: true;
+}
+
+/** Runs alone, before either plan: other suites use what `tsc -b` builds. */
+export const FIRST: Step = { suite: 'check', minutes: 8 };
+
+/** `conformance` runs the same checks on local-file, and more. */
+const LONG_FLAGS = ['--exclude', LOCAL_FILE_CONFORMANCE];
+
+/** With the default seed, so that a commit passes or fails by its own changes. */
+export const CI: readonly Step[] = [
+  { suite: 'long', flags: LONG_FLAGS, minutes: 25 },
+  { suite: 'conformance', flags: ['--short'], minutes: 20 },
+  { suite: 'kafka-clients', minutes: 12 },
+  { suite: 'quick', minutes: 8 },
+  { suite: 'crash-cluster', minutes: 10 },
+  { suite: 'amqp-suites', minutes: 8 },
+  { suite: 'rocketmq-clients', flags: ['-t', '^node-'], isFiltered: true, minutes: 9 },
+  { suite: 'released', minutes: 8 },
+  { suite: 'crash', flags: ['--rounds', '6', '--alter'], minutes: 8 },
+  { suite: 'paho-go', minutes: 8 },
+  { suite: 's3-archive', isFiltered: true, minutes: 8 },
+];
+
+const WHOLE = { ROBUST_TEST_WHOLE: '1' };
+
+export const ALL: readonly Step[] = [
+  { suite: 'native', minutes: 60, env: { ROBUST_CONFORMANCE_QUICK: 'again' } },
+  { suite: 'long', flags: LONG_FLAGS, minutes: 30, env: WHOLE },
+  { suite: 'conformance', flags: ['--short'], minutes: 60 },
+  { suite: 'packed', minutes: 45 },
+  // `native` runs all conformance checks on the same engines and servers
+  { suite: 'containers', minutes: 30, env: { ROBUST_CONFORMANCE_QUICK: 'all' } },
+  { suite: 'applications', minutes: 25 },
+  { suite: 'chaos', flags: ['--minutes', '4'], minutes: 20 },
+  { suite: 'matrix', minutes: 25 },
+  { suite: 'kafka-clients', minutes: 15 },
+  { suite: 'librdkafka', flags: ['--quick'], minutes: 10 },
+  { suite: 'mutants', flags: ['--quick', '--some', '50', '--sample', '4'], minutes: 15 },
+  { suite: 'quick', minutes: 12, env: WHOLE },
+  { suite: 'amqp-fuzz', minutes: 15 },
+  { suite: 'sim', minutes: 15 },
+  { suite: 'crash-cluster', minutes: 10 },
+  { suite: 'crash-amqp', minutes: 10 },
+  { suite: 'crash-delayed', minutes: 10 },
+  { suite: 'crash-rocketmq', minutes: 10 },
+  { suite: 'crash', flags: ['--rounds', '10', '--tls'], minutes: 10 },
+  { suite: 'crash', label: 'crash-alter', flags: ['--rounds', '10', '--alter'], minutes: 10 },
+  { suite: 'mqtt-clients', minutes: 10 },
+  { suite: 'amqp-clients', minutes: 10 },
+  { suite: 'rocketmq-clients', minutes: 10 },
+  { suite: 'amqp-suites', minutes: 8 },
+  { suite: 'dashboard', minutes: 10 },
+  { suite: 'interop', minutes: 10 },
+  { suite: 'examples', minutes: 10 },
+  { suite: 'released', minutes: 8 },
+  { suite: 'paho-go', minutes: 8 },
+  { suite: 'raft-core', minutes: 8 },
+  { suite: 's3-mutants', minutes: 8 },
+  { suite: 's3-model', flags: ['--seeds', '10000', '--seconds', '15'], minutes: 3 },
+  { suite: 'hdfs-model', flags: ['--seeds', '10000', '--seconds', '10'], minutes: 3 },
+  { suite: 'root', minutes: 6 },
+  { suite: 'fsync', minutes: 4 },
+];

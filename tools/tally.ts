@@ -1,0 +1,41 @@
+/** Counts what a suite passed and failed. */
+
+export interface Tally {
+  readonly passed: number;
+  readonly failed: number;
+}
+
+/** The part of vitest's JSON report that is counted. */
+export interface VitestReport {
+  readonly testResults: readonly { readonly assertionResults: readonly { readonly status: string }[] }[];
+}
+
+export interface Outcome {
+  readonly exitCode: number;
+  readonly output: string;
+  readonly report?: VitestReport | undefined;
+  /** Whether skipped tests are expected. Otherwise they count as failed. */
+  readonly isFiltered?: boolean | undefined;
+}
+
+/** A suite that does not count its tests counts as one. A suite that exits with an error, or ran no test, has a failure. */
+export function tally({ exitCode, output, report, isFiltered = false }: Outcome): Tally {
+  const counted = report === undefined ? fromOutput(output) : fromReport(report, isFiltered);
+  const { passed, failed } = counted ?? { passed: exitCode === 0 ? 1 : 0, failed: 0 };
+  return { passed, failed: failed === 0 && (exitCode !== 0 || passed === 0) ? 1 : failed };
+}
+
+function fromReport({ testResults }: VitestReport, isFiltered: boolean): Tally {
+  const statuses = testResults.flatMap(({ assertionResults }) => assertionResults.map(({ status }) => status));
+  const passed = statuses.filter((status) => status === 'passed').length;
+  const failed = isFiltered ? statuses.filter((status) => status === 'failed').length : statuses.length - passed;
+  return { passed, failed };
+}
+
+/** Either a last line `N passed, N failed`, or rows such as a scorecard's `passed 93 (...) failed 0`. */
+function fromOutput(output: string): Tally | undefined {
+  const last = /(\d+) passed, (\d+) failed\s*$/.exec(output.slice(-200));
+  const rows = last === null ? [...output.matchAll(/\bpassed (\d+)\b.*\bfailed (\d+)\b/g)] : [last];
+  const sum = (column: number): number => rows.reduce((total, row) => total + Number(row[column]), 0);
+  return rows.length === 0 ? undefined : { passed: sum(1), failed: sum(2) };
+}
