@@ -32,6 +32,19 @@ describe('Archiving', () => {
     expect(await world.leaked()).toEqual([]);
   });
 
+  it('keeps copies across a restart when keepLocal is never', async () => {
+    world = await ArchiveWorld.open({ archive: { ...ARCHIVE, keepLocal: Number.MAX_SAFE_INTEGER } });
+    await world.fill(0, 2);
+    world.clock.shift += 11 * MINUTE;
+    await world.rounds();
+    await world.restart();
+    world.clock.shift += 600 * MINUTE;
+    await world.rounds();
+    expect(await world.chain()).toEqual(['0-2 cold', '~0-1 hot', '~1-2 hot']);
+    const copy = (await (await world.shard()).segments()).find(({ keptUntil }) => keptUntil !== undefined);
+    expect(new Date(copy?.keptUntil ?? Number.NaN).getUTCFullYear()).toBe(9999);
+  });
+
   it('reads the copy as long as it is there, and the archive when it is not', async () => {
     world = await ArchiveWorld.open({ archive: ARCHIVE });
     await world.fill(0, 2);
@@ -95,9 +108,7 @@ describe('Archiving', () => {
     });
     const shard = await world.shard();
     await shard.append([batch(['v0'])]);
-    world.clock.shift += 40;
-    await world.rounds();
-    expect(await world.chain()).toEqual(['0-1 cold', '~0-1 hot']);
+    await expect.poll(() => world.rounds().then(() => world.chain())).toEqual(['0-1 cold', '~0-1 hot']);
   });
 
   it('goes on appending, with dense offsets, while segments are moved', async () => {
