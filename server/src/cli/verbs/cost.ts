@@ -43,7 +43,10 @@ export const cost: Verb = {
     topics: { value: 'N', help: 'Topics, of one shard each, that the load is spread over (default 1)' },
     topic: { value: 'NAME', help: 'With the settings that a topic of this name would have; default: those of no rule' },
     record: { value: 'SIZE', help: 'Size of a record (default 1KiB)' },
-    retention: { value: 'TIME', help: 'How long records are kept (default: retention.ms of the topic)' },
+    retention: {
+      value: 'TIME',
+      help: 'How long records are kept (default: retention.ms of the topic); never is priced as one year',
+    },
     json: JSON_FLAG,
   },
   notes: [
