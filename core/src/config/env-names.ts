@@ -7,7 +7,7 @@ export const ENV_PREFIX = 'ROBUST_';
 
 const COMMAND_LINE_VARIABLES: readonly string[] = ['ROBUST_ADMIN_URL', 'ROBUST_USER', 'ROBUST_PASSWORD'];
 /** Of the launcher, and of this project's tests, benchmarks and tools. */
-const TOOL_VARIABLE = /^ROBUST_(SERVER_COMMAND|CACHE|PICTURES|MINIO_IMAGE|(BENCH|CONFORMANCE|TEST)_.+)$/;
+const TOOL_VARIABLE = /^ROBUST_(SERVER_COMMAND|CACHE|INSTALL|PICTURES|MINIO_IMAGE|(BENCH|CONFORMANCE|TEST)_.+)$/;
 
 export function namesSetting(name: string): boolean {
   return name.startsWith(ENV_PREFIX) && !COMMAND_LINE_VARIABLES.includes(name) && !TOOL_VARIABLE.test(name);
