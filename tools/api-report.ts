@@ -32,7 +32,7 @@ export function writtenReports(): Map<string, string> {
 }
 
 const NOTE = `<!-- Written by \`node tools/api-report.ts --write\` from what the build gives users. A test compares: a change here is a change for
-users, and docs/versioning.md says which may come when. -->`;
+users, and docs/versioning.md says which changes are allowed. -->`;
 
 function reportOf(folder: string, name: string, exports: Readonly<Record<string, string>>): string {
   const declarations = new Declarations();
