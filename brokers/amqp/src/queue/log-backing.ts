@@ -10,6 +10,7 @@ import type { Item } from './line.ts';
 import { LogKeeper } from './log-keeper.ts';
 import { LogLine } from './log-line.ts';
 import type { LogWriter } from './log-writer.ts';
+import { Ownership } from './ownership.ts';
 import { NEVER } from './rules.ts';
 import { beginIn, progressOf } from './topics.ts';
 
@@ -40,6 +41,7 @@ export class LogBacking implements Backing {
   readonly #shared: Shared;
   readonly #spec: QueueSpec;
   readonly #first: Shard;
+  readonly #ownership: Ownership;
   readonly #writer: LogWriter;
   readonly #keeper: LogKeeper;
   /** Its length decides what is dropped, so it must be known at all times. */
@@ -65,6 +67,7 @@ export class LogBacking implements Backing {
     this.#shared = shared;
     this.#spec = spec;
     this.#first = shared.storage.shard(topic, 0);
+    this.#ownership = new Ownership(this.#first, shared.clock);
     this.#writer = writer;
     this.#keeper = new LogKeeper(shared, spec, this.lines, () => this.#changed());
     this.#isLimited = Math.min(spec.rules.maxLength, spec.rules.maxBytes) < NEVER;
@@ -222,7 +225,7 @@ export class LogBacking implements Backing {
     const { storage, clock } = this.#shared;
     const { topic } = this.#first;
     const progress = progressOf(this.#shared, this.#spec.identity);
-    const line = new LogLine(storage.shard(topic, this.lines.length), this.#spec);
+    const line = new LogLine(storage.shard(topic, this.lines.length), this.#spec, this.#ownership);
     this.#turn ??= await this.#takeTurn();
     let stored = await progress.resume(line.shard);
     if (stored === null) throw stopped(this.#spec);

@@ -12,6 +12,7 @@ import { copyOf } from '../record/record.ts';
 import type { QueueSpec } from './backing.ts';
 import { ItemReader } from './item-reader.ts';
 import { type Item, Line } from './line.ts';
+import type { Ownership } from './ownership.ts';
 import { readLog } from './read-log.ts';
 
 const READ_BYTES = 256 * 1024;
@@ -30,12 +31,15 @@ export class LogLine extends Line {
   readonly unfinished: Map<number, Item> = new Map();
   unfinishedWeight = 0;
   readonly #spec: QueueSpec;
+  readonly #ownership: Ownership;
   #readTo = 0;
   #countedTo = 0;
   readonly #counted = { count: 0, bytes: 0 };
   #freshWeight = 0;
   /** An earlier dispatcher may have delivered what lies below. */
   #doubtedTo = 0;
+  /** Everything below was in the shard while this node still served the queue. */
+  #confirmedTo = 0;
   /** What is unfinished below the first has memory of its own; below the second it was there at the last look. */
   #copiedTo = 0;
   #agedTo = 0;
@@ -46,10 +50,11 @@ export class LogLine extends Line {
   /** Those at and above `#toldNext` that have left, oldest first: most are done before anybody has to be told. */
   #left: Item[] = [];
 
-  constructor(shard: Shard, spec: QueueSpec) {
+  constructor(shard: Shard, spec: QueueSpec, ownership: Ownership) {
     super();
     this.shard = shard;
     this.#spec = spec;
+    this.#ownership = ownership;
   }
 
   override get isStarved(): boolean {
@@ -122,6 +127,11 @@ export class LogLine extends Line {
       weight += item.weight;
       return true;
     });
+    if (this.shard.index > 0 && items.length > 0 && next > this.#confirmedTo) {
+      if (await this.#ownership.confirm()) this.#confirmedTo = Math.max(next, end ?? 0);
+      // a successor may be delivering them
+      else for (const item of items) item.isRedelivered ||= item.offset >= this.#confirmedTo;
+    }
     for (const item of items) {
       if (item.offset < this.#countedTo) this.#addCounted(-1, -item.message.body.length);
       this.push(item);

@@ -1,0 +1,34 @@
+import { inTime } from '@robustmq/broker-common';
+import type { Clock, Shard } from '@robustmq/core';
+
+/** Longer than Meta takes on a busy node. */
+const CONFIRM_TIMEOUT_MS = 2000;
+
+/**
+ * Whether this node still serves a queue, which it does as the owner of the queue's first shard. A former owner that has not yet heard of its successor sees no
+ * new messages in that shard, but it does in the others, and both nodes would deliver those without `redelivered`.
+ */
+export class Ownership {
+  readonly #first: Shard;
+  readonly #clock: Clock;
+  /** A confirmation has timed out and is still pending: a queue waits only once for a Meta that is unavailable. */
+  #isOverdue = false;
+
+  constructor(first: Shard, clock: Clock) {
+    this.#first = first;
+    this.#clock = clock;
+  }
+
+  /** True: any successor starts after this call, and flags what was read before it. False: Meta does not answer. @throws NOT_OWNER, CLOSED */
+  async confirm(): Promise<boolean> {
+    if (this.#isOverdue) return false;
+    const confirmed = this.#first.confirm?.();
+    if (confirmed === undefined || (await inTime(this.#clock, CONFIRM_TIMEOUT_MS, confirmed))) return true;
+    this.#isOverdue = true;
+    const settled = (): void => {
+      this.#isOverdue = false;
+    };
+    confirmed.then(settled, settled);
+    return false;
+  }
+}
