@@ -57,8 +57,10 @@ async function without(id: number, fault: 'kill' | 'pause'): Promise<void> {
   // who was away owns nothing. Dead letters go from one node to another
   for (const [at, topic] of Object.values(AMQP_QUEUES).entries()) await move(topic, ((id + at - 1) % 3) + 1);
   await progress('all three');
+  load.caughtUp();
   console.log(`${new Date().toISOString()} ${fault} node ${id}; ${JSON.stringify(load.counts)}`);
   await nodes.node(id)[fault]();
+  if (fault === 'pause') load.paused(nodes.portsOf(id).amqp);
   away = id;
   await progress(`the others of node ${id}`);
 }

@@ -24,6 +24,16 @@ interface Fate {
   readonly seenIn: Set<string>;
   /** Those that have delivered it without the flag `redelivered`. */
   readonly freshIn: Set<string>;
+  /** The last pause that had begun when it was published, and when each queue first delivered it; 0: none. */
+  readonly publishedAt: number;
+  readonly firstSeenAt: Map<string, number>;
+}
+
+/** A connection. */
+interface Link {
+  readonly port: number;
+  /** The pause of its node that it overlapped with, up to when the node had caught up; 0: none. */
+  pause: number;
 }
 
 /**
@@ -32,11 +42,24 @@ interface Fate {
  */
 export class AmqpLoad {
   readonly violations: { readonly anomaly: string; readonly detail: string }[] = [];
-  readonly counts = { confirmed: 0, nacked: 0, delivered: 0, redelivered: 0, letters: 0, lettersAgain: 0, lost: 0 };
+  readonly counts = {
+    confirmed: 0,
+    nacked: 0,
+    delivered: 0,
+    redelivered: 0,
+    letters: 0,
+    lettersAgain: 0,
+    late: 0,
+    lost: 0,
+  };
   /** Asked for each connection: in a cluster another node each time. */
   readonly #port: () => number;
   readonly #random: Random;
   readonly #heartbeat: number;
+  readonly #links = new Set<Link>();
+  /** Pauses are numbered from 1. */
+  #pauses = 0;
+  #pausedPort: number | undefined;
   readonly #fates = new Map<string, Fate>();
   #phase: 'running' | 'draining' | 'over' = 'running';
   #publishers: Promise<unknown> = Promise.resolve();
@@ -61,8 +84,22 @@ export class AmqpLoad {
     });
     this.#publishers = Promise.all([1, 2].map(() => this.#until('draining', (channel) => this.#publish(channel))));
     this.#consumers = Promise.all(
-      [WORK, WORK, COPY, DEAD].map((queue) => this.#until('over', (channel) => this.#consume(channel, queue))),
+      [WORK, WORK, COPY, DEAD].map((queue) =>
+        this.#until('over', (channel, link) => this.#consume(channel, link, queue)),
+      ),
     );
+  }
+
+  /** To be called when the node with this port has been stopped with SIGSTOP. */
+  paused(port: number): void {
+    this.#pauses++;
+    this.#pausedPort = port;
+    for (const link of this.#links) if (link.port === port) link.pause = this.#pauses;
+  }
+
+  /** To be called when the paused node has resumed and caught up with the cluster. */
+  caughtUp(): void {
+    this.#pausedPort = undefined;
   }
 
   /** After the last kill: waits until each confirmed message has had its end, and the queues are empty. */
@@ -75,9 +112,10 @@ export class AmqpLoad {
     );
     this.#phase = 'over';
     await this.#ends('a consumer', this.#consumers);
-    await this.#visit(async (channel) => {
+    await this.#visit(async (channel, link) => {
       for (const queue of [WORK, COPY, DEAD])
-        for (let got = await channel.get(queue); got; got = await channel.get(queue)) this.#take(channel, queue, got);
+        for (let got = await channel.get(queue); got; got = await channel.get(queue))
+          this.#take(channel, link, queue, got);
     });
     const lost = this.#unfinished();
     this.counts.lost = lost.length;
@@ -102,7 +140,14 @@ export class AmqpLoad {
       for (let left = 1 + Math.floor(this.#random.next() * 8); left > 0; left--) {
         const messageId = `m${this.#fates.size}`;
         const body = messageId.repeat(1 + this.#random.next() * 100);
-        const fate: Fate = { body, said: new Set(), seenIn: new Set(), freshIn: new Set() };
+        const fate: Fate = {
+          body,
+          said: new Set(),
+          seenIn: new Set(),
+          freshIn: new Set(),
+          publishedAt: this.#pauses,
+          firstSeenAt: new Map(),
+        };
         this.#fates.set(messageId, fate);
         channel.publish(EXCHANGE, 'key', Buffer.from(body), { messageId, persistent: true }, (error) => {
           if (error?.message === 'message nacked') this.counts.nacked++;
@@ -115,17 +160,17 @@ export class AmqpLoad {
     }
   }
 
-  async #consume(channel: ConfirmChannel, queue: string): Promise<void> {
+  async #consume(channel: ConfirmChannel, link: Link, queue: string): Promise<void> {
     await channel.prefetch(64);
     const { consumerTag } = await channel.consume(queue, (message) => {
       if (message === null) this.#found('amqp-refused', `a consumer of ${queue} was cancelled`);
-      else this.#take(channel, queue, message);
+      else this.#take(channel, link, queue, message);
     });
     await sleep(VISIT_MS * this.#random.next());
     await channel.cancel(consumerTag);
   }
 
-  #take(channel: ConfirmChannel, queue: string, message: Message): void {
+  #take(channel: ConfirmChannel, link: Link, queue: string, message: Message): void {
     const { messageId: id, headers } = message.properties;
     const fate = this.#fates.get(id);
     if (fate?.body !== `${message.content}`) {
@@ -134,8 +179,9 @@ export class AmqpLoad {
       return;
     }
     const isAgain = fate.seenIn.has(queue);
-    // the first delivery of a node that stood still may arrive after the second of its successor
-    const mustBeMarked = this.#heartbeat > 0 ? fate.freshIn.has(queue) : isAgain;
+    const isLate = !message.fields.redelivered && isLateFirstDelivery(fate, queue, link);
+    if (isLate) this.counts.late++;
+    if (!isAgain) fate.firstSeenAt.set(queue, this.#pauses);
     fate.seenIn.add(queue);
     if (!message.fields.redelivered) fate.freshIn.add(queue);
     this.counts.delivered++;
@@ -144,7 +190,7 @@ export class AmqpLoad {
       if (!message.fields.redelivered) this.counts[isAgain ? 'lettersAgain' : 'letters']++;
       if (!fate.said.has('reject') || headers?.['x-death']?.[0]?.reason !== 'rejected')
         this.#found('amqp-changed', `${id} is a dead letter; consumers said [${[...fate.said]}]`);
-    } else if (mustBeMarked && !message.fields.redelivered)
+    } else if (isAgain && !isLate && !message.fields.redelivered)
       this.#found('amqp-unmarked', `${id} came again from ${queue}`);
 
     const byChance = queue === WORK && this.#phase === 'running';
@@ -174,20 +220,25 @@ export class AmqpLoad {
   }
 
   /** Connects again and again. A kill explains any failure but a channel that the broker closes. */
-  async #until(end: 'draining' | 'over', work: (channel: ConfirmChannel) => Promise<void>): Promise<void> {
+  async #until(end: 'draining' | 'over', work: (channel: ConfirmChannel, link: Link) => Promise<void>): Promise<void> {
     while (this.#phase !== end && this.#phase !== 'over')
       await this.#visit(work, this.#heartbeat).catch(() => sleep(PAUSE_MS));
   }
 
-  async #visit(work: (channel: ConfirmChannel) => Promise<void>, heartbeat = 0): Promise<void> {
+  async #visit(work: (channel: ConfirmChannel, link: Link) => Promise<void>, heartbeat = 0): Promise<void> {
     const port = this.#port();
     const url = `${trusted(port) ? 'amqps' : 'amqp'}://127.0.0.1:${port}?heartbeat=${heartbeat}`;
     const connection = await amqp.connect(url, { noDelay: true, timeout: STUCK_MS, ...trusted(port) });
     // amqplib does not end each call that a kill has cut short
     const closed = new Promise((resolve) => connection.on('error', () => {}).once('close', resolve));
+    const link: Link = { port, pause: port === this.#pausedPort ? this.#pauses : 0 };
+    this.#links.add(link);
     const visit = async (): Promise<void> => {
       const channel = await connection.createConfirmChannel();
-      await work(channel.on('error', ({ message }) => this.#found('amqp-refused', message)));
+      await work(
+        channel.on('error', ({ message }) => this.#found('amqp-refused', message)),
+        link,
+      );
       // its acknowledgements are sent before this, while the end of the connection may overtake them
       await channel.close();
     };
@@ -196,10 +247,25 @@ export class AmqpLoad {
     } finally {
       connection.close().catch(() => {});
       await closed;
+      this.#links.delete(link);
     }
   }
 
   #found(anomaly: string, detail: string): void {
     this.violations.push({ anomaly, detail });
   }
+}
+
+/**
+ * The one case in which a message may arrive again without `redelivered`. A node can be paused between any check of its ownership and its write to the socket,
+ * so its first delivery can arrive after the flagged one of its successor (`brokers/amqp/test/queue/late-delivery.node.test.ts`).
+ */
+function isLateFirstDelivery(
+  { freshIn, publishedAt, firstSeenAt }: Pick<Fate, 'freshIn' | 'publishedAt' | 'firstSeenAt'>,
+  queue: string,
+  { pause }: Pick<Link, 'pause'>,
+): boolean {
+  const wasPublishedBeforePause = publishedAt < pause;
+  const wasFirstSeenSincePause = firstSeenAt.get(queue) === pause;
+  return wasPublishedBeforePause && wasFirstSeenSincePause && !freshIn.has(queue);
 }
