@@ -45,3 +45,10 @@ if [ ! -d "$built/java-schemas/classes" ] || [ -n "$(find "$programs/java-schema
   javac -proc:none -Xlint:all,-classfile -Werror -d "$built/java-schemas/new" -cp "$built/java-schemas/lib/*:$jars/*" "$programs"/java-schemas/*.java
   mv "$built/java-schemas/new" "$built/java-schemas/classes"
 fi
+
+newest_java=4.4.0
+if [ ! -f "$built/java-newest/kafka-clients-$newest_java.jar" ]; then
+  echo "fetching the Java client $newest_java"
+  rm -rf "$built/java-newest"
+  mvn -q -B -Dstyle.color=never dependency:copy "-Dartifact=org.apache.kafka:kafka-clients:$newest_java" "-DoutputDirectory=$built/java-newest"
+fi

@@ -1,7 +1,4 @@
-import { execFile } from 'node:child_process';
-import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { kafkaJars } from '../support/servers/apache-kafka.ts';
 import { Kcat } from './kcat.ts';
 import { BUILT, type Program, SMALL_JVM, startProgram } from './program.ts';
@@ -25,9 +22,6 @@ export interface Client {
 }
 
 const ALL_CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'];
-
-/** The other tests use the Java client of the Apache Kafka release that they compare answers with. */
-const NEWEST_JAVA_CLIENT = '4.4.0';
 
 const NODE = [process.execPath, join(import.meta.dirname, 'node/main.ts')];
 const PYTHON = [join(BUILT, 'python/bin/python3'), join(import.meta.dirname, 'python/main.py')];
@@ -71,14 +65,13 @@ export function startJava(broker: string, login?: Login): Program {
   return startJavaWith([], broker, login);
 }
 
-/** Fetches the client's jar with Maven, unless it is cached. */
-export async function newestJavaClient(): Promise<Client> {
-  const jar = join(BUILT, `kafka-clients-${NEWEST_JAVA_CLIENT}.jar`);
-  const artifact = `-Dartifact=org.apache.kafka:kafka-clients:${NEWEST_JAVA_CLIENT}`;
-  if (!existsSync(jar))
-    await promisify(execFile)('mvn', ['-q', '-B', 'dependency:copy', artifact, `-DoutputDirectory=${BUILT}`]);
-  return { name: 'java', codecs: ALL_CODECS, lacks: [], start: (broker, login) => startJavaWith([jar], broker, login) };
-}
+/** The other tests use the Java client of the Apache Kafka release that they compare answers with. */
+export const NEWEST_JAVA_CLIENT: Client = {
+  name: 'java',
+  codecs: ALL_CODECS,
+  lacks: [],
+  start: (broker, login) => startJavaWith([join(BUILT, 'java-newest/*')], broker, login),
+};
 
 /** `jars` take precedence over those of Apache Kafka. */
 function startJavaWith(jars: readonly string[], broker: string, login?: Login): Program {

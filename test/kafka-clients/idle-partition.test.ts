@@ -13,7 +13,7 @@ import { freePort } from '../support/free-port.ts';
 import { ServerProcess } from '../support/server-process.ts';
 import { until } from '../support/wait.ts';
 import { Broker } from './broker.ts';
-import { CLIENTS, newestJavaClient } from './clients.ts';
+import { CLIENTS, NEWEST_JAVA_CLIENT } from './clients.ts';
 import type { Program } from './program.ts';
 
 const BIN = join(import.meta.dirname, '../../bin/robust-server');
@@ -36,7 +36,7 @@ describe('confluent-kafka, franz-go and the Java client read an idle partition o
     folder = await mkdtemp(join(tmpdir(), 'robust-idle-'));
     port = await freePort();
     await start('data');
-    programs = await startPrograms(`127.0.0.1:${port}`);
+    programs = startPrograms(`127.0.0.1:${port}`);
   });
 
   afterAll(async () => {
@@ -128,7 +128,7 @@ describe('confluent-kafka, franz-go and the Java client read an idle partition o
       sets: [QUICK_GROUPS, 'engines.journal.use=journal', 'defaults.engine=journal'],
     });
     await nodes.begin();
-    programs = await startPrograms(`127.0.0.1:${nodes.portsOf(1).kafka}`);
+    programs = startPrograms(`127.0.0.1:${nodes.portsOf(1).kafka}`);
   });
 
   afterAll(async () => {
@@ -174,8 +174,8 @@ describe('confluent-kafka, franz-go and the Java client read an idle partition o
 });
 
 /** In the order of {@link NAMES}. */
-async function startPrograms(address: string): Promise<Program[]> {
-  const clients = [...CLIENTS.python, ...CLIENTS.go, await newestJavaClient()];
+function startPrograms(address: string): Program[] {
+  const clients = [...CLIENTS.python, ...CLIENTS.go, NEWEST_JAVA_CLIENT];
   return NAMES.flatMap((name) => clients.find((client) => client.name === name)?.start(address) ?? []);
 }
 
