@@ -10,8 +10,8 @@ export interface Step {
   readonly env?: Readonly<Record<string, string>>;
   /** It counts as hung after this time, which does not include installation. */
   readonly minutes: number;
-  /** It selects tests by name, so vitest reports the others as skipped. Elsewhere a skipped test counts as failed. */
-  readonly isFiltered?: true;
+  /** It selects tests by name, or has some that need optional reference files. Elsewhere a skipped test counts as failed. */
+  readonly maySkip?: true;
 }
 
 /** Runs alone, before either plan: other suites use what `tsc -b` builds. */
@@ -25,14 +25,14 @@ export const CI: readonly Step[] = [
   { suite: 'long', flags: LONG_FLAGS, minutes: 25 },
   { suite: 'conformance', flags: ['--short'], minutes: 20 },
   { suite: 'kafka-clients', minutes: 12 },
-  { suite: 'quick', minutes: 8 },
+  { suite: 'quick', maySkip: true, minutes: 8 },
   { suite: 'crash-cluster', minutes: 10 },
   { suite: 'amqp-suites', minutes: 8 },
-  { suite: 'rocketmq-clients', flags: ['-t', '^node-'], isFiltered: true, minutes: 9 },
+  { suite: 'rocketmq-clients', flags: ['-t', '^node-'], maySkip: true, minutes: 9 },
   { suite: 'released', minutes: 8 },
   { suite: 'crash', flags: ['--rounds', '6', '--alter'], minutes: 8 },
   { suite: 'paho-go', minutes: 8 },
-  { suite: 's3-archive', isFiltered: true, minutes: 8 },
+  { suite: 's3-archive', maySkip: true, minutes: 8 },
 ];
 
 const WHOLE = { ROBUST_TEST_WHOLE: '1' };
@@ -50,7 +50,7 @@ export const ALL: readonly Step[] = [
   { suite: 'kafka-clients', minutes: 15 },
   { suite: 'librdkafka', flags: ['--quick'], minutes: 10 },
   { suite: 'mutants', flags: ['--quick', '--some', '50', '--sample', '4'], minutes: 15 },
-  { suite: 'quick', minutes: 12, env: WHOLE },
+  { suite: 'quick', maySkip: true, minutes: 12, env: WHOLE },
   { suite: 'amqp-fuzz', minutes: 15 },
   { suite: 'sim', minutes: 15 },
   { suite: 'crash-cluster', minutes: 10 },

@@ -54,7 +54,7 @@ export async function runStep(step: Step): Promise<StepResult> {
     return { name, seconds, output, passed: 0, failed: 0, note: `NOT RUN on this machine: see ${LOGS}/${name}.log` };
   const report = existsSync(reportFile) ? JSON.parse(await readFile(reportFile, 'utf8')) : undefined;
   const note = exitCode === TIMED_OUT ? 'stopped at its time limit' : '';
-  return { name, seconds, output, note, ...tally({ exitCode, output, report, isFiltered: step.isFiltered }) };
+  return { name, seconds, output, note, ...tally({ exitCode, output, report, maySkip: step.maySkip }) };
 }
 
 function install(need: string, log: string): Promise<number> {

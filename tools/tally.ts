@@ -15,20 +15,20 @@ export interface Outcome {
   readonly output: string;
   readonly report?: VitestReport | undefined;
   /** Whether skipped tests are expected. Otherwise they count as failed. */
-  readonly isFiltered?: boolean | undefined;
+  readonly maySkip?: boolean | undefined;
 }
 
 /** A suite that does not count its tests counts as one. A suite that exits with an error, or ran no test, has a failure. */
-export function tally({ exitCode, output, report, isFiltered = false }: Outcome): Tally {
-  const counted = report === undefined ? fromOutput(output) : fromReport(report, isFiltered);
+export function tally({ exitCode, output, report, maySkip = false }: Outcome): Tally {
+  const counted = report === undefined ? fromOutput(output) : fromReport(report, maySkip);
   const { passed, failed } = counted ?? { passed: exitCode === 0 ? 1 : 0, failed: 0 };
   return { passed, failed: failed === 0 && (exitCode !== 0 || passed === 0) ? 1 : failed };
 }
 
-function fromReport({ testResults }: VitestReport, isFiltered: boolean): Tally {
+function fromReport({ testResults }: VitestReport, maySkip: boolean): Tally {
   const statuses = testResults.flatMap(({ assertionResults }) => assertionResults.map(({ status }) => status));
   const passed = statuses.filter((status) => status === 'passed').length;
-  const failed = isFiltered ? statuses.filter((status) => status === 'failed').length : statuses.length - passed;
+  const failed = maySkip ? statuses.filter((status) => status === 'failed').length : statuses.length - passed;
   return { passed, failed };
 }
 
