@@ -8,6 +8,8 @@ import { unfencedEngine } from './unfenced-engine.ts';
 
 const sound = memory as EngineDefinition; // opened with the configuration that it asks for
 const config = { limitBytes: 256 * 1024 * 1024 };
+/** The search stops at its first failure. With the usual time limit, a busy machine may stop it before that. */
+const UNTIL_FOUND = 30;
 
 test.each([
   [
@@ -78,7 +80,7 @@ test.each([
 test('the model of a shard sees an engine under which a former owner goes on', async () => {
   const definition = unfencedEngine();
   const stage = { kind: 'shard', open: () => openShardWorld(definition, { config: {} }) } as const;
-  await expect(runCheck(checkOf('shard'), definition, stage, { seed: 3 })).rejects.toThrow('SHARD-231 MUST');
+  await expect(runCheck(checkOf('shard'), definition, stage, { seed: 3, effort: UNTIL_FOUND })).rejects.toThrow('SHARD-231 MUST');
 });
 
 test('the model of a shard rolls it by size, and the next owner of a sound one goes on', async () => {
@@ -117,7 +119,7 @@ test('commands are counted, of an engine and of a shard', async () => {
 async function failureOf(definition: EngineDefinition, seed: number): Promise<string> {
   const stage = { kind: 'engine', open: () => openWorld(definition, { config }) } as const;
   try {
-    await runCheck(checkOf('engine'), definition, stage, { seed });
+    await runCheck(checkOf('engine'), definition, stage, { seed, effort: UNTIL_FOUND });
   } catch (error) {
     return String(error);
   }
