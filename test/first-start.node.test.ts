@@ -10,7 +10,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { ServerProcess } from './support/server-process.ts';
 
 const data = await mkdtemp(join(tmpdir(), 'robust-first-start-'));
-let server;
+let server: ServerProcess;
 
 const kafka = () => ({ clientId: 'test', bootstrapBrokers: [`127.0.0.1:${server.ports.kafka}`], timeout: 60_000 });
 const mqttClient = (options) =>

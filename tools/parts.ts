@@ -10,7 +10,7 @@ export interface Part {
 
 export const LOCAL_FILE_CONFORMANCE = 'engines/local-file/test/conformance.long.test.ts';
 
-const CHECK = 'tsc -b && biome ci .';
+const CHECK = 'tsc -b && biome ci --diagnostic-level=warn .';
 const CONFORMANCE = 'NODE_COMPILE_CACHE=.cache/compile node tools/conformance.ts';
 const CRASH = 'node test/crash/rounds.ts';
 const MODEL = 'node engines/objects/test/model/run.ts';

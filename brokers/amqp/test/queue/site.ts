@@ -1,5 +1,4 @@
 import { MemoryShare, silentLogger, systemClock, systemRandom, unreadMetrics } from '@robustmq/core';
-import { expect } from 'vitest';
 import { closeWorlds, World } from '../../../common/test/coordinator/world.ts';
 import { openQueueStore } from '../../src/queue/store.ts';
 
