@@ -56,7 +56,6 @@ const BYTES_A_TURN = 65_536;
 export class MqttBroker implements Broker {
   readonly #ctx: BrokerContext<MqttSettings>;
   readonly #feed: LiveFeed;
-  readonly #publisher: Publisher;
   readonly #sweep: DeadlineSweep;
   readonly #services: MqttServices;
   readonly #connections = new Set<Connection>();
@@ -84,7 +83,7 @@ export class MqttBroker implements Broker {
       readBytes: READ_BYTES,
       maxDecompressedBytes: MAX_DECOMPRESSED_BYTES,
     });
-    this.#publisher = new Publisher({
+    const publisher = new Publisher({
       protocol: PROTOCOL,
       clock,
       memory,
@@ -107,13 +106,7 @@ export class MqttBroker implements Broker {
       return bytes;
     });
     const traffic = countTraffic(metrics);
-    const publishing = new Publishing(
-      new TopicRouter(storage, mapping),
-      this.#publisher,
-      retained,
-      unroutable,
-      ctx.later,
-    );
+    const publishing = new Publishing(new TopicRouter(storage, mapping), publisher, retained, unroutable, ctx.later);
     publishing.schemas = ctx.schemas;
     const cluster = ctx.nodes && { nodes: ctx.nodes, node: ctx.node.id, broker: ctx.instance };
     const sessions = new SessionHost({
@@ -226,9 +219,9 @@ export class MqttBroker implements Broker {
   async drain(): Promise<void> {
     for (const listener of this.#listeners) listener.stop();
     for (const connection of this.#connections) connection.hold();
-    await this.#publisher.drain();
+    await this.#services.publishing.drain();
     for (const { session } of this.#connections) session.kick(REASON.serverShuttingDown, 'the node stops');
-    await this.#publisher.drain(); // wills
+    await this.#services.publishing.drain(); // wills
   }
 
   close(): Promise<void> {

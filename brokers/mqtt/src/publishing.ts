@@ -23,6 +23,8 @@ export class Publishing {
   readonly #retained: Pick<RetainedMessages, 'takePart'>;
   readonly #unroutable: Counter;
   readonly #delayed: Later | undefined;
+  /** Messages that the publisher does not have yet: they wait for their topic, a schema check or memory. */
+  readonly #waiting: Set<Promise<void>> = new Set();
 
   constructor(
     router: TopicRouter,
@@ -40,6 +42,20 @@ export class Publishing {
 
   /** `undefined` when the message is on its way; else a promise: until it has resolved, nothing that came behind it may be published. Never rejects. */
   publish(message: Message, note: string | undefined, from: PublishSink, token: number): Promise<void> | undefined {
+    const started = this.#start(message, note, from, token);
+    if (started === undefined) return undefined;
+    const waiting: Promise<void> = started.finally(() => this.#waiting.delete(waiting));
+    this.#waiting.add(waiting);
+    return waiting;
+  }
+
+  /** Resolves when every message published so far is stored or refused. */
+  async drain(): Promise<void> {
+    await Promise.allSettled(this.#waiting);
+    await this.#publisher.drain();
+  }
+
+  #start(message: Message, note: string | undefined, from: PublishSink, token: number): Promise<void> | undefined {
     if (this.#delayed !== undefined && isDelayed(message)) return this.#sendChecked(message, note, from, token);
     const route = this.#route(message);
     if (route instanceof Promise) return this.#later(route, message, note, from, token);

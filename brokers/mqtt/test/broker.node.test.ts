@@ -217,6 +217,26 @@ describe('connections', () => {
     wire.destroy();
   });
 
+  test('drain stores a message whose topic is still being created', async () => {
+    const { port, broker, storage } = await startBroker();
+    const [asked, created] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const ensureTopic = storage.ensureTopic.bind(storage);
+    storage.ensureTopic = async (name) => {
+      asked.resolve();
+      await created.promise;
+      return ensureTopic(name);
+    };
+    const wire = await connected(port, 5, 'a');
+    wire.send(publishBytes(5, 'x', '1', 1, 7));
+    await asked.promise;
+    const drained = broker.drain();
+    setImmediate(created.resolve);
+    await drained;
+    expect(hex(await wire.next())).toMatch(/^40..0007/);
+    expect(hex(await wire.next())).toBe('e0018b');
+    wire.destroy();
+  });
+
   test('a port in use is named with its setting', async () => {
     const { port } = await startBroker();
     await expect(startBroker({ port })).rejects.toThrow(`brokers.mqtt.port`);

@@ -165,9 +165,11 @@ export class Shards {
   }
 
   #newLog(topic: Topic, index: number): ShardLog {
-    const { cluster } = this.#environment;
+    const { cluster, signal } = this.#environment;
     const log = new ShardLog(this.#environment, topic, index);
-    if (cluster?.owns(topic.id, index) === false) log.stop(notOwner(log.where, cluster.ownerOf(topic.id, index)));
+    // a request that outlives the storage must not open a segment on an engine that is being closed
+    if (signal.aborted) log.stop(new StorageError('CLOSED', 'the node is stopping', { where: log.where }));
+    else if (cluster?.owns(topic.id, index) === false) log.stop(notOwner(log.where, cluster.ownerOf(topic.id, index)));
     return log;
   }
 

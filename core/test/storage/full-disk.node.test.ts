@@ -46,6 +46,16 @@ test('the log says once that no segment can be opened, however many appends are 
   expect(warn.mock.calls.map(([, text]) => text)).toEqual(['no segment could be opened']);
 });
 
+test('a shard that is first used after the storage has closed refuses appends and opens no segment', async () => {
+  const world = await open({});
+  const { storage } = world.node;
+  const topic = await storage.createTopic('late');
+  const create = vi.spyOn(world.instances.get('hot').engine, 'create');
+  await storage.close();
+  await expect(storage.shard(topic, 0).append([batch(['a'])])).rejects.toMatchObject({ code: 'CLOSED' });
+  expect(create).not.toHaveBeenCalled();
+});
+
 test("only the state of consumers may use an engine's reserve", async () => {
   const world = await open({});
   const { storage } = world.node;
