@@ -10,7 +10,7 @@ import { command, inFolder } from './node-fixture.ts';
 function withFile(yaml, run, more = {}) {
   return inFolder(async (cwd) => {
     await writeFile(join(cwd, 'r.yaml'), yaml);
-    return run({ cwd, env: { DIR: cwd, ...more } });
+    return run({ cwd, env: { DIR: cwd, EMPTY: '', ...more } });
   });
 }
 
@@ -55,6 +55,7 @@ test.each([
   [rule('host: 10.0.0.0/8'), 'needs a name'],
   [rule('name: a, host: "${UNSET}"'), 'UNSET is not set'],
   ['access: { adminPassword: ${UNSET} }', 'UNSET is not set'],
+  ['brokers: { kafka: { advertised: "${EMPTY}:27092" } }', 'EMPTY is empty'],
 ])('check fails on %s, and a start loads it with a warning', (yaml, cause) =>
   withFile(yaml, async (options) => {
     const { code, error } = await check(options);
@@ -121,5 +122,68 @@ brokers:
         { maxSessionExpiryMs: longest },
         { offsetsRetentionMs: longest, transactionalIdExpiryMs: longest },
       ]);
+      expect(brokers[2].config).toMatchObject({ keepAcknowledgedMs: -1 });
     },
   ));
+
+test('retention takes a duration in place of its map', () =>
+  withFile('{ defaults: { retention: 2d }, topics: [{ match: a, retention: 1h }] }', async (options) => {
+    const { policy } = await nodeConfig({ ...options, file: 'r.yaml' });
+    expect(policy.defaults.retention).toEqual({ ms: 172_800_000, bytes: -1 });
+    expect(policy.rules[0].overrides).toEqual({ retention: { ms: 3_600_000 } });
+  }));
+
+test.each([
+  ['brokers: { kafka: { advertised: my_broker } }', '"my_broker" has no port'],
+  ['cluster: { advertised: "[::1]" }', '"[::1]" has no port'],
+  ['cluster: { advertised: "fd00::1:9092" }', 'Put an IPv6 address in brackets'],
+  [etcd('endpoints: ["etcd_1:2379"]'), '"etcd_1:2379" does not begin with http://'],
+  ['admin: { host: "" }', 'admin.host: "" has no host'],
+  ['data: ""', 'data: "" is empty'],
+  ['later: { topic: a/b }', 'is not a valid topic name'],
+  ['defaults: { retention: forever }', 'Did you mean never?'],
+  ['defaults: { retention: { ms: forever } }', 'Did you mean never?'],
+  ['defaults: { retention: 7 }', 'is not a map of settings'],
+])('the schema error of %s names its cause', async (yaml, cause) => {
+  expect(await withFile(yaml, check)).toMatchObject({ code: 3, error: expect.stringContaining(cause) });
+});
+
+test('only a relative path gets the hint about relative paths', async () => {
+  const errorOf = async (path) => (await withFile(`access: { auditFile: "${path}" }`, check)).error;
+  expect(await errorOf('no/audit.log')).toContain('A relative path');
+  expect(await errorOf('${DIR}/no/audit.log')).toMatch(/no such file or directory\n$/);
+});
+
+test.each(['app-*', 'User:app-1'])('check and start warn that the user %s of a rule is taken literally', (user) =>
+  withFile(rule('name: a').replace('user: a', `user: "${user}"`), async (options) => {
+    const warning = expect.stringContaining(`access.rules[0].user: the user "${user}" is taken literally`);
+    expect(await check(options)).toMatchObject({ code: 0, error: warning });
+    expect(configWarnings(await nodeConfig({ ...options, file: 'r.yaml' }))).toEqual([warning]);
+  }),
+);
+
+test.each([
+  ...['abc #defgh', '&abc1234 x', '12345678', '#abcdefgh', '[abc1234', '{a: b}', 'null', '"a" #b', '"ab', ' a '].map(
+    (text) => [text, text],
+  ),
+  ['"12345678"', '12345678'],
+  ["'it''s'\r", "it's"],
+  ['abcdefgh\r', 'abcdefgh'],
+])('the secret %j in a ROBUST_ variable is read as %j', (text, secret) =>
+  inFolder(async (cwd) => {
+    const env = { ROBUST_ACCESS__ADMIN_PASSWORD: text, ROBUST_BROKERS__ROCKETMQ__SECRET_KEYS__ANN: text };
+    const { access, brokers } = await nodeConfig({ cwd, env });
+    expect(access.adminPassword).toBe(secret);
+    expect(brokers.find(({ name }) => name === 'rocketmq').config.secretKeys).toEqual({ ann: secret });
+  }),
+);
+
+test('other ROBUST_ variables of a plug-in are YAML, and --set overrides a secret', () =>
+  inFolder(async (cwd) => {
+    const keysOf = async (env, sets = []) =>
+      (await nodeConfig({ cwd, env, sets })).brokers.find(({ name }) => name === 'rocketmq').config.secretKeys;
+    const name = 'ROBUST_BROKERS__ROCKETMQ__SECRET_KEYS';
+    expect(await keysOf({ [name]: '{ann: a}' })).toEqual({ ann: 'a' });
+    expect(await keysOf({ [`${name}__ANN`]: '[a' }, ['brokers.rocketmq.secretKeys.ann=b'])).toEqual({ ann: 'b' });
+    await expect(keysOf({ [name]: '{ann: a' })).rejects.toThrow('not valid YAML');
+  }));

@@ -60,3 +60,22 @@ test('never is accepted by the command line and the Admin HTTP, and shown as nev
       deleteRetentionMs: Number.MAX_SAFE_INTEGER,
     });
   }));
+
+test('the Admin HTTP takes a duration as the retention, and --retention forever suggests never', () =>
+  withNode({}, async (node) => {
+    const answer = await fetch(`${urlOf(node)}/api/v1/topics`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ name: 'a', settings: { retention: '2d' } }),
+    });
+    expect((await answer.json()).settings.retention).toEqual({ ms: 172_800_000, bytes: -1 });
+    expect((await command(['topic', 'alter', 'a', '--retention', 'forever'], { node })).error).toContain('or never');
+  }));
+
+test('acl add accepts a user that looks like a pattern or a principal, with a warning', () =>
+  withNode({}, async (node) => {
+    const add = (user) => command(['acl', 'add', 'deny', user, 'read', 'topic', 'a'], { node });
+    for (const user of ['app-*', 'User:app-1'])
+      expect(await add(user)).toMatchObject({ code: 0, error: expect.stringContaining('is taken literally') });
+    expect(await add('*')).toMatchObject({ code: 0, error: '' });
+  }));

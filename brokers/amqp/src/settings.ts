@@ -102,7 +102,7 @@ export const settingsSchema: JsonSchema = {
       minimum: -1,
       default: 600_000,
       description:
-        'How long acknowledged messages stay at least in the topic of their queue, for Kafka and MQTT clients; -1: for ever.',
+        'How long acknowledged messages stay at least in the topic of their queue, for Kafka and MQTT clients; never: keep all.',
     },
     maxTransactionBytes: {
       type: 'integer',

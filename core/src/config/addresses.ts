@@ -4,7 +4,7 @@ import { isIP } from 'node:net';
 /** The message continues a sentence that begins with the value. */
 export interface ValueProblem {
   readonly message: string;
-  readonly hint: string;
+  readonly hint?: string;
 }
 
 export function bindHostProblem(host: string): ValueProblem | undefined {
@@ -19,6 +19,8 @@ export function hostPortProblem(address: string): ValueProblem | undefined {
   const host = address.slice(0, colon).replace(/^\[(.*)\]$/, '$1');
   const message =
     (address.includes(',') ? IS_LIST : undefined) ??
+    (address.includes('://') ? hostProblem(address) : undefined) ??
+    (colon < 0 || /[:\]]$/.test(address) ? 'has no port' : undefined) ??
     hostProblem(host) ??
     portProblem(address.slice(colon + 1)) ??
     (/^[0.:]+$/.test(host) ? 'is a wildcard address, which other machines cannot connect to' : undefined);

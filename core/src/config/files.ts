@@ -1,6 +1,6 @@
 /** Why a file or directory that a setting names cannot be used on this machine. */
 import { accessSync, constants, existsSync, readFileSync, statSync } from 'node:fs';
-import { dirname, resolve, sep } from 'node:path';
+import { dirname, isAbsolute, resolve, sep } from 'node:path';
 import type { ValueProblem } from './addresses.ts';
 import { pathFlaw } from './local-path.ts';
 
@@ -61,5 +61,6 @@ function failureOf(attempt: () => void): string | undefined {
 
 /** A `~` or a Windows path explains more than "no such file". */
 function fileProblem(path: string, message: string): ValueProblem {
-  return pathFlaw(path) ?? { message, hint: 'A relative path starts from the directory that the server is started in' };
+  const hint = 'A relative path starts from the directory that the server is started in';
+  return pathFlaw(path) ?? (isAbsolute(path) ? { message } : { message, hint });
 }

@@ -45,7 +45,28 @@ export function formatIssues(draft: Draft, path: Path, schema: unknown, resolved
   const text = String(printableValue(draft, path));
   const subject = secret === true || MAY_HOLD_SECRET.test(text) ? 'the value' : JSON.stringify(text.slice(0, 200));
   const message = `${subject} ${problem.message}`;
-  return [{ code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path), message, hint: problem.hint }];
+  return [{ code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path), ...problem, message }];
+}
+
+/** The cause in terms of the format, for a value that has failed the `pattern` or `minLength` of its schema. It reads no files. */
+export function schemaFailureCause(format: unknown, value: string): ValueProblem | undefined {
+  switch (format) {
+    case 'bind-host':
+      return bindHostProblem(value);
+    case 'host-port':
+      return (
+        hostPortProblem(value) ?? {
+          message: 'is not a valid host:port',
+          hint: 'Put an IPv6 address in brackets, such as [fd00::1]:9092',
+        }
+      );
+    case 'http-url':
+      return httpUrlProblem(value) ?? { message: 'is not a URL of the form that this setting takes' };
+    case 'topic-name':
+      return { message: 'is not a valid topic name', hint: 'Use 1 to 249 letters, digits, ".", "_" and "-"' };
+    default:
+      return value === '' ? { message: 'is empty' } : undefined;
+  }
 }
 
 /** Credentials in a URL, or a key that was pasted in place of its path. */

@@ -11,14 +11,14 @@ import { suggestVariable, variablesOf } from './env-names.ts';
 import { inferUnits } from './infer-units.ts';
 import { ConfigError, type ConfigIssue, describeIssue, describeOrigin } from './issue.ts';
 import { metaIssues } from './meta-schema.ts';
-import { applyEnv, applyFlag, applySet } from './overrides.ts';
+import { applyEnv, applyFlag, applyPluginEnv, applySet } from './overrides.ts';
 import { readConfigFile } from './read-file.ts';
 import { CORE_SCHEMA } from './schema.ts';
 import { snapshotIssues, snapshotsOf } from './snapshots.ts';
 import { didYouMean, suggest } from './suggest.ts';
 import { applyTypes } from './typed-values.ts';
 import { validatePart } from './validate.ts';
-import { expandVariables, isReferenced, printableMessage, withVariableIssues } from './variables.ts';
+import { expandVariables, isReferenced, printableMessage, variableWarnings, withVariableIssues } from './variables.ts';
 
 export interface LoadConfigOptions {
   readonly file?: string | undefined;
@@ -106,7 +106,7 @@ async function configOf(draft: Draft, file: string | undefined, options: LoadCon
     storage: values.storage,
     snapshots: snapshotsOf(values, draft.exactOrigin(['snapshots', 'dir']).kind === 'file' ? from : options.cwd),
     file,
-    warnings,
+    warnings: [...warnings, ...variableWarnings(draft).map(describeIssue)],
     draft,
   };
 }
@@ -240,6 +240,7 @@ function checkPlugin(
   own: Readonly<Record<string, JsonSchema>>,
   ignored: ConfigIssue[],
 ): ConfigIssue[] {
+  applyPluginEnv(draft, path, definition.configSchema);
   return check(draft, path, schemaOf(definition.configSchema, own), ignored);
 }
 

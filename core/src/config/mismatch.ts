@@ -1,3 +1,4 @@
+import type { JsonSchema } from '../plugin/schema.ts';
 import { isObject } from './draft.ts';
 import { twoMeanings, type Unit } from './units.ts';
 
@@ -19,6 +20,13 @@ export function mismatchHint(
   if (/^\w+[:：]/.test(data)) return 'Write a colon and a space behind the name';
   const names = isObject(properties) ? Object.keys(properties) : [];
   return names.length === 0 || names.length > 16 ? undefined : `Its settings are ${names.join(', ')}`;
+}
+
+/** For another word for `never`, in a setting that takes it. */
+export function neverHint(data: unknown, { allowNever, unit, minimum }: JsonSchema): string | undefined {
+  const takesNever = allowNever === true || (unit !== undefined && minimum === -1);
+  const isSynonym = typeof data === 'string' && /^(for ?ever|infinit[ey]|inf|none|off)$/i.test(data.trim());
+  return takesNever && isSynonym ? 'Did you mean never?' : undefined;
 }
 
 /** For a key that was never meant to be one. */

@@ -1,14 +1,27 @@
 import { readFileSync } from 'node:fs';
-import { isAlias, isMap } from 'yaml';
+import { isAlias, isMap, isScalar } from 'yaml';
+import type { JsonSchema } from '../plugin/schema.ts';
 import { dataOf, parseYaml } from './document.ts';
-import { type Draft, isObject, type Json } from './draft.ts';
+import { type Draft, isObject, type Json, type Path } from './draft.ts';
 import { ENV_PREFIX, namesSetting, SECRET_FILE } from './env-names.ts';
 import { ConfigError, type Origin } from './issue.ts';
 import { CONFIG_LIMITS } from './read-file.ts';
+import { CORE_SCHEMA } from './schema.ts';
 import { decodeText, plainText } from './text.ts';
+
+/** A variable for a setting of a plug-in. Whether that is a secret is not known until the plug-in is loaded. */
+interface PluginVariable {
+  readonly path: Path;
+  readonly text: string;
+  readonly origin: Origin;
+}
+
+const pluginVariables: WeakMap<Draft, readonly PluginVariable[]> = new WeakMap();
 
 /** A variable names its setting so: `ROBUST_BROKERS__KAFKA__PORT`; `__` between levels, `_` between the words of a name. */
 export function applyEnv(draft: Draft, env: Readonly<Record<string, string | undefined>>): void {
+  const deferred: PluginVariable[] = [];
+  pluginVariables.set(draft, deferred);
   for (const name of Object.keys(env).toSorted()) {
     const value = env[name];
     if (!namesSetting(name) || value === undefined) continue;
@@ -16,9 +29,36 @@ export function applyEnv(draft: Draft, env: Readonly<Record<string, string | und
     const [, setting = name, isFile] = SECRET_FILE.exec(name) ?? [];
     const path: (string | number)[] = [];
     for (const part of setting.slice(ENV_PREFIX.length).split('__')) path.push(envStep(draft.get(path), part));
-    if (isFile === undefined) assign(draft, path, value, origin);
-    else draft.set(path, readSecret(value, origin, path.join('.')), origin);
+    if (isFile !== undefined) {
+      draft.set(path, readSecret(value, origin, path.join('.')), origin);
+    } else if (path.length > 2 && (path[0] === 'engines' || path[0] === 'brokers')) {
+      assign(draft, path, value, origin, parseOrKeep);
+      deferred.push({ path, text: value, origin });
+    } else {
+      assign(draft, path, value, origin, isSecretText(CORE_SCHEMA, path) ? parseSecret : parseValue);
+    }
   }
+}
+
+/** Completes {@link applyEnv} for one plug-in instance, whose schema says which settings are secrets. */
+export function applyPluginEnv(draft: Draft, instance: Path, schema: JsonSchema): void {
+  for (const { path, text, origin } of pluginVariables.get(draft) ?? []) {
+    const isOverridden = draft.exactOrigin(path) !== origin;
+    if (isOverridden || instance.some((step, i) => step !== path[i])) continue;
+    if (isSecretText(schema, path.slice(instance.length))) assign(draft, path, text, origin, parseSecret);
+    // throws the error that parseOrKeep put off
+    else parseValue(text, origin, path.join('.'));
+  }
+}
+
+/** A map of secrets as a whole is not a text, but each of its entries is. */
+function isSecretText(schema: unknown, [step, ...rest]: Path, isInSecret = false): boolean {
+  if (!isObject(schema)) return false;
+  const { type, secret, items, properties, additionalProperties }: JsonSchema = schema;
+  const isSecret = isInSecret || secret === true;
+  if (step === undefined) return isSecret && [type].flat().includes('string');
+  const inner = isObject(properties) && Object.hasOwn(properties, step) ? properties[step] : additionalProperties;
+  return isSecretText(items ?? inner, rest, isSecret);
 }
 
 function readSecret(file: string, origin: Origin, path: string): string {
@@ -48,16 +88,43 @@ export function applyFlag(draft: Draft, flag: string, path: readonly string[], v
   draft.set(path, value, { kind: 'flag', text: flag });
 }
 
-function assign(draft: Draft, path: readonly (string | number)[], text: string, origin: Origin): void {
+type Parse = (text: string, origin: Origin, path: string) => Json;
+
+function assign(draft: Draft, path: Path, text: string, origin: Origin, parse: Parse = parseValue): void {
   const shown = path.join('.');
   if (path.some((step) => step === '')) throw overrideError(origin, shown, 'a level of the path is empty');
-  if (!draft.set(path, parseValue(text, origin, shown), origin))
+  if (!draft.set(path, parse(text, origin, shown), origin))
     throw overrideError(origin, shown, 'there is no such place: a value or a shorter list is in the way');
+}
+
+/** A secret is taken literally, without a trailing line end, unless all of it is one quoted YAML string. */
+function parseSecret(given: string, origin: Origin, path: string): Json {
+  checkLength(given, origin, path);
+  const text = given.trim();
+  if (/^["']/.test(text)) {
+    const { contents, errors } = parseYaml(plainText(text));
+    if (errors.length === 0 && isScalar(contents) && contents.range[1] === text.length)
+      return parseValue(given, origin, path);
+  }
+  return given.replace(/\r?\n$|\r$/, '');
+}
+
+function parseOrKeep(given: string, origin: Origin, path: string): Json {
+  try {
+    return parseValue(given, origin, path);
+  } catch (error) {
+    if (error instanceof ConfigError) return given;
+    throw error;
+  }
+}
+
+function checkLength(given: string, origin: Origin, path: string): void {
+  if (given.length > 65_536) throw overrideError(origin, path, 'the value is longer than 65536 characters');
 }
 
 /** A value as it would stand behind `key:` in the file. */
 function parseValue(given: string, origin: Origin, path: string): Json {
-  if (given.length > 65_536) throw overrideError(origin, path, 'the value is longer than 65536 characters');
+  checkLength(given, origin, path);
   // a file of variables from Windows leaves its line ends on them
   const text = given.trimEnd();
   const document = parseYaml(plainText(text));

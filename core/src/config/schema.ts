@@ -66,7 +66,7 @@ export const TOPIC_SETTINGS: Readonly<Record<string, JsonSchema>> = {
     description: 'Number of shards (Kafka partitions) of a new topic',
   },
   retention: orNever(
-    section('How long a shard keeps its segments; never: no limit by age or size', {
+    section('How long a shard keeps its segments; a duration such as 7d sets ms; never: no limit by age or size', {
       ms: duration('Delete a segment this long after its last append; never: keep all', 604_800_000, -1),
       bytes: size('Delete the oldest segments of a shard that is larger than this', -1, -1),
     }),
@@ -403,7 +403,7 @@ function editorForm(schema: JsonSchema): JsonSchema {
     if (allowsNever) delete entries.allowNever;
     const { unit, minimum, maximum, type, ...rest } = entries;
     if (allowsNever && type === 'object')
-      return { ...entries, type: ['object', 'string'], pattern: '^(never|unlimited)$' };
+      return { ...entries, type: ['object', 'string'], pattern: `^(?=.*[A-Za-z])${UNIT_PATTERNS.ms.slice(1)}` };
     if (unit !== 'ms' && unit !== 'bytes') return entries;
     const number = {
       type,

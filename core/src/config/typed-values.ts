@@ -61,6 +61,7 @@ function typedValue(schema: JsonSchema, data: Json, certain: boolean): Json | un
   const { type, unit, enum: choices } = schema;
   if (schema.allowNever === true && (typeof data === 'string' ? parseUnit('ms', data) : data) === -1)
     return neverOf(schema);
+  if (schema.allowNever === true && isRecord(schema.properties) && 'ms' in schema.properties) return ageLimitOf(data);
   if (typeof data === 'string' && typeof unit === 'string') return parseUnit(unit === 'bytes' ? 'bytes' : 'ms', data);
   if (!certain) return undefined;
   const choice = Array.isArray(choices) ? choiceOf(choices, data) : undefined;
@@ -81,6 +82,12 @@ function typedValue(schema: JsonSchema, data: Json, certain: boolean): Json | un
 function neverOf({ properties }: JsonSchema): Json {
   if (!isRecord(properties)) return Number.MAX_SAFE_INTEGER;
   return Object.fromEntries(Object.keys(properties).map((name) => [name, -1]));
+}
+
+/** `retention: 7d` is `retention: { ms: 7d }`. It needs a unit, because a plain number could be a size too. */
+function ageLimitOf(data: Json): Json | undefined {
+  const ms = typeof data === 'string' && /[a-z]/i.test(data) ? parseUnit('ms', data) : undefined;
+  return ms === undefined ? undefined : { ms };
 }
 
 /** In any letter case; of a list with commas, in any order and as a list of YAML too. */

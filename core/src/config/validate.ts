@@ -2,9 +2,10 @@ import { Ajv, type ErrorObject, type ValidateFunction } from 'ajv';
 import { RobustError } from '../errors.ts';
 import type { JsonSchema } from '../plugin/schema.ts';
 import { type Draft, dotted, isObject, type Json, type Path } from './draft.ts';
+import { schemaFailureCause } from './formats.ts';
 import type { ConfigCode, ConfigIssue } from './issue.ts';
 import { pathFlaw } from './local-path.ts';
-import { mismatchHint, strayHint } from './mismatch.ts';
+import { mismatchHint, neverHint, strayHint } from './mismatch.ts';
 import { didYouMean, suggest } from './suggest.ts';
 import { applyTypes } from './typed-values.ts';
 import { formatUnit, UNIT_EXAMPLES, type Unit } from './units.ts';
@@ -163,7 +164,9 @@ function describe(error: ErrorObject, printable: unknown = error.data): Describe
         code: 'CONFIG_TYPE',
         path,
         message: `${given} is not ${unit === undefined ? typeName(params.type) : UNIT_EXAMPLES[unit]}`,
-        hint: mismatchHint(printable, { type: params.type, unit, properties: schema.properties }),
+        hint:
+          neverHint(printable, schema) ??
+          mismatchHint(printable, { type: params.type, unit, properties: schema.properties }),
       };
     case 'enum': {
       const allowed = Array.isArray(params.allowedValues)
@@ -197,13 +200,16 @@ function describe(error: ErrorObject, printable: unknown = error.data): Describe
             ? schema.propertyNames.description
             : undefined,
       };
-    default:
+    default: {
+      const isAboutText = error.keyword === 'pattern' || error.keyword === 'minLength';
+      const cause = isAboutText ? schemaFailureCause(schema.format, String(error.data)) : undefined;
       return {
         code: 'CONFIG_VALUE',
         path,
-        message: `${given} ${error.message ?? 'is not allowed'}`,
-        hint: typeof schema.description === 'string' ? schema.description : undefined,
+        message: `${given} ${cause?.message ?? error.message ?? 'is not allowed'}`,
+        hint: cause?.hint ?? (typeof schema.description === 'string' ? schema.description : undefined),
       };
+    }
   }
 }
 

@@ -6,6 +6,7 @@ type Environment = Readonly<Record<string, string | undefined>>;
 
 /** The first group is the escape. One level of braces may be inside, for defaults such as `${B}` or `a/{key}`. */
 export const REFERENCE: RegExp = /(\$?)\$\{((?:[^{}\n]|\{[^{}\n]*\})*)\}/g;
+const WITHOUT_BRACES = /^\$([A-Za-z_][A-Za-z0-9_]*)$/;
 const NAME_AND_DEFAULT = /^([A-Za-z_][A-Za-z0-9_]*)(?::-(.*))?$/;
 
 /** Names of settings and variables that hold a secret, whether or not a schema says so. */
@@ -26,6 +27,8 @@ interface Expansion {
 type Problem = Required<Pick<ConfigIssue, 'message' | 'hint'>>;
 
 const expansions: WeakMap<Draft, readonly Expansion[]> = new WeakMap();
+/** The places of values that are `$NAME` as a whole, where that variable is set. */
+const unbraced: WeakMap<Draft, readonly Path[]> = new WeakMap();
 
 /**
  * Expands the values that came from the file. It runs after parsing, so a variable cannot change the structure of the
@@ -33,11 +36,15 @@ const expansions: WeakMap<Draft, readonly Expansion[]> = new WeakMap();
  */
 export function expandVariables(draft: Draft, env: Environment): void {
   const found: Expansion[] = [];
+  const withoutBraces: Path[] = [];
   const visit = (path: Path, value: Json): void => {
     for (const [step, inner] of childrenOf(value)) visit([...path, step], inner);
-    if (typeof value !== 'string' || value.search(REFERENCE) < 0) return;
+    if (typeof value !== 'string') return;
     const origin = draft.exactOrigin(path);
     if (origin.kind !== 'file') return;
+    const [, name] = WITHOUT_BRACES.exec(value) ?? [];
+    if (name !== undefined && lookUp(env, name) !== undefined) withoutBraces.push(path);
+    if (value.search(REFERENCE) < 0) return;
     const expansion = expand(path, value, env);
     draft.set(path, expansion.value, origin);
     found.push(expansion);
@@ -45,17 +52,27 @@ export function expandVariables(draft: Draft, env: Environment): void {
   // anchors under x- are expanded where an alias uses them
   for (const [key, value] of Object.entries(draft.root)) if (!key.startsWith('x-')) visit([key], value);
   expansions.set(draft, found);
+  unbraced.set(draft, withoutBraces);
 }
 
 /** The references that could not be expanded, except in brokers that are disabled. */
 export function variableIssues(draft: Draft): ConfigIssue[] {
-  const isDisabled = ([section, name = '']: Path): boolean =>
-    section === 'brokers' && draft.get([section, name, 'enabled']) === false;
   return (expansions.get(draft) ?? []).flatMap(({ path, problem }): ConfigIssue[] =>
-    problem === undefined || isDisabled(path)
+    problem === undefined || isDisabled(draft, path)
       ? []
       : [{ code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path), ...problem }],
   );
+}
+
+/** `$NAME` is valid as a literal text, so it is a warning for `check` too. */
+export function variableWarnings(draft: Draft): ConfigIssue[] {
+  return (unbraced.get(draft) ?? [])
+    .filter((path) => !isDisabled(draft, path))
+    .map((path) => ({ code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path), ...NEEDS_BRACES }));
+}
+
+function isDisabled(draft: Draft, [section, name = '']: Path): boolean {
+  return section === 'brokers' && draft.get([section, name, 'enabled']) === false;
 }
 
 /** A value that is invalid because its variable is unset is reported once, with that cause. */
@@ -111,15 +128,25 @@ function expand(path: Path, written: string, env: Environment): Expansion {
         return reference;
       }
       names.push(name);
-      const value = Object.hasOwn(env, name) ? env[name] : undefined;
+      const value = lookUp(env, name);
       if (fallback !== undefined) return value || replace(fallback);
-      if (value === undefined) problems.push(unset(name));
-      return value ?? reference;
+      if (!value) problems.push(value === undefined ? unset(name) : empty(name));
+      return value || reference;
     });
   const value = replace(written);
   const isSecret = [...path, ...names].some((name) => SECRET_NAME.test(String(name))) || URL_WITH_SECRET.test(value);
   return { path, written, value, names, problem: problems[0], isSecret };
 }
+
+function lookUp(env: Environment, name: string): string | undefined {
+  return Object.hasOwn(env, name) ? env[name] : undefined;
+}
+
+/** It does not name the variable: that text is now the value, which may be a password. */
+const NEEDS_BRACES: Problem = {
+  message: 'the value has the form $NAME and is taken literally, although a variable of that name is set',
+  hint: `Write \${NAME}, with braces, to use the variable`,
+};
 
 /** It does not quote the text, which may be part of a password. */
 const MALFORMED: Problem = {
@@ -131,5 +158,12 @@ function unset(name: string): Problem {
   return {
     message: `the environment variable ${name} is not set, so the value contains the literal text \${${name}}`,
     hint: `Set ${name}, give a default with \${${name}:-default}, or write $\${${name}} to keep the text`,
+  };
+}
+
+function empty(name: string): Problem {
+  return {
+    message: `the environment variable ${name} is empty, so the value contains the literal text \${${name}}`,
+    hint: `Give ${name} a value, give a default with \${${name}:-default}, or write \${${name}:-} to allow empty text`,
   };
 }

@@ -126,7 +126,7 @@ test.each<readonly [string, Given, string]>([
   ],
   ['a key in another letter case', { yaml: 'Data: ./x' }, '1:1: Data: there is no such setting. Did you mean data?'],
   ['a needed key in another letter case', { yaml: 'engines: {a: {Use: memory}}' }, 'Is it meant by Use?'],
-  ['a value in place of a map', { yaml: 'defaults: {retention: 7d}' }, 'Its settings are ms, bytes'],
+  ['a value in place of a map', { yaml: 'defaults: {retention: 10GB}' }, 'Its settings are ms, bytes'],
   ['a number for a text', { yaml: 'admin: {host: 127}' }, '127 is not a text. Put it in quotes'],
 ])('%s is refused with its place and what to do', async (_, given, message) => {
   expect(await refusal(given)).toContain(message);

@@ -15,7 +15,7 @@ test.each([
   ['${A:-other}', 'one'],
   ['${UNSET:-other}', 'other'],
   ['${EMPTY:-other}', 'other'],
-  ['x${EMPTY}${UNSET:-}', 'x'],
+  ['x${EMPTY:-}${UNSET:-}', 'x'],
   ['${UNSET:-${A}}', 'one'],
   ['${UNSET:-a/{key}}', 'a/{key}'],
   ['${constructor:-other}', 'other'],
@@ -56,6 +56,24 @@ test('an unset variable keeps its text and is reported with its position', async
     value: '${ADMIN_PASSWORD}',
     issues: [expect.stringMatching(/^robust.yaml:2:18: access.adminPassword: .* ADMIN_PASSWORD is not set/)],
   });
+});
+
+test('an empty variable is treated like an unset one', async () => {
+  expect(await password('${P}', { P: '' })).toEqual({
+    value: '${P}',
+    issues: [expect.stringContaining('variable P is empty')],
+  });
+  expect(await refusal({ yaml: 'data: ${P}/x', env: { P: '' } })).toContain('variable P is empty');
+});
+
+test('$NAME is kept, with a warning that quotes nothing if that variable is set', async () => {
+  const yaml = 'access: { adminPassword: $hunter }';
+  const config = await load({ yaml, env: { hunter: 'hunter2' } });
+  expect(config.access.adminPassword).toBe('$hunter');
+  expect(config.warnings).toEqual([expect.stringMatching(/^robust.yaml:1:26: access.adminPassword: .* literally/)]);
+  expect(config.warnings.join()).not.toContain('hunter');
+  expect(unusable(config)).toEqual([]);
+  expect((await load({ yaml })).warnings).toEqual([]);
 });
 
 test.each(['${A-x}', '${A:?x}', '${env:A}', '${ A }', '${}'])('%s keeps its text and is reported', async (written) => {

@@ -2,6 +2,7 @@
 import { checkRule, filterCovers, type MappingRule, rulesOf } from '@robustmq/broker-common';
 import { RobustError } from '@robustmq/core';
 import { type Config, type ConfigIssue, describeIssue, dotted, type Path, unusable } from '@robustmq/core/config';
+import { ruleUserWarning } from '../access/rule-user.ts';
 
 export function configIssues(config: Config): ConfigIssue[] {
   const issues = unusable(config);
@@ -12,7 +13,16 @@ export function configIssues(config: Config): ConfigIssue[] {
 
 /** For the log of a node that starts or reloads its configuration. */
 export function configWarnings(config: Config): string[] {
-  return [...config.warnings, ...configIssues(config).map(describeIssue)];
+  return [...checkWarnings(config), ...configIssues(config).map(describeIssue)];
+}
+
+/** Settings that can work but are probably mistakes: `check` prints them and does not fail. */
+export function checkWarnings(config: Config): string[] {
+  const users = config.access.rules.flatMap(({ user }, index) => {
+    const warning = ruleUserWarning(user);
+    return warning === undefined ? [] : [issueAt(config, ['access', 'rules', index, 'user'], warning, undefined)];
+  });
+  return [...config.warnings, ...users.map(describeIssue)];
 }
 
 function accessRuleIssues(config: Config): ConfigIssue[] {

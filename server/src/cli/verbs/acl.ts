@@ -1,4 +1,5 @@
 import { RULE_OPERATIONS, RULE_RESOURCES } from '@robustmq/core';
+import { ruleUserWarning } from '../../access/rule-user.ts';
 import { RULES, type RuleJson, type VerdictJson } from '../../admin/access-json.ts';
 import { AdminClient } from '../admin-client.ts';
 import { usage } from '../parse.ts';
@@ -111,9 +112,9 @@ function ruleIn({ operands, flags }: Call, verb: Verb): object {
 /** Rules that are valid and hardly do what was meant. A deny that matches nothing shows no other sign. */
 function doubtsOf([, user = '', , resource, name = '']: readonly string[]): string[] {
   return [
-    /^(User:|CN=)/.test(user) && 'users are named without User: and CN=',
+    ruleUserWarning(user),
     resource === 'mqtt-topic' && name.includes('*') && '* is an ordinary character in an MQTT filter: use + or #',
     resource === 'topic' && /[/#+]/.test(name) && 'no topic has / + or # in its name: MQTT names are an mqtt-topic',
     resource !== 'mqtt-topic' && /\*./.test(name) && '* is a wildcard only at the end of a name',
-  ].filter((doubt) => doubt !== false);
+  ].filter((doubt) => typeof doubt === 'string');
 }

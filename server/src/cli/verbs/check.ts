@@ -10,13 +10,15 @@ export const check: Verb = {
   async run(call) {
     const { io, flags } = call;
     const config = await configure(call);
-    const issues = (await import('../../node/config-issues.ts')).configIssues(config);
+    const { checkWarnings, configIssues } = await import('../../node/config-issues.ts');
+    const issues = configIssues(config);
     const [first, ...rest] = [...issues, ...(await unusableFiles(config, issues))];
     if (first !== undefined) throw new ConfigError([first, ...rest]);
-    for (const warning of config.warnings) io.error(`warning: ${warning}\n`);
+    const warnings = checkWarnings(config);
+    for (const warning of warnings) io.error(`warning: ${warning}\n`);
     const engines = config.engines.map(({ name, use, source }) => ({ name, use, source }));
     const brokers = config.brokers.map(({ name, source }) => ({ name, source }));
-    if (flags.has('json')) io.out(`${JSON.stringify({ ok: true, engines, brokers, warnings: config.warnings })}\n`);
+    if (flags.has('json')) io.out(`${JSON.stringify({ ok: true, engines, brokers, warnings })}\n`);
     else
       io.out(
         `The configuration is right: ${engines.length} engine instances (${engines.map(({ name }) => name).join(', ')}), ` +

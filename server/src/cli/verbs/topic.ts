@@ -68,6 +68,14 @@ const SETTING_FLAGS: Readonly<Record<string, Flag & { readonly path: readonly st
 
 const TIMES: readonly string[] = ['retention', 'segment-time', 'archive-after', 'keep-local', 'message-ttl'];
 
+/** Hints for the flags whose limit can be switched off. */
+const EXAMPLES: Readonly<Record<string, string>> = {
+  retention: 'Write a time such as 7d, or never',
+  'retention-bytes': 'Write a size such as 10GiB, or unlimited',
+  'keep-local': 'Write a time such as 1h, or never',
+  'message-ttl': 'Write a time such as 5m, or never',
+};
+
 /** What `--reset` takes: all but the number of shards, which never goes back. */
 const RESETTABLE = Object.values(SETTING_FLAGS)
   .map(({ path }) => path.join('.'))
@@ -263,9 +271,8 @@ function settingFrom(flag: string, text: string, verb: Verb): Json {
   const unit = TIMES.includes(flag) ? 'ms' : 'bytes';
   const isCount = flag === 'shards' || flag === 'max-deliveries';
   const value = isCount ? (/^[0-9]+$/.test(text) ? Number(text) : undefined) : parseUnit(unit, text);
-  const example = flag === 'message-ttl' ? 'Write a time such as 5m, or never' : undefined;
   if (value === undefined)
-    throw usage(verb, `--${flag} can't be ${JSON.stringify(text)}`, twoMeanings(text, unit) ?? example);
+    throw usage(verb, `--${flag} can't be ${JSON.stringify(text)}`, twoMeanings(text, unit) ?? EXAMPLES[flag]);
   return value;
 }
 
