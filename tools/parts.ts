@@ -158,7 +158,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
 
 /** All three tiers. The conformance suite, which follows, covers local-file's own conformance test. */
 const tests = (...folders: string[]): string =>
-  `${CHECK} && ROBUST_TEST_WHOLE=1 vitest run ${folders.map((folder) => `${folder}/test/`).join(' ')} --exclude '${LOCAL_FILE_CONFORMANCE}'`;
+  `${CHECK} && ROBUST_TEST_WHOLE=1 ROBUST_TEST_EXCLUDE_LONG=${LOCAL_FILE_CONFORMANCE} vitest run ${folders.map((folder) => `${folder}/test/`).join(' ')}`;
 
 /** `run`, followed by the named suites, with what they need. */
 function withSuites(what: string, run: string, ...names: string[]): Part {

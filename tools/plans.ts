@@ -17,12 +17,15 @@ export interface Step {
 /** Runs alone, before either plan: other suites use what `tsc -b` builds. */
 export const FIRST: Step = { suite: 'check', minutes: 8 };
 
-/** `conformance` runs the same checks on local-file, and more. */
-const LONG_FLAGS = ['--exclude', LOCAL_FILE_CONFORMANCE];
+/**
+ * `conformance` runs the same checks on local-file, and more. The others test the conformance suite itself, not the
+ * broker, and take a third of the long tier's time.
+ */
+const NOT_IN_CI = [LOCAL_FILE_CONFORMANCE, 'conformance/test/**'];
 
 /** With the default seed, so that a commit passes or fails by its own changes. */
 export const CI: readonly Step[] = [
-  { suite: 'long', flags: LONG_FLAGS, minutes: 25 },
+  { suite: 'long', minutes: 25, env: { ROBUST_TEST_EXCLUDE_LONG: NOT_IN_CI.join(' ') } },
   { suite: 'conformance', flags: ['--short'], minutes: 20 },
   { suite: 'kafka-clients', minutes: 12 },
   { suite: 'quick', maySkip: true, minutes: 8 },
@@ -39,7 +42,7 @@ const WHOLE = { ROBUST_TEST_WHOLE: '1' };
 
 export const ALL: readonly Step[] = [
   { suite: 'native', minutes: 60, env: { ROBUST_CONFORMANCE_QUICK: 'again' } },
-  { suite: 'long', flags: LONG_FLAGS, minutes: 30, env: WHOLE },
+  { suite: 'long', minutes: 40, env: { ...WHOLE, ROBUST_TEST_EXCLUDE_LONG: LOCAL_FILE_CONFORMANCE } },
   { suite: 'conformance', flags: ['--short'], minutes: 60 },
   { suite: 'packed', minutes: 45 },
   // `native` runs all conformance checks on the same engines and servers
