@@ -76,26 +76,38 @@ async function connect(site: Site): Promise<Route> {
 }
 
 /**
- * From MQTT, by MQTT.js, into a topic that is read with Kafka's protocol. Under load into a file: its `mqtt out` drops what comes while MQTT.js, after a
- * reconnect, sends its unacknowledged messages again one by one.
+ * From MQTT, by MQTT.js, into a file. Its `mqtt out` node cannot be used here: after a reconnect it drops every message that arrives until MQTT.js has
+ * sent its unacknowledged ones again, whatever the broker. `mqtt-clients` tests that node without reconnects.
  */
 async function red(site: Site): Promise<Route> {
-  await site.create('red-out');
   await beginSession(site, 'red/in');
   const session = { protocolVersion: '4', clientid: site.id, cleansession: false, keepalive: '15' };
-  const shared = { z: 'flow', broker: 'broker', qos: '1' };
   const file = join(site.folder, 'out');
-  const out = site.isUnderLoad
-    ? { z: 'flow', type: 'file', filename: file, filenameType: 'str', appendNewline: true, overwriteFile: 'false' }
-    : { ...shared, type: 'mqtt out', topic: 'red-out' };
+  const out = {
+    z: 'flow',
+    type: 'file',
+    filename: file,
+    filenameType: 'str',
+    appendNewline: true,
+    overwriteFile: 'false',
+  };
   const program = await nodeRed(site.folder, [
     { id: 'flow', type: 'tab' },
     { id: 'broker', type: 'mqtt-broker', broker: '127.0.0.1', port: site.mqttPort, autoConnect: true, ...session },
-    { ...shared, id: 'in', type: 'mqtt in', topic: 'red/in', datatype: 'utf8', wires: [['out']] },
+    {
+      z: 'flow',
+      broker: 'broker',
+      qos: '1',
+      id: 'in',
+      type: 'mqtt in',
+      topic: 'red/in',
+      datatype: 'utf8',
+      wires: [['out']],
+    },
     { ...out, id: 'out', wires: [] },
   ]);
   return {
-    ...(await (site.isUnderLoad ? appendingTo(file, program) : writingTo(site, 'red-out', program, 'promised'))),
+    ...(await appendingTo(file, program)),
     isForgetful: true,
     send: (values) => publish(site, 'red/in', values),
   };

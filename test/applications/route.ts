@@ -5,8 +5,6 @@ export interface Site {
   readonly folder: string;
   readonly kafka: string;
   readonly mqttPort: number;
-  /** Messages come by the thousand. */
-  readonly isUnderLoad: boolean;
   create(...topics: string[]): Promise<void>;
 }
 

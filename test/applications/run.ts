@@ -160,7 +160,7 @@ function siteOf(name: string): Site {
   const create = async (...topics: string[]): Promise<void> => {
     for (const topic of topics) await nodes.admin(1, 'POST', 'topics', { name: topic });
   };
-  return { id, folder, kafka, mqttPort, isUnderLoad: messages > 0, create };
+  return { id, folder, kafka, mqttPort, create };
 }
 
 function fail(why: unknown): void {
