@@ -53,7 +53,10 @@ it('Metadata of 10,000 partitions opens none of them, and gives way to others', 
   const [topic] = answer.topics as { partitions: object[] }[];
   expect(topic?.partitions).toHaveLength(10_000);
   expect(topic?.partitions[9999]).toEqual({
-    ...{ errorCode: 0, partitionIndex: 9999, leaderId: 1, leaderEpoch: 0 },
+    errorCode: 0,
+    partitionIndex: 9999,
+    leaderId: 1,
+    leaderEpoch: 0,
     ...{ replicaNodes: [1], isrNodes: [1], offlineReplicas: [] },
   });
   expect(meta.reads).toBe(before);
