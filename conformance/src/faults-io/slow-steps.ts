@@ -158,18 +158,21 @@ async function manyHeldBack(place: Place, writer: SegmentWriter): Promise<boolea
     for (let waited = 0; hits() === 0 && settled <= before && waited < LOOKS_FOR_MS; waited += 5) await pause(5);
   };
   await waitFor(first, 0);
-  const beside = Promise.all(Array.from({ length: AT_ONCE }, (_, i) => append(end + 1 + i)));
-  beside.catch(() => {});
+  // arming again resets the count
+  const wasHeld = first() > 0;
   place.heal();
   const second = place.arm(1, { how: 'held', of: ['durable'], every: 1 });
+  // after arming, so that no thread of the engine can sync them while nothing is held
+  const beside = Promise.all(Array.from({ length: AT_ONCE }, (_, i) => append(end + 1 + i)));
+  beside.catch(() => {});
   // the one ahead may settle now; nobody behind it
   await waitFor(second, 1);
   await pause(SETTLES_WITHIN_MS);
-  const early = first() > 0 ? settled - 1 : 0;
+  const early = wasHeld ? settled - 1 : 0;
   place.heal();
   await inTime('appends', Promise.all([ahead, beside]));
   assert.ok(early <= 0, `${early} of ${AT_ONCE} appends at once settled though no sync behind them had been done`);
-  return first() > 0;
+  return wasHeld;
 }
 
 /** More than waits for one sync in any other check. */
