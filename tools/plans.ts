@@ -55,7 +55,7 @@ export const ALL: readonly Step[] = [
   { suite: 'mutants', flags: ['--quick', '--some', '50', '--sample', '4'], minutes: 15 },
   { suite: 'quick', maySkip: true, minutes: 12, env: WHOLE },
   { suite: 'amqp-fuzz', minutes: 15 },
-  { suite: 'sim', minutes: 15 },
+  { suite: 'sim', flags: ['--seeds', '40'], minutes: 15 },
   { suite: 'crash-cluster', minutes: 10 },
   { suite: 'crash-amqp', minutes: 10 },
   { suite: 'crash-delayed', minutes: 10 },
