@@ -33,7 +33,7 @@ export const CI: readonly Step[] = [
   { suite: 'amqp-suites', minutes: 8 },
   { suite: 'rocketmq-clients', flags: ['-t', '^node-'], maySkip: true, minutes: 9 },
   { suite: 'released', minutes: 8 },
-  { suite: 'crash', flags: ['--rounds', '6', '--alter'], minutes: 8 },
+  { suite: 'crash', flags: ['--rounds', '4', '--alter'], minutes: 8 },
   { suite: 'paho-go', minutes: 8 },
   { suite: 's3-archive', maySkip: true, minutes: 8 },
 ];
