@@ -80,7 +80,9 @@ test.each([
 test('the model of a shard sees an engine under which a former owner goes on', async () => {
   const definition = unfencedEngine();
   const stage = { kind: 'shard', open: () => openShardWorld(definition, { config: {} }) } as const;
-  await expect(runCheck(checkOf('shard'), definition, stage, { seed: 3, effort: UNTIL_FOUND })).rejects.toThrow('SHARD-231 MUST');
+  await expect(runCheck(checkOf('shard'), definition, stage, { seed: 3, effort: UNTIL_FOUND })).rejects.toThrow(
+    'SHARD-231 MUST',
+  );
 });
 
 test('the model of a shard rolls it by size, and the next owner of a sound one goes on', async () => {
