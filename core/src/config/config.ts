@@ -2,6 +2,7 @@ import type { TopicSettings } from '../adapter.ts';
 import type { BrokerDefinition } from '../broker.ts';
 import type { NodeRole } from '../cluster/roles.ts';
 import type { EngineDefinition } from '../engine.ts';
+import type { RestoreCheck } from '../fs/directory-marker.ts';
 import type { StorageTuning } from '../storage-options.ts';
 import type { TopicPolicy } from '../topics/policy.ts';
 import type { AccessValues } from './access-schema.ts';
@@ -14,7 +15,13 @@ import type { TlsValues } from './tls-schema.ts';
 export interface Config {
   /** Absolute. */
   readonly data: string;
-  readonly node: { readonly id: number; readonly drainTimeoutMs: number; readonly zone?: string };
+  readonly node: {
+    readonly id: number;
+    readonly drainTimeoutMs: number;
+    readonly zone?: string;
+    readonly failureTimeoutMs?: number;
+    readonly restoreCheck?: RestoreCheck;
+  };
   /** Absent: all of them. */
   readonly roles?: readonly NodeRole[];
   readonly engines: readonly ConfiguredEngine[];

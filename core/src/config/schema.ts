@@ -192,6 +192,18 @@ export const CORE_SCHEMA: JsonSchema = {
     node: section('This node', {
       id: { type: 'integer', minimum: 0, maximum: 2_147_483_647, default: 1, description: 'Number of the node' },
       drainTimeoutMs: duration('How long a stop waits for requests in flight', 10_000, 0),
+      failureTimeoutMs: duration(
+        'In a cluster: how long this node may miss heartbeats before its shards go to other nodes. Up to three times as long while it starts or is overloaded',
+        2000,
+        1000,
+      ),
+      restoreCheck: {
+        type: 'string',
+        enum: ['copies', 'unclean', 'off'],
+        default: 'copies',
+        description:
+          'When the node compares its data with the other nodes before it counts. copies: its directory was copied or restored; unclean: also after every crash, for block-level snapshots; off: never, which also ends a wait',
+      },
       zone: {
         type: 'string',
         minLength: 1,

@@ -1,0 +1,108 @@
+import { open, readFile, rename, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Clock, Timer } from '../world.ts';
+import { nodeFileSystem } from './node-file-system.ts';
+
+/**
+ * When a directory is suspected of being restored from a backup. `copies`: its files were copied. `unclean`: also after every stop that was not clean, because
+ * a block-level snapshot of a running node looks like a crash. `off`: never, and an earlier suspicion is dropped.
+ */
+export type RestoreCheck = 'copies' | 'unclean' | 'off';
+
+/** Tells whether a directory is the one that the last process used, or a copy that may be older. */
+export interface DirectoryMarker {
+  /** Stays true across restarts until {@link trust} is called. */
+  readonly isCopy: boolean;
+  /** Call it once the contents have been compared with the other nodes. */
+  trust(): Promise<void>;
+  /** Records a clean stop. Call it after the last write to the directory. */
+  close(): Promise<void>;
+}
+
+const FILE = 'MARKER';
+/** A restore into the existing directory, as rsync does it, skips unchanged files. Replacing the marker regularly makes it one of the changed files. */
+const RENEW_MS = 10_000;
+
+interface Identity {
+  readonly inode: string;
+  /** Birth time in ns. Absent where the system reports the change time instead. */
+  readonly born?: string;
+}
+
+interface Contents extends Identity {
+  readonly isRunning: boolean;
+  readonly isCopy: boolean;
+}
+
+/**
+ * The marker is a file that records its own inode number and birth time, which a copy cannot preserve. A missing marker is created and trusted. The caller must
+ * hold the directory's lock. A marker that cannot be written, as on a full disk, is not an error: the previous one stays valid.
+ */
+export async function openDirectoryMarker(
+  dir: string,
+  { check, clock }: { readonly check: RestoreCheck; readonly clock: Clock },
+): Promise<DirectoryMarker> {
+  let isCopy = check !== 'off' && (await isSuspect(join(dir, FILE), check));
+  let isRunning = true;
+  let timer: Timer | undefined;
+  let writing = Promise.resolve();
+  const save = (): Promise<void> => {
+    writing = writing.then(() => replace(dir, { isRunning, isCopy })).catch(() => {});
+    return writing;
+  };
+  const renew = async (): Promise<void> => {
+    await save();
+    if (isRunning) timer = clock.timer(RENEW_MS, () => void renew());
+  };
+  await renew();
+  return {
+    get isCopy() {
+      return isCopy;
+    },
+    trust: async () => {
+      isCopy = false;
+      if (isRunning) await save();
+    },
+    close: async () => {
+      if (!isRunning) return;
+      isRunning = false;
+      timer?.cancel();
+      await save();
+    },
+  };
+}
+
+async function isSuspect(path: string, check: RestoreCheck): Promise<boolean> {
+  let stored: Partial<Contents> | null;
+  try {
+    stored = JSON.parse(await readFile(path, 'utf8'));
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code !== 'ENOENT';
+  }
+  const { inode, born } = await identityOf(path);
+  if (stored?.inode !== inode || (stored.born ?? born) !== born) return true;
+  return stored.isCopy === true || (check === 'unclean' && stored.isRunning === true);
+}
+
+async function replace(dir: string, state: Omit<Contents, keyof Identity>, withBirthTime = true): Promise<void> {
+  const path = join(dir, FILE);
+  const draft = `${path}.new`;
+  const file = await open(draft, 'w');
+  let identity: Identity;
+  try {
+    const { inode, born } = await identityOf(draft);
+    identity = withBirthTime ? { inode, born } : { inode };
+    await file.writeFile(`${JSON.stringify({ ...identity, ...state })}\n`);
+    await file.datasync();
+  } finally {
+    await file.close();
+  }
+  await rename(draft, path);
+  await nodeFileSystem.syncDirectory(dir);
+  if (withBirthTime && (await identityOf(path)).born !== identity.born) await replace(dir, state, false);
+}
+
+async function identityOf(path: string): Promise<Required<Identity>> {
+  const { ino, birthtimeNs } = await stat(path, { bigint: true });
+  return { inode: String(ino), born: String(birthtimeNs) };
+}
