@@ -467,7 +467,8 @@ class NodeStorage implements Storage {
     const followed = [unwatched, this.#sharedPolicy?.close(), cluster?.close(), this.#manifests.stopped()];
     await this.#atMost(LEAVE_PATIENCE_MS, Promise.allSettled(followed));
     this.#environment.deadlines.close();
-    await this.#environment.readers.close();
+    // a reader that is still opening may retry Meta until its engine closes, which comes after this
+    await this.#atMost(CLOSE_PATIENCE_MS, this.#environment.readers.close());
   }
 
   /** Resolves when it has settled, in whatever way, or time is up. */

@@ -303,6 +303,11 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
     means: 'The node was told to stop before it had started; the message names what it was opening.',
     todo: 'Nothing, if you meant it. If that step never ends, look at the plug-in or the disk behind it.',
   },
+  STOP_TIMED_OUT: {
+    means:
+      'The node had not stopped at its deadline, and killed its own process. The message names what was still open.',
+    todo: 'Check the disk, store or plug-in that the message names first. The next start recovers as it does after a crash.',
+  },
   ENGINE_UNHEALTHY: {
     means: 'An engine instance reports that it does not work.',
     todo: 'Read the detail: `robust-server status` and /readyz?verbose show it.',

@@ -1,4 +1,4 @@
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
@@ -148,6 +148,17 @@ test('a second signal ends the process at once', () =>
     await once(createInterface({ input: node.child.stderr ?? process.stdin }), 'line');
     node.child.kill('SIGTERM');
     expect(await node.ended).toMatchObject({ code: 130 });
+  }));
+
+test('a file operation that never returns does not keep the process from ending', () =>
+  inFolder(async (folder) => {
+    // opening a FIFO without a writer blocks a pool thread, as a frozen disk does
+    execFileSync('mkfifo', [join(folder, 'fifo')]);
+    await writeFile(join(folder, 'odd.mjs'), broker('', "void (await import('node:fs/promises')).open('fifo');"));
+    const node = await start(folder, '--set', 'brokers.odd.use=./odd.mjs');
+    node.child.kill('SIGTERM');
+    expect((await node.ended).error).toContain('a file operation does not return');
+    expect(node.child.signalCode).toBe('SIGKILL');
   }));
 
 test('what a command prints is whole, also when whoever reads it takes its time', () =>

@@ -54,6 +54,7 @@ import type { ClusterLinks } from './node-links.ts';
 import { openMeta } from './open-meta.ts';
 import { type NodeStatus, Readiness } from './readiness.ts';
 import { reload } from './reload.ts';
+import { Shutdown } from './shutdown.ts';
 import { StartSteps } from './start-steps.ts';
 
 const DAY_MS = 86_400_000;
@@ -83,7 +84,7 @@ export interface RunningNode {
   reload(config: Config): readonly string[];
   /** Marks the node as failed: `/readyz` says so from now on. */
   fail(detail: string): void;
-  /** Drains and closes, in the reverse of the start order. Idempotent. */
+  /** Drains and closes, in the reverse of the start order. Idempotent. @throws STOP_TIMED_OUT */
   stop(): Promise<void>;
 }
 
@@ -108,7 +109,7 @@ export async function startNode(
   const giveUp = (): void => expedite.abort();
   signal.addEventListener('abort', giveUp, { once: true });
   const steps = new StartSteps({ clock: machineClock, logger, signal, onStep: (what) => (readiness.step = what) });
-  const closing: Closing[] = [];
+  const shutdown = new Shutdown({ clock: machineClock, logger, drainTimeoutMs: config.node.drainTimeoutMs });
   const brokers: Broker[] = [];
   const nodeEngines: NodeEngine[] = [];
   let clusterId: string | undefined;
@@ -142,7 +143,7 @@ export async function startNode(
 
   try {
     const data = await steps.take(`data directory ${config.data}`, () => openDataDirectory(config.data));
-    closing.push({ what: 'data directory', run: () => data.release() });
+    shutdown.add('data directory', () => data.release());
     const deletion = await DeletionWatch.open({
       ...{ dataDir: config.data, clock: machineClock, logger },
       maxStepMs: config.storage.maxClockStepMs ?? DAY_MS,
@@ -150,7 +151,7 @@ export async function startNode(
     const { clock } = deletion;
     readiness.deletion = deletion;
     readiness.listeners = listeners;
-    closing.push({ what: 'clock mark', run: () => deletion.close() });
+    shutdown.add('clock mark', () => deletion.close());
 
     const memory = new MemoryShare('requests', config.memory.requestBytes);
     metrics.gauge('robust_memory_used_bytes', 'Memory that requests hold between socket and engine', () => memory.used);
@@ -160,13 +161,13 @@ export async function startNode(
 
     const { auditFile } = config.access;
     const audit = auditFile === undefined ? undefined : new AuditLog(auditFile, { clock, logger });
-    if (audit !== undefined) closing.push({ what: 'audit log', run: () => audit.close() });
+    if (audit !== undefined) shutdown.add('audit log', () => audit.close());
     const access = await accessOf(config, { clock, random, logger, audit });
     // two brokers of the same protocol keep their groups in one place
     const groups = (): ConsumerGroups | undefined => brokers.find((broker) => broker.groups !== undefined)?.groups;
     const reports = new NodeReports(new OwnReports({ clock, metrics, readiness, clients, nodeId: () => nodeId }));
     const history = new History(metrics, machineClock);
-    closing.push({ what: 'history', run: async () => history.close() });
+    shutdown.add('history', async () => history.close());
     addDiskFill(metrics, nodeEngines);
     addGroupLag(metrics, { groups, reports, storage: () => readiness.storage, clock, logger });
     admin = await openAdmin(config, {
@@ -190,7 +191,7 @@ export async function startNode(
       brokerRoutes: () => brokers.flatMap(({ routes = [] }) => routes),
     });
     const server = admin;
-    closing.push({ what: 'admin', run: () => server.close() });
+    shutdown.add('admin', () => server.close());
 
     const opened = await steps.take('meta', () =>
       openMeta(config, {
@@ -203,7 +204,8 @@ export async function startNode(
     member = opened.member;
     nodeId = member?.nodeId ?? nodeId;
     readiness.meta = opened;
-    closing.push({ what: 'meta', run: () => opened.close() });
+    const closeMeta = once(() => opened.close());
+    shutdown.add('meta', closeMeta);
     const meta = world.wrapMeta?.(opened) ?? opened;
     // before an engine finds its part of Meta empty
     await steps.take('meta', () => refuseHalfRestored(meta));
@@ -221,11 +223,11 @@ export async function startNode(
     member?.letIn();
 
     await steps.take('users', () => access.open(meta));
-    closing.push({ what: 'users', run: () => access.close() });
+    shutdown.add('users', () => access.close());
     const firstPassword = await makeFirstAdmin(access, config);
 
     schemas = new Schemas({ meta, clock: machineClock, random, logger, metrics });
-    closing.push({ what: 'schemas', run: async () => schemas?.close() });
+    shutdown.add('schemas', async () => schemas?.close());
 
     // where there is no cluster this Meta is one node's: whatever other id it had before is over
     const isAlone = (await steps.take('the cluster in meta', () => founderOf(meta))) === undefined;
@@ -241,7 +243,7 @@ export async function startNode(
         return await openLinks(config, { node, secret, clock: machineClock, random, logger });
       });
       links = opened;
-      closing.push({ what: 'the way to other nodes', run: () => opened.close() });
+      shutdown.add('the way to other nodes', () => opened.close());
     }
 
     const engines = new Map<string, EngineInstance>();
@@ -259,7 +261,7 @@ export async function startNode(
       );
       engines.set(engine.name, instance);
       nodeEngines.push({ ...engine, dir: data.engineDir(engine.name) });
-      closing.push({ what: `engine ${engine.name}`, run: () => instance.close() });
+      shutdown.add(`engine ${engine.name}`, () => instance.close());
     }
 
     const storage = await steps.take('storage', () =>
@@ -280,9 +282,10 @@ export async function startNode(
       }),
     );
     readiness.storage = storage;
-    closing.push({ what: 'storage', run: () => storage.close() });
+    const closeStorage = once(() => storage.close());
+    shutdown.add('storage', closeStorage);
     // what is still in flight after that is given up
-    closing.push({ what: 'storage (drain)', run: () => bounded(storage.drain(), () => expedite.abort()) });
+    shutdown.addStorageClient('storage (drain)', () => shutdown.drain(storage.drain(), giveUp));
     snapshots = new NodeSnapshots({ ...common, config, storage, node, nodes: links?.nodes });
     admin.serve(storage);
     if (links !== undefined) {
@@ -297,7 +300,7 @@ export async function startNode(
 
     const acquired = Queues.acquire({ ...common, storage, node, nodes: links?.nodes });
     queues = acquired;
-    closing.push({ what: 'queues', run: () => acquired.release() });
+    shutdown.addStorageClient('queues', () => acquired.release());
     const delayed = new DelayedMessages({
       ...common,
       ...config.later,
@@ -307,7 +310,7 @@ export async function startNode(
       nodes: links?.nodes,
     });
     later = delayed;
-    closing.push({ what: 'delayed messages', run: () => delayed.close() });
+    shutdown.addStorageClient('delayed messages', () => delayed.close());
 
     for (const broker of config.brokers) {
       const ctx = {
@@ -325,7 +328,7 @@ export async function startNode(
       };
       const running = await steps.take(`broker ${broker.name}`, () => openBroker(broker, ctx));
       brokers.push(running);
-      closing.push({ what: `broker ${broker.name}`, run: () => running.close() });
+      shutdown.addStorageClient(`broker ${broker.name}`, () => running.close());
     }
     await steps.take('the other nodes', () =>
       storage.announce(listeners().filter(({ setting }) => setting !== 'admin.port')),
@@ -337,8 +340,17 @@ export async function startNode(
     const stop = async (): Promise<void> => {
       if (readiness.phase !== 'failed') readiness.phase = 'draining';
       storage.letGo();
-      await bounded(Promise.all(brokers.map((broker) => broker.drain())));
-      await closeAll(closing, logger);
+      const isMetaAvailable = (): boolean => opened.health().status !== 'failed';
+      await shutdown.stop({
+        drain: () => Promise.all(brokers.map((broker) => broker.drain())),
+        isMetaAvailable,
+        abandon: () => {
+          giveUp();
+          // a failure of either is logged when its turn to close comes
+          closeStorage().catch(() => {});
+          if (!isMetaAvailable()) closeMeta().catch(() => {});
+        },
+      });
     };
     return {
       config: inForce,
@@ -355,42 +367,14 @@ export async function startNode(
   } catch (error) {
     expedite.abort();
     // another plug-in's close may hang as its open did
-    await bounded(closeAll(closing, logger));
+    await shutdown.drain(shutdown.closeAll());
     throw error;
   }
-
-  /** A drain that never ends must not keep the node from stopping: then connections are cut. */
-  function bounded(drained: Promise<unknown>, late: () => void = () => {}): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = machineClock.timer(config.node.drainTimeoutMs, () => {
-        logger.warn({}, `draining took longer than ${config.node.drainTimeoutMs} ms, going on without`);
-        late();
-        resolve();
-      });
-      drained
-        .catch((error: unknown) => logger.error({ err: error }, 'draining failed'))
-        .finally(() => {
-          timer.cancel();
-          resolve();
-        });
-    });
-  }
 }
 
-interface Closing {
-  readonly what: string;
-  readonly run: () => Promise<void>;
-}
-
-/** In reverse; one that fails doesn't keep the others open. */
-async function closeAll(closing: Closing[], logger: Logger): Promise<void> {
-  for (let next = closing.pop(); next !== undefined; next = closing.pop()) {
-    try {
-      await next.run();
-    } catch (error) {
-      logger.error({ err: error }, `closing ${next.what} failed`);
-    }
-  }
+function once(run: () => Promise<void>): () => Promise<void> {
+  let running: Promise<void> | undefined;
+  return () => (running ??= run());
 }
 
 async function openAdmin(config: Config, parts: ConstructorParameters<typeof AdminServer>[0]): Promise<AdminServer> {

@@ -172,8 +172,8 @@ export class ShardMachine<State, Command, Out> {
 
   #drop(serving: Serving<State, Out>, error: unknown): void {
     if (this.#serving !== serving) return;
-    // that a shard moves is nothing to look into
-    const level = isStorageError(error, 'NOT_OWNER') ? 'debug' : 'warn';
+    // a shard that moves or a node that stops needs no attention
+    const level = isStorageError(error, 'NOT_OWNER', 'CLOSED') ? 'debug' : 'warn';
     this.#options.logger[level]({ shard: whereOf(this.shard), err: error }, 'state is dropped and read again');
     this.#fail(stillLoading(this.shard, error));
     // an append that is on its way may still land, and what it holds is to be read
@@ -222,7 +222,7 @@ export class ShardMachine<State, Command, Out> {
   }
 
   #loadFailed(error: unknown): void {
-    if (!this.#told)
+    if (!this.#told && !isStorageError(error, 'CLOSED'))
       this.#options.logger.error({ shard: whereOf(this.shard), err: error }, 'state cannot be read, it is tried again');
     this.#told = true;
     const mayPass = error instanceof RobustError && error.retryable;

@@ -33,6 +33,7 @@ export const start: Verb = {
       { settleMemory },
       { wideBindWarnings },
       { configWarnings },
+      { killIfFileOperationHangs, killProcess },
     ] = await Promise.all([
       import('../../node/node.ts'),
       import('../../node/logger.ts'),
@@ -41,6 +42,7 @@ export const start: Verb = {
       import('../../node/settle-memory.ts'),
       import('../../node/wide-bind.ts'),
       import('../../node/config-issues.ts'),
+      import('../../node/kill-process.ts'),
     ]);
     const logger = createLogger(config.log);
     for (const warning of configWarnings(config)) logger.warn({}, warning);
@@ -67,8 +69,15 @@ export const start: Verb = {
 
     await Promise.race([stopRequested(io.signal), guard.failed]);
     logger.info({}, 'stopping');
-    await node.stop();
+    try {
+      await node.stop();
+    } catch (err) {
+      logger.error({ err }, 'the node did not stop: killing the process');
+      await killProcess();
+      return EXIT.internal;
+    }
     logger.info({}, 'stopped');
+    await killIfFileOperationHangs(logger);
     return guard.hasFailed() ? EXIT.internal : EXIT.ok;
   },
 };

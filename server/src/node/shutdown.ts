@@ -1,0 +1,133 @@
+/** Stops the parts of a node in the reverse of their start order, within a deadline. */
+import { type Clock, type Logger, RobustError, type Timer } from '@robustmq/core';
+
+/** Brokers and storage drain one after the other. A short `node.drainTimeoutMs` does not shorten the time they have together. */
+const MIN_GRACEFUL_MS = 20_000;
+/** Time to close files and threads after that. With the default settings the whole stop stays below 30 s. */
+const CLOSE_MS = 8000;
+/** How often a stop checks whether Meta is available. Appends to the local disk finish within the first interval. */
+const META_CHECK_MS = 1000;
+
+export interface ShutdownOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly drainTimeoutMs: number;
+}
+
+export interface StopSteps {
+  /** Finishes the requests of clients. */
+  drain(): Promise<unknown>;
+  isMetaAvailable(): boolean;
+  /** Fails everything that still waits for storage or for Meta, so that the remaining parts close at once. Called at most once. */
+  abandon(): void;
+}
+
+interface Part {
+  readonly name: string;
+  close(): Promise<void>;
+}
+
+export class Shutdown {
+  readonly #options: ShutdownOptions;
+  /** In start order. A part stays here until it has closed. */
+  readonly #open: Part[] = [];
+  /** Resolves one check after storage was abandoned. */
+  readonly #storageGone = latch();
+
+  constructor(options: ShutdownOptions) {
+    this.#options = options;
+  }
+
+  /** Registers a part that has just been opened. */
+  add(name: string, close: () => Promise<void>): void {
+    this.#open.push({ name, close });
+  }
+
+  /** Registers a part that keeps all its state in storage, such as a broker. Once storage is abandoned it can save nothing, so the stop waits for it only briefly. */
+  addStorageClient(name: string, close: () => Promise<void>): void {
+    this.add(name, () => Promise.race([close(), this.#storageGone.promise]));
+  }
+
+  /** Drains, then closes every part. @throws STOP_TIMED_OUT: some parts are still open, and may hold threads that never return */
+  async stop(steps: StopSteps): Promise<void> {
+    const { clock, drainTimeoutMs } = this.#options;
+    const gracefulMs = Math.max(MIN_GRACEFUL_MS, 2 * drainTimeoutMs);
+    const deadline = clock.monotonic() + gracefulMs + CLOSE_MS;
+    const abandoned = latch();
+    const timedOut = latch();
+    let isAbandoned = false;
+    let timer: Timer;
+    const check = (): void => {
+      const leftMs = deadline - clock.monotonic();
+      if (leftMs <= 0) {
+        timedOut.resolve();
+        return;
+      }
+      timer = clock.timer(Math.min(META_CHECK_MS, leftMs), check);
+      if (isAbandoned) this.#storageGone.resolve();
+      if (isAbandoned || (leftMs > CLOSE_MS && steps.isMetaAvailable())) return;
+      isAbandoned = true;
+      const reason = leftMs > CLOSE_MS ? 'Meta is unavailable' : `the stop has taken ${gracefulMs} ms`;
+      this.#options.logger.warn({}, `${reason}: failing the requests in flight and closing without sealing segments`);
+      steps.abandon();
+      abandoned.resolve();
+    };
+    timer = clock.timer(META_CHECK_MS, check);
+    try {
+      const closed = this.drain(Promise.race([steps.drain(), abandoned.promise])).then(() => this.closeAll());
+      const isClosed = await Promise.race([closed.then(() => true), timedOut.promise]);
+      if (isClosed !== true) throw this.#timedOut(gracefulMs + CLOSE_MS);
+    } finally {
+      timer.cancel();
+    }
+  }
+
+  /** Waits for `drained`, but no longer than `node.drainTimeoutMs`. Never rejects. */
+  drain(drained: Promise<unknown>, onTimeout: () => void = () => {}): Promise<void> {
+    const { clock, logger, drainTimeoutMs } = this.#options;
+    return new Promise((resolve) => {
+      const timer = clock.timer(drainTimeoutMs, () => {
+        logger.warn({}, `draining took longer than ${drainTimeoutMs} ms, going on without`);
+        onTimeout();
+        resolve();
+      });
+      drained
+        .catch((error: unknown) => logger.error({ err: error }, 'draining failed'))
+        .finally(() => {
+          timer.cancel();
+          resolve();
+        });
+    });
+  }
+
+  /** A part that fails to close does not keep the others open. */
+  async closeAll(): Promise<void> {
+    const { clock, logger } = this.#options;
+    for (let part = this.#open.at(-1); part !== undefined; part = this.#open.at(-1)) {
+      const since = clock.monotonic();
+      try {
+        await part.close();
+        logger.debug({ part: part.name, ms: Math.round(clock.monotonic() - since) }, 'closed');
+      } catch (error) {
+        logger.error({ err: error }, `closing ${part.name} failed`);
+      }
+      this.#open.pop();
+    }
+  }
+
+  #timedOut(deadlineMs: number): RobustError {
+    const [stuck, ...waiting] = this.#open.map(({ name }) => name).reverse();
+    const others = waiting.length === 0 ? '' : `; also still open: ${waiting.join(', ')}`;
+    return new RobustError('STOP_TIMED_OUT', `${stuck} has not closed ${deadlineMs} ms after the stop began${others}`, {
+      hint: 'Check the disk or store that it uses. The next start recovers as it does after a crash',
+    });
+  }
+}
+
+function latch(): { readonly promise: Promise<void>; resolve(): void } {
+  let resolve = (): void => {};
+  const promise = new Promise<void>((done) => {
+    resolve = done;
+  });
+  return { promise, resolve };
+}

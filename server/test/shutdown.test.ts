@@ -1,0 +1,76 @@
+import { silentLogger } from '@robustmq/core';
+import { VirtualClock } from '@robustmq/core/testing';
+import { expect, test } from 'vitest';
+import { Shutdown, type StopSteps } from '../src/node/shutdown.ts';
+
+const never = (): Promise<void> => new Promise(() => {});
+
+/** Stops three parts. `closeStorage` is given a promise that resolves when the stop abandons what is in flight. */
+function stop(
+  given: Partial<StopSteps> & {
+    drainTimeoutMs?: number;
+    closeBroker?(): Promise<void>;
+    closeStorage?(abandoned: Promise<void>): Promise<void>;
+  },
+) {
+  const { drainTimeoutMs = 10_000, closeStorage = async () => {}, closeBroker, ...steps } = given;
+  const clock = new VirtualClock();
+  const start = clock.monotonic();
+  const events: string[] = [];
+  const note = (event: string): void => void events.push(`${clock.monotonic() - start} ${event}`);
+  const abandoned = Promise.withResolvers<void>();
+  const shutdown = new Shutdown({ clock, logger: silentLogger, drainTimeoutMs });
+  shutdown.add('meta', async () => note('meta'));
+  shutdown.add('storage', () => closeStorage(abandoned.promise));
+  shutdown.addStorageClient('broker', closeBroker ?? (async () => note('broker')));
+  const abandon = (): void => {
+    note('abandon');
+    abandoned.resolve();
+  };
+  shutdown.stop({ drain: async () => {}, isMetaAvailable: () => true, abandon, ...steps }).then(
+    () => note('stopped'),
+    (error) => note(`${error.code}: ${error.message}`),
+  );
+  return { clock, events };
+}
+
+test('parts close in reverse order, also after one has failed, and no timer is left', async () => {
+  const { clock, events } = stop({ closeStorage: () => Promise.reject(new Error('broken')) });
+  await new Promise(setImmediate);
+  expect(events).toEqual(['0 broker', '0 meta', '0 stopped']);
+  expect(clock.pending).toBe(0);
+});
+
+test('without Meta, the stop does not wait for the drain timeout', async () => {
+  const { clock, events } = stop({
+    drain: never,
+    isMetaAvailable: () => false,
+    closeStorage: (abandoned) => abandoned,
+  });
+  await clock.advance(60_000);
+  expect(events).toEqual(['1000 abandon', '1000 broker', '1000 meta', '1000 stopped']);
+});
+
+test('a broker that keeps retrying after storage was abandoned does not hold up the stop', async () => {
+  const { clock, events } = stop({ closeBroker: never, isMetaAvailable: () => false });
+  await clock.advance(60_000);
+  expect(events).toEqual(['1000 abandon', '2000 meta', '2000 stopped']);
+});
+
+test('what still waits after 20 s is abandoned, and the stop succeeds', async () => {
+  const { clock, events } = stop({ drain: never, closeStorage: (abandoned) => abandoned });
+  await clock.advance(60_000);
+  expect(events).toEqual(['10000 broker', '20000 abandon', '20000 meta', '20000 stopped']);
+});
+
+test.each([
+  [0, 28_000],
+  [10_000, 28_000],
+  [60_000, 128_000],
+])('with a drain timeout of %i ms, a part that never closes is named after %i ms', async (drainTimeoutMs, ms) => {
+  const { clock, events } = stop({ drainTimeoutMs, closeStorage: never });
+  await clock.advance(200_000);
+  expect(events.at(-1)).toBe(
+    `${ms} STOP_TIMED_OUT: storage has not closed ${ms} ms after the stop began; also still open: meta`,
+  );
+});
