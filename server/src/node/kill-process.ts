@@ -1,6 +1,5 @@
 /** `process.exit` joins worker threads and libuv's thread pool, so it never returns while one of them is blocked on a disk. */
-import { setTimeout as sleep } from 'node:timers/promises';
-import type { Logger } from '@robustmq/core';
+import { type Logger, sleep, systemClock } from '@robustmq/core';
 
 const FILE_OPERATIONS_TIMEOUT_MS = 1000;
 const POLL_MS = 10;
@@ -9,7 +8,10 @@ const FLUSH_TIMEOUT_MS = 200;
 
 /** Ends this process with SIGKILL. It returns only in process 1 of a container, which cannot kill itself. */
 export async function killProcess(): Promise<void> {
-  await Promise.race([new Promise((resolve) => process.stderr.write('', resolve)), sleep(FLUSH_TIMEOUT_MS)]);
+  await Promise.race([
+    new Promise((resolve) => process.stderr.write('', resolve)),
+    sleep({ clock: systemClock }, FLUSH_TIMEOUT_MS),
+  ]);
   process.kill(process.pid, 'SIGKILL');
 }
 
@@ -20,7 +22,7 @@ export async function killIfFileOperationHangs(logger: Logger): Promise<void> {
       logger.error({}, 'a file operation does not return and would block the exit: killing the process');
       return killProcess();
     }
-    await sleep(POLL_MS);
+    await sleep({ clock: systemClock }, POLL_MS);
   }
 }
 
