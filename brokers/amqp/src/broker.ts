@@ -8,6 +8,7 @@ import {
   type OpenListener,
   openListeners,
   type Peer,
+  watchIsolation,
 } from '@robustmq/broker-common';
 import {
   type Broker,
@@ -53,6 +54,7 @@ export class AmqpBroker implements Broker {
   readonly #connections = new Set<ClientConnection>();
   readonly #logLimit: LogLimit;
   readonly #refused: Counter;
+  readonly #unwatchIsolation: () => void;
   #listeners: readonly OpenListener[] = [];
   #allGone: (() => void) | undefined;
   #closing: Promise<void> | undefined;
@@ -90,6 +92,9 @@ export class AmqpBroker implements Broker {
         if (this.#connections.size === 0) this.#allGone?.();
       },
     };
+    this.#unwatchIsolation = watchIsolation(ctx, () => {
+      void new Pace(clock).map([...this.#connections], (each) => each.kick('this node is isolated from its cluster'));
+    });
   }
 
   /** It closes `hosts`, also when it fails. @throws PORT_IN_USE, BIND_FAILED, TLS_INVALID */
@@ -148,6 +153,7 @@ export class AmqpBroker implements Broker {
   }
 
   async #close(): Promise<void> {
+    this.#unwatchIsolation();
     for (const listener of this.#listeners) listener.stop();
     const gone = Promise.all([...this.#connections].map((connection) => connection.destroy()));
     await this.#atMost(CLOSE_MS, gone);
@@ -172,6 +178,11 @@ export class AmqpBroker implements Broker {
   }
 
   #accept(stream: Duplex, peer: Peer): void {
+    // clients try their next address when a connection fails before the handshake
+    if (this.#ctx.storage.isIsolated?.() === true) {
+      stream.destroy();
+      return;
+    }
     if (this.#connections.size >= this.#ctx.config.maxConnections) {
       this.#refused.value++;
       stream.destroy();

@@ -58,6 +58,7 @@ export * from './net/corked-writer.ts';
 export * from './net/deadline-sweep.ts';
 export { isWildcardHost } from './net/endpoint.ts';
 export { FewATurn } from './net/few-a-turn.ts';
+export { watchIsolation } from './net/isolation-watch.ts';
 export { type ListenerSettings, listenersSchema } from './net/listener-settings.ts';
 export * from './net/listeners.ts';
 export { otherProtocolHint } from './net/other-protocol.ts';

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { ANONYMOUS, ClientLog, LogLimit, openListeners, type Peer } from '@robustmq/broker-common';
+import { ANONYMOUS, ClientLog, LogLimit, openListeners, type Peer, watchIsolation } from '@robustmq/broker-common';
 import { type Broker, type BrokerContext, Pace, type Principal, type Timer } from '@robustmq/core';
 import { Identity } from './access/identity.ts';
 import { apis } from './api/registry.ts';
@@ -128,9 +128,13 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
   };
   sweepLater();
   coordinators.openIfUsed();
+  const unwatchIsolation = watchIsolation(ctx, () => {
+    for (const connection of open.keys()) connection.isolated();
+  });
   let released: Promise<void> | undefined;
   const close = async (): Promise<void> => {
     sweep?.cancel();
+    unwatchIsolation();
     readAhead.close();
     filtered.close();
     stop();

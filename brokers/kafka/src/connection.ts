@@ -34,6 +34,9 @@ const LINGER_MS = 10_000;
 /** How long the requests of a producer that has hung up may wait for the storage. */
 const LAST_REQUESTS_MS = 30_000;
 
+/** How long requests in flight may take once the node is isolated: enough for a sync of its own disk. */
+const ISOLATED_GRACE_MS = 500;
+
 const PRODUCE_KEY = 0;
 const FETCH_KEY = 1;
 /** SaslHandshake, ApiVersions, SaslAuthenticate. */
@@ -96,6 +99,7 @@ export class Connection implements Receiver {
       clientHost: peer.host ?? '',
       signal: () => this.#signal(),
       hold: () => this.#hold(),
+      disconnectIsolated: () => this.close('isolated'),
       holdOutput: (slot, bytes) => {
         slot.heldBytes += bytes;
         this.#heldBytes += bytes;
@@ -151,6 +155,15 @@ export class Connection implements Receiver {
     this.#draining = true;
     this.#abort?.abort();
     this.#finishDrain();
+  }
+
+  /** Requests in flight may wait for nodes that no longer answer, and hold up all behind them. If they do not finish soon, the connection ends and the client retries elsewhere. */
+  isolated(): void {
+    const newest = this.#slots.at(-1);
+    if (newest === undefined) return;
+    this.#services.clock.timer(ISOLATED_GRACE_MS, () => {
+      if (this.#slots.includes(newest)) this.close('isolated');
+    });
   }
 
   /** The socket has ended, which TLS tells even while it is not read. A producer that waits for no answers takes all that it has sent for delivered; others send it again. */

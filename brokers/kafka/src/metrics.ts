@@ -2,7 +2,17 @@ import type { Counter, Histogram, Metrics } from '@robustmq/core';
 import { ERRORS, type ErrorName } from './error-codes.ts';
 
 /** What closes a connection; the label of `robust_kafka_disconnects_total`. */
-export const CLOSE_REASONS = ['client', 'idle', 'invalid', 'limit', 'refused', 'shutdown', 'stalled', 'error'] as const;
+export const CLOSE_REASONS = [
+  'client',
+  'idle',
+  'invalid',
+  'isolated',
+  'limit',
+  'refused',
+  'shutdown',
+  'stalled',
+  'error',
+] as const;
 export type CloseReason = (typeof CLOSE_REASONS)[number];
 
 const SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 5, 30];

@@ -17,6 +17,7 @@ import {
   TopicMapping,
   TopicRouter,
   topicInTenant,
+  watchIsolation,
 } from '@robustmq/broker-common';
 import {
   type Broker,
@@ -30,7 +31,7 @@ import {
   type StorageAdapter,
 } from '@robustmq/core';
 import { REASON } from './codec/reason-codes.ts';
-import { Connection, TAKEN_OVER } from './connection.ts';
+import { Connection, ISOLATED, TAKEN_OVER } from './connection.ts';
 import { targetName } from './delayed.ts';
 import { Publishing } from './publishing.ts';
 import { Retained } from './retained.ts';
@@ -64,6 +65,7 @@ export class MqttBroker implements Broker {
   readonly #clusterGroups: ClusterGroups | undefined;
   readonly #logLimit: LogLimit;
   readonly #refused: Counter;
+  readonly #unwatchIsolation: () => void;
   #listeners: readonly OpenListener[] = [];
   #closing: Promise<void> | undefined;
 
@@ -170,6 +172,7 @@ export class MqttBroker implements Broker {
       newClientId: () => `auto-${ctx.random.uuid()}`,
       closed: (connection) => this.#connections.delete(connection),
     };
+    this.#unwatchIsolation = watchIsolation(ctx, () => void this.#disconnectAll());
   }
 
   /** @throws PORT_IN_USE, BIND_FAILED, TLS_INVALID, MAPPING_INVALID */
@@ -230,6 +233,7 @@ export class MqttBroker implements Broker {
   }
 
   async #close(): Promise<void> {
+    this.#unwatchIsolation();
     for (const listener of this.#listeners) listener.stop();
     for (const connection of this.#connections) connection.destroy();
     await this.#services.sessions.close();
@@ -249,6 +253,12 @@ export class MqttBroker implements Broker {
     }
     const log = new ClientLog(this.#logLimit, this.#ctx.logger, peer.host);
     this.#connections.add(new Connection(stream, this.#services, log, peer));
+  }
+
+  async #disconnectAll(): Promise<void> {
+    await new Pace(this.#ctx.clock).map([...this.#connections], ({ session }) =>
+      session.kick(REASON.useAnotherServer, ISOLATED),
+    );
   }
 
   async #checkRights(): Promise<void> {

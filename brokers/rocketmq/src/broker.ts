@@ -1,5 +1,13 @@
 import type { Duplex } from 'node:stream';
-import { ClientLog, inTime, LogLimit, type OpenListener, openListeners, type Peer } from '@robustmq/broker-common';
+import {
+  ClientLog,
+  inTime,
+  LogLimit,
+  type OpenListener,
+  openListeners,
+  type Peer,
+  watchIsolation,
+} from '@robustmq/broker-common';
 import type { Broker, BrokerContext, ConnectedClients, Counter, Listener } from '@robustmq/core';
 import type { Front, Services } from './front.ts';
 import { type OpenModel, openModel } from './model/model.ts';
@@ -24,6 +32,7 @@ export class RocketBroker implements Broker {
   readonly #streams = new Set<Duplex>();
   readonly #logLimit: LogLimit;
   readonly #refused: Counter;
+  readonly #unwatchIsolation: () => void;
   #closing: Promise<void> | undefined;
 
   private constructor(ctx: BrokerContext<RocketSettings>) {
@@ -35,6 +44,9 @@ export class RocketBroker implements Broker {
       'Connections closed at once because there were too many',
     );
     ctx.metrics.gauge('robust_rocketmq_connections', 'Open connections', () => this.#streams.size);
+    this.#unwatchIsolation = watchIsolation(ctx, () => {
+      for (const stream of this.#streams) stream.destroy();
+    });
   }
 
   /** @throws PORT_IN_USE, BIND_FAILED, TLS_INVALID */
@@ -70,6 +82,7 @@ export class RocketBroker implements Broker {
   }
 
   async #close(): Promise<void> {
+    this.#unwatchIsolation();
     for (const listener of this.#listeners) listener.stop();
     const closed = Promise.allSettled(this.#fronts.map((front) => front.close()));
     for (const stream of this.#streams) stream.destroy();
@@ -96,6 +109,11 @@ export class RocketBroker implements Broker {
   }
 
   #accept(front: Front, stream: Duplex, peer: Peer): void {
+    // a node's routes name only itself, and clients change their name server or endpoint only when its connection fails
+    if (this.#ctx.storage.isIsolated?.() === true) {
+      stream.destroy();
+      return;
+    }
     if (this.#streams.size >= this.#ctx.config.maxConnections) {
       this.#refused.value++;
       stream.destroy();

@@ -52,6 +52,14 @@ export class StateHost<Command> {
     return this.#options.storage.topic(this.#topic) !== undefined;
   }
 
+  /** This node is isolated, and other nodes can take over its part of the state. */
+  get isCutOff(): boolean {
+    const { storage } = this.#options;
+    if (storage.isIsolated?.() !== true) return false;
+    const topic = storage.topic(this.#topic);
+    return topic === undefined || storage.outlivesNode?.(topic) === true;
+  }
+
   /** Parts of the state that this node answers for; from now on their time-outs run. @throws META_UNAVAILABLE */
   async shards(): Promise<readonly number[]> {
     return this.isUsed ? (await this.#open()).shards() : [];
@@ -76,6 +84,8 @@ export class StateHost<Command> {
    * @throws as {@link run}; META_UNAVAILABLE
    */
   async request<A>(where: Where, command: (to: Reply<A>) => Command, patienceMs: number = PATIENCE_MS): Promise<A> {
+    if (this.isCutOff)
+      throw new RobustError('NOT_COORDINATOR', 'this node is isolated from its cluster', { retryable: true });
     const coordinator = this.#coordinator.value ?? (await this.#open());
     const shard = typeof where === 'string' ? coordinator.shardOf(where) : where.shard;
     const loading = coordinator.loading(shard, patienceMs);

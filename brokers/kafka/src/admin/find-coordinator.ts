@@ -1,4 +1,4 @@
-import { type Api, defineApi, type RequestContext } from '../api/api.ts';
+import { type Api, defineApi, NO_RESPONSE, type RequestContext } from '../api/api.ts';
 import { clusterBrokers } from '../api/cluster-brokers.ts';
 import { isFailure } from '../api/partition.ts';
 import { coordinatorFailure } from '../coordinator/failure.ts';
@@ -18,6 +18,11 @@ export const findCoordinator: Api = defineApi({
   request: findCoordinatorRequest,
   response: findCoordinatorResponse,
   async handle({ key, keyType, coordinatorKeys }, context) {
+    const { groups, transactions } = context.services;
+    if ((keyType === TRANSACTION ? transactions.state : groups).isCutOff) {
+      context.disconnectIsolated();
+      return NO_RESPONSE;
+    }
     const find = async (one: string) => ({ key: one, ...shown(await coordinatorOf(one, keyType, context), context) });
     if (context.version < 4) return { ...(await find(key)), coordinators: [] };
     return { ...shown(context.services.node.id, context), coordinators: await Promise.all(coordinatorKeys.map(find)) };

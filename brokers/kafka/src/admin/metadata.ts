@@ -1,6 +1,6 @@
 import { filteredName, topicInTenant } from '@robustmq/broker-common';
 import { isStorageError, type Topic } from '@robustmq/core';
-import { type Api, CHANGES_AT_ONCE, defineApi, type RequestContext } from '../api/api.ts';
+import { type Api, CHANGES_AT_ONCE, defineApi, NO_RESPONSE, type RequestContext } from '../api/api.ts';
 import { authorizedOperations } from '../api/authorized-operations.ts';
 import { clusterBrokers } from '../api/cluster-brokers.ts';
 import { isFailure, type TopicRef } from '../api/partition.ts';
@@ -24,7 +24,11 @@ export const metadata: Api = defineApi({
   request: metadataRequest,
   response: metadataResponse,
   async handle(request, context) {
-    const { node } = context.services;
+    const { node, storage } = context.services;
+    if (storage.isIsolated?.() === true && needsCluster(request, context)) {
+      context.disconnectIsolated();
+      return NO_RESPONSE;
+    }
     return {
       brokers: clusterBrokers(context),
       clusterId: node.clusterId,
@@ -40,6 +44,17 @@ export const metadata: Api = defineApi({
 
 function isForAll({ topics }: Request, { version }: RequestContext): boolean {
   return topics === null || (version === 0 && topics.length === 0);
+}
+
+/** Whether the request covers a topic whose shards may have moved, or that may have been created, without an isolated node knowing. */
+function needsCluster(request: Request, context: RequestContext): boolean {
+  const { storage } = context.services;
+  const canMove = (topic: Topic): boolean => storage.outlivesNode?.(topic) === true;
+  if (isForAll(request, context)) return [...storage.topics()].some((topic) => !topic.internal && canMove(topic));
+  return (request.topics ?? []).some((ref) => {
+    const found = readableTopic(context, 'describe', ref);
+    return isFailure(found) ? found.error !== 'TOPIC_AUTHORIZATION_FAILED' : canMove(unfiltered(found));
+  });
 }
 
 async function all(request: Request, context: RequestContext) {
@@ -125,7 +140,13 @@ function partition(topic: Topic, partitionIndex: number, { services }: RequestCo
   const owner = services.storage.ownerOf(topic, partitionIndex);
   const replicaNodes = [owner.node];
   const rest = { partitionIndex, leaderEpoch: owner.epoch, replicaNodes };
-  return owner.unavailable === undefined
+  return owner.unavailable === undefined || staysWithOtherNode(topic, owner.node, services)
     ? { errorCode: ERRORS.NONE, leaderId: owner.node, isrNodes: replicaNodes, offlineReplicas: [], ...rest }
     : { errorCode: ERRORS.LEADER_NOT_AVAILABLE, leaderId: -1, isrNodes: [], offlineReplicas: replicaNodes, ...rest };
+}
+
+/** An isolated node cannot confirm other owners. But a shard on another node's own disk stays there, so clients can still be sent to it. */
+function staysWithOtherNode(topic: Topic, owner: number, { storage, node }: RequestContext['services']): boolean {
+  if (owner === node.id || storage.isIsolated?.() !== true || storage.outlivesNode?.(topic) === true) return false;
+  return storage.nodes?.().some(({ id }) => id === owner) === true;
 }

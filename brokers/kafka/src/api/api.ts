@@ -27,6 +27,11 @@ export interface RequestContext {
    * does what must happen in the order of the requests, such as an append.
    */
   hold(): () => void;
+  /**
+   * Closes the connection without an answer, because this node is isolated. After an error code, librdkafka and kafkajs ask the node that they are connected to
+   * again; after a closed connection they try another one.
+   */
+  disconnectIsolated(): void;
   /** Books record bytes that go into the response; they are given back when they have left the process. */
   holdOutput(bytes: number): void;
   /** Books records that came or go out, for quotas. */

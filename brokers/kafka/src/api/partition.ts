@@ -32,6 +32,10 @@ export function shardFor(context: RequestContext, topic: Topic, index: number): 
   const { services, logger } = context;
   if (index < 0 || index >= topic.shards)
     return failure('UNKNOWN_TOPIC_OR_PARTITION', `${topic.name} has ${topic.shards} partitions, there is no ${index}`);
+  if (services.storage.isIsolated?.() === true && services.storage.outlivesNode?.(topic) === true) {
+    context.disconnectIsolated();
+    return failure('NOT_LEADER_OR_FOLLOWER', 'this node is isolated from its cluster');
+  }
   let shard: Shard;
   try {
     shard = services.storage.shard(topic, index);
