@@ -40,7 +40,7 @@ export class Background {
   readonly #options: BackgroundOptions;
   readonly #environment: ShardEnvironment;
   readonly #table: TopicTable;
-  readonly #configs: (instance: string) => SegmentConfigs;
+  readonly configs: (instance: string) => SegmentConfigs;
   /** Aborted as soon as the node begins to stop: housekeeping of engines is given up, it goes on after the next start. */
   readonly #leaving = new AbortController();
 
@@ -49,7 +49,7 @@ export class Background {
     this.#options = options;
     this.#environment = environment;
     this.#table = table;
-    this.#configs = followSegmentConfigs(table);
+    this.configs = followSegmentConfigs(table);
     const { clock, logger, tuning } = environment;
     const { maintenanceIntervalMs, manifestIntervalMs } = tuning;
     const loop = (name: string, intervalMs: number, round: Round) =>
@@ -77,7 +77,7 @@ export class Background {
   }
 
   /** A round now. */
-  run(name: 'upkeep' | 'scan' | 'moves' | 'pressure'): void {
+  run(name: 'upkeep' | 'scan' | 'moves' | 'engines' | 'pressure'): void {
     this.#loop(name)?.run();
   }
 
@@ -163,7 +163,7 @@ export class Background {
     for (const { name, engine } of engines.values()) {
       if (this.#leaving.signal.aborted) return;
       try {
-        await engine.maintain?.({ requestBudget: MAINTENANCE_REQUESTS, signal, configs: this.#configs(name) });
+        await engine.maintain?.({ requestBudget: MAINTENANCE_REQUESTS, signal, configs: this.configs(name) });
       } catch (error) {
         if (!isStorageError(error, 'CLOSED'))
           logger.warn({ engine: name, err: error }, 'maintenance of an engine failed');

@@ -1,6 +1,6 @@
 import type { Shard, ShardOffsets, StorageAdapter, Topic } from './adapter.ts';
 import type { ArchiveStatus } from './archive/status.ts';
-import type { Listener } from './broker.ts';
+import type { Listener, Nodes } from './broker.ts';
 import type { ClusterOperator } from './cluster/operator.ts';
 import type { NodeTraits } from './cluster/roles.ts';
 import type { Peer, Peers } from './cluster/routed-shard.ts';
@@ -32,6 +32,14 @@ export interface StorageOptions {
   readonly busy?: () => number;
   /** The other nodes of the cluster, for shards that they own; without it such a shard answers NOT_OWNER here. */
   readonly peers?: Peers;
+  /** For pings between nodes, over connections that nothing else can fill up. Without it a broken data port goes unnoticed. */
+  readonly pings?: Nodes;
+  /** How long this node may miss heartbeats before it is declared down; 2000 by default. */
+  readonly failureTimeoutMs?: number;
+  /** True until the rest of the node has started. Until then it gets more time for its heartbeats. */
+  readonly isStarting?: () => boolean;
+  /** The nodes that have a vote in Meta, where the nodes keep Meta themselves. */
+  readonly voters?: () => Promise<readonly number[]>;
   /** Node-wide tuning; each has a default. */
   readonly tuning?: Partial<StorageTuning>;
 }
@@ -127,7 +135,9 @@ export interface StorageProblem {
     | 'LOOP_STUCK'
     | 'CLOCKS_DIFFER'
     | 'RULES_DIFFER'
-    | 'ROLE_MISSING';
+    | 'ROLE_MISSING'
+    | 'NODE_IMPAIRED'
+    | 'NO_REDUNDANCY';
   readonly where: string;
   readonly detail: string;
 }

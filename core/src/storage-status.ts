@@ -19,6 +19,8 @@ export interface StatusParts {
   readonly replaced?: StorageError | undefined;
   /** What is wrong with the cluster. */
   readonly cluster?: readonly StorageProblem[];
+  /** Why this node cannot serve as a member of its cluster. */
+  readonly impaired?: readonly StorageProblem[];
 }
 
 /** How many topics a message names. */
@@ -26,7 +28,7 @@ const NAMED = 5;
 
 /** Ready: every topic can be written and read. What keeps only an archive waiting is a warning. */
 export function storageStatus(parts: StatusParts): StorageStatus {
-  const problems: StorageProblem[] = [];
+  const problems: StorageProblem[] = [...(parts.impaired ?? [])];
   const warnings: StorageProblem[] = [...(parts.cluster ?? [])];
   const { replaced } = parts;
   if (replaced !== undefined)

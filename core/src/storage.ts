@@ -22,9 +22,11 @@ import { ClusterClock } from './cluster/cluster-clock.ts';
 import { checkEnginesEverywhere } from './cluster/engines-everywhere.ts';
 import { notOwner } from './cluster/errors.ts';
 import { Member } from './cluster/member.ts';
-import { type ClusterOperator, clusterOperator, refuseStrandedRecords } from './cluster/operator.ts';
+import { ClusterMonitor } from './cluster/monitor.ts';
+import { refuseStrandedRecords } from './cluster/only-copies.ts';
+import { type ClusterOperator, clusterOperator } from './cluster/operator.ts';
 import { SharedPolicy } from './cluster/shared-policy.ts';
-import { clusterWarnings } from './cluster/warnings.ts';
+import { clusterWarnings, ownProblems } from './cluster/warnings.ts';
 import type { SegmentReader } from './engine.ts';
 import { StorageError } from './errors.ts';
 import { Pace } from './pace.ts';
@@ -69,6 +71,7 @@ export async function openStorage(options: StorageOptions): Promise<Storage> {
   const cluster = await Cluster.open({
     ...options,
     changed: (topicId, index) => storage?.ownerChanged(topicId, index),
+    nodesChanged: () => storage?.nodesChanged(),
   });
   storage = new NodeStorage(options, cluster);
   try {
@@ -96,6 +99,9 @@ class NodeStorage implements Storage {
   readonly #clock: ClusterClock | undefined;
   #sharedPolicy: SharedPolicy | undefined;
   #member: Member | undefined;
+  #monitor: ClusterMonitor | undefined;
+  readonly #membership: Pick<StorageOptions, 'pings' | 'failureTimeoutMs' | 'isStarting' | 'voters'>;
+  #isStarted = false;
   /** Another process has this node's place in the cluster. */
   #replaced: StorageError | undefined;
   #draining = false;
@@ -105,6 +111,7 @@ class NodeStorage implements Storage {
     const { policy, tuning, busy = loopUtilization(), ...rest } = options;
     const counters = storageCounters(options.metrics);
     this.#machineClock = options.clock;
+    this.#membership = options;
     this.#clock = cluster === undefined ? undefined : new ClusterClock(options.clock);
     const clock = this.#clock ?? options.clock;
     this.#environment = {
@@ -162,6 +169,7 @@ class NodeStorage implements Storage {
         if (status === 'ok') this.#recovered(instance.name);
       });
     this.#background.start();
+    this.#isStarted = true;
   }
 
   // ---- topics
@@ -351,7 +359,8 @@ class NodeStorage implements Storage {
       absent: this.#background.absent,
       draining: this.#draining,
       replaced: this.#replaced,
-      cluster: this.#clusterWarnings(),
+      cluster: [...this.#clusterWarnings(), ...(this.#monitor?.warnings() ?? [])],
+      impaired: this.#member === undefined ? [] : ownProblems(this.#environment.nodeId, this.#member.health),
     });
   }
 
@@ -388,11 +397,17 @@ class NodeStorage implements Storage {
     const given: { shard: number; base: number; end: number }[] = [];
     for (const shard of this.shards(topic))
       for (const gap of (await shard.acceptLosses?.()) ?? []) given.push({ shard: shard.index, ...gap });
+    this.#monitor?.refresh();
     return given;
   }
 
   nodes(): readonly ClusterNode[] {
     return this.#environment.cluster?.living() ?? [];
+  }
+
+  isIsolated(): boolean {
+    const health = this.#member?.health;
+    return health !== undefined && (health.isStale || health.isCutOff);
   }
 
   async announce(listeners: readonly Listener[]): Promise<void> {
@@ -453,6 +468,8 @@ class NodeStorage implements Storage {
     if (this.#stopping.signal.aborted) return;
     this.letGo();
     this.#gained?.cancel();
+    // a count in progress may wait for an engine, which is closed after this
+    void this.#monitor?.close();
     this.#draining = true;
     this.#stopping.abort();
     const unwatched = this.#table.close();
@@ -487,6 +504,7 @@ class NodeStorage implements Storage {
     const topics = (): Iterable<Topic> => this.#table.all();
     await refuseStrandedRecords({ ...this.#environment, cluster, topics }, this.#environment.traits);
     this.#member = await Member.join({
+      ...this.#membership,
       ...this.#environment,
       cluster,
       instances: [...this.#environment.engines.keys()],
@@ -501,12 +519,21 @@ class NodeStorage implements Storage {
     });
     const policy = await SharedPolicy.open(this.#environment, this.#table.policy, (now) => this.#follow(now));
     this.#sharedPolicy = policy;
+    const { voters = async () => [] } = this.#membership;
+    const parts = { ...this.#environment, cluster, topics, voters, configs: this.#background.configs };
+    this.#monitor = new ClusterMonitor(parts);
     this.cluster = clusterOperator({
-      ...this.#environment,
-      ...{ cluster, policy, balancer: this.#member.balancer },
-      topics,
+      ...parts,
+      policy,
+      balancer: this.#member.balancer,
       ahead: () => this.#clock?.aheadOfMost(String(cluster.node)) ?? new Map(),
     });
+  }
+
+  nodesChanged(): void {
+    this.#monitor?.refresh();
+    // replicas follow the state of their nodes
+    if (this.#isStarted) this.#background.run('engines');
   }
 
   ownerChanged(topicId: string, index: number): void {

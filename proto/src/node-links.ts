@@ -120,7 +120,16 @@ export class NodeLinks implements Nodes {
   call(node: number, service: string, request: Body, options: LinkCallOptions = {}): Promise<Uint8Array> {
     if (this.#isClosed) return Promise.reject(new StorageError('CLOSED', 'the node is stopping', { where: service }));
     if (node === this.#options.self.node) return this.#callHere(service, request, options);
-    return this.#link(node, options.bulk ?? bytesOf(request) > SMALL_BYTES).call(service, request, options);
+    return this.#link(node, laneOf(options.bulk ?? bytesOf(request) > SMALL_BYTES)).call(service, request, options);
+  }
+
+  /** Calls over connections of their own, for pings: these must not wait behind requests that the other node is slow to answer. */
+  get pings(): Nodes {
+    return {
+      call: (node, service, request, options) =>
+        this.#isClosed ? this.call(node, service, request) : this.#link(node, 'pings').call(service, request, options),
+      serve: (service, handler) => this.serve(service, handler),
+    };
   }
 
   /** Asks whoever is at an address, for who does not know the nodes yet. */
@@ -135,22 +144,22 @@ export class NodeLinks implements Nodes {
 
   /** Without answer, and without certainty. @returns false: it was dropped */
   send(node: number, service: string, message: Body, options: { readonly bulk?: boolean } = {}): boolean {
-    return !this.#isClosed && this.#link(node, options.bulk === true).send(service, message);
+    return !this.#isClosed && this.#link(node, laneOf(options.bulk)).send(service, message);
   }
 
   /** Connects ahead of need: {@link send} drops what finds no connection. */
   prepare(node: number): void {
-    if (!this.#isClosed) this.#link(node, false).prepare();
+    if (!this.#isClosed) this.#link(node, 'main').prepare();
   }
 
   /** `undefined`: the node takes a request of so many bytes now, or refuses it at once. Else ask again then. */
   ready(node: number, bytes: number, options: { readonly bulk?: boolean } = {}): Promise<void> | undefined {
-    return this.#links.get(nameOf(node, options.bulk === true))?.ready(bytes);
+    return this.#links.get(nameOf(node, laneOf(options.bulk)))?.ready(bytes);
   }
 
   /** Why the last connection to a node failed, until there is a new one. */
   troubleWith(node: number): string | undefined {
-    return this.#links.get(nameOf(node, false))?.trouble;
+    return this.#links.get(nameOf(node, 'main'))?.trouble;
   }
 
   serve(service: string, handler: Handler): () => void {
@@ -181,8 +190,8 @@ export class NodeLinks implements Nodes {
     logger.warn({ peer, err }, 'a connection for other nodes was refused; others are not told of for a minute');
   }
 
-  #link(node: number, bulk: boolean): Link {
-    const name = nameOf(node, bulk);
+  #link(node: number, lane: Lane): Link {
+    const name = nameOf(node, lane);
     let link = this.#links.get(name);
     if (link === undefined) {
       const { address, logger } = this.#options;
@@ -192,8 +201,8 @@ export class NodeLinks implements Nodes {
         cut: () => this.#options.lost?.(node),
         address: () => address(node),
         tls: () => this.#tls,
-        // both are cut when the node goes, which one tells
-        logger: bulk ? silentLogger : logger,
+        // all are cut when the node goes, which one tells
+        logger: lane === 'main' ? logger : silentLogger,
       });
       this.#links.set(name, link);
     }
@@ -223,8 +232,15 @@ export class NodeLinks implements Nodes {
   }
 }
 
-function nameOf(node: number, bulk: boolean): string {
-  return bulk ? `${node} bulk` : `${node}`;
+/** There is one connection to each node for each of these. */
+type Lane = 'main' | 'bulk' | 'pings';
+
+function laneOf(bulk = false): Lane {
+  return bulk ? 'bulk' : 'main';
+}
+
+function nameOf(node: number, lane: Lane): string {
+  return `${node} ${lane}`;
 }
 
 function bindError({ host, port }: Address, setting: string, cause: NodeJS.ErrnoException): RobustError {

@@ -49,11 +49,19 @@ function attention({ ready, problems, warnings, moreProblems }: Events['status']
   ];
 }
 
+function stateOf({ state, impaired, drain }: ClusterJson['nodes'][number]): string {
+  if (impaired !== undefined) return `${impaired} impaired`;
+  if (drain === undefined) return state;
+  const left = drain.risks[0] ?? `${count(drain.shardsLeft)} shards and ${count(drain.segmentsLeft)} segments left`;
+  const isDone = drain.canStop && drain.segmentsLeft === 0;
+  return `${drain.isDecommission ? 'decommissioning' : state}: ${isDone ? 'can be stopped' : left}`;
+}
+
 function Cluster(): View {
   const nodes = whenLoaded(useJson<ClusterJson>(url(['cluster'])), (cluster) =>
     table(cluster.nodes, {
       Node: ({ id }) => (id === cluster.asked ? `${id} (this one)` : id),
-      State: ({ state }) => h('span', { class: state === 'up' ? 'good' : 'bad' }, state),
+      State: (node) => h('span', { class: node.state === 'up' && !node.impaired ? 'good' : 'bad' }, stateOf(node)),
       Roles: ({ roles }) => roles?.join(', ') ?? 'all',
       Zone: ({ zone }) => zone,
       Leads: ({ id }) =>

@@ -479,8 +479,27 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
   },
   NOT_OWNER: { means: `Another node owns this shard. ${NONE}.`, todo: 'Ask for the metadata again.' },
   NODE_DOWN: {
-    means: 'The node that holds this shard is down, and its engine keeps data on that node only.',
-    todo: 'Start that node. If its disk is gone for good: `robust-server cluster remove NODE`.',
+    means: 'The node that holds this shard is down, or too few nodes with a replica of a segment are up.',
+    todo: 'Start the nodes that `robust-server cluster status` shows as down. If a disk is gone for good: `robust-server cluster remove NODE --machine-is-off`.',
+  },
+  NODE_IMPAIRED: {
+    means:
+      'A node runs but cannot serve: its journal disk is full, broken, hung or very slow, or it is cut off from other nodes. The other nodes take its shards over.',
+    todo: 'Check its disk, or the network to `cluster.port` and `meta.port`. The node recovers without a restart.',
+  },
+  NO_REDUNDANCY: {
+    means: 'One more failed node would leave too few voters, journal nodes or brokers, and the cluster would stop.',
+    todo: 'Start or repair the nodes that are down or impaired, or let more nodes join.',
+  },
+  QUORUM_AT_RISK: {
+    means:
+      'Stopping this node would leave too few voters, journal nodes or brokers. Other draining nodes count as stopped.',
+    todo: 'Start or repair the other nodes, undo their drain, or let more nodes join. `--force` moves its shards anyway, but stopping it still causes the outage.',
+  },
+  DATA_AT_RISK: {
+    means:
+      'Removing this node would lose records: it has the last copy of a segment, or an open segment needs its replica. Nothing was changed.',
+    todo: 'Start the nodes that are down and run `robust-server cluster drain NODE --decommission`. If its disk is gone for good, repeat the command with `--accept-data-loss`.',
   },
   CLOCKS_DIFFER: {
     means:

@@ -18,6 +18,8 @@ const REST_MS = 600_000;
 const SHORT_REST_MS = 10_000;
 /** A node that was away gets nothing from a busy one for so long: it may go again. */
 const SETTLED_MS = 60_000;
+/** That wait doubles with each further failure of the node, this many times at most. */
+const MAX_DOUBLINGS = 5;
 /** A node has too many with more than the mean and both of these. */
 const TOO_MANY = { part: 0.1, count: 5 };
 
@@ -74,7 +76,7 @@ export class Balancer {
     await cluster.withdraw(vain.map(([name]) => name));
     const room = AT_ONCE - (moves.length - vain.length);
     if (room <= 0) return;
-    const isSettled = (node: number): boolean => now - (this.#seen.get(node)?.since ?? now) >= SETTLED_MS;
+    const isSettled = (node: number): boolean => this.#isSettled(node);
     const isResting = (name: string, isDraining: boolean): boolean =>
       now - (this.#asked.get(name) ?? Number.NEGATIVE_INFINITY) < (isDraining ? SHORT_REST_MS : REST_MS);
     const planned = this.#plan({ room, isSettled, isResting });
@@ -84,6 +86,19 @@ export class Balancer {
       this.#asked.delete(name);
       this.#asked.set(name, now);
     }
+  }
+
+  /** The node has failed repeatedly, and has not yet run long enough since. It should get shards only if no other node can take them. */
+  isOnProbation(node: number): boolean {
+    return this.#options.cluster.failuresOf(node) > 1 && !this.#isSettled(node);
+  }
+
+  #isSettled(node: number): boolean {
+    const { cluster, clock } = this.#options;
+    const seen = this.#seen.get(node);
+    const isCurrent = cluster.upBrokers().some((one) => one.node === node && one.session === seen?.session);
+    const doublings = Math.min(Math.max(cluster.failuresOf(node) - 1, 0), MAX_DOUBLINGS);
+    return seen !== undefined && isCurrent && clock.monotonic() - seen.since >= SETTLED_MS * 2 ** doublings;
   }
 
   /** What evens the nodes out now, whatever has moved lately. */

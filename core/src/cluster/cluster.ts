@@ -4,7 +4,7 @@ import { type FollowedRow, FollowedRows } from '../meta/followed-rows.ts';
 import type { Meta, MetaGuard } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import type { Clock, Logger, Random } from '../world.ts';
-import { hasRole, type NodeRole, type NodeTraits, type RegisteredNode, traitsOf } from './roles.ts';
+import { hasRole, type Impairment, type NodeRole, type NodeTraits, type RegisteredNode, traitsOf } from './roles.ts';
 import {
   CLUSTER_KEY,
   clusterCodec,
@@ -28,6 +28,8 @@ export interface ClusterOptions {
   readonly logger: Logger;
   /** The owner of a shard, or the node that should have it, is another one now. */
   changed(topicId: string, shard: number): void;
+  /** A node has started, stopped, or changed its state. */
+  nodesChanged(): void;
 }
 
 /** The node that founded the cluster, or `undefined` when this Meta has one node only, which owns everything. */
@@ -44,18 +46,23 @@ export async function isRemoved(meta: Meta, node: number): Promise<boolean> {
 
 export async function registeredNodes(meta: Meta): Promise<RegisteredNode[]> {
   const nodes: RegisteredNode[] = [];
-  for await (const { key, value } of rowsOf(meta, NODES)) {
-    const row = nodeCodec.decode(value, key);
-    if (row.state === 'removed') continue;
-    const isUp = row.state === 'up';
-    nodes.push({
-      id: Number(key.slice(NODES.length)),
-      isUp,
-      isDraining: isUp && row.draining === true,
-      ...traitsOf(row),
-    });
-  }
+  for await (const { key, value } of rowsOf(meta, NODES))
+    nodes.push(...asRegistered(key.slice(NODES.length), nodeCodec.decode(value, key)));
   return nodes;
+}
+
+/** @returns nothing for a node that was removed */
+function asRegistered(id: string, row: NodeRow): RegisteredNode[] {
+  if (row.state === 'removed') return [];
+  const isUp = row.state === 'up';
+  const impairment = impairmentOf(row);
+  const isDraining = (isUp && row.draining === true) || row.decommissioning === true;
+  return [{ id: Number(id), isUp, isDraining, ...(impairment !== undefined && { impairment }), ...traitsOf(row) }];
+}
+
+function impairmentOf(row: NodeRow | undefined): Impairment | undefined {
+  if (row?.state !== 'up') return undefined;
+  return row.impaired ?? (row.unwritable === true ? 'disk' : undefined);
 }
 
 /** Lets more than one node use this Meta from now on. Segments that are there lie with `founder`. Idempotent. */
@@ -75,6 +82,8 @@ export class Cluster {
   readonly node: number;
   /** This node names owners, and does what is to be done once in the cluster. */
   isController = false;
+  /** This node has lost Meta while the rest of the cluster probably has not, so the owners that it knows may be outdated. */
+  isStale = false;
   readonly #founder: number;
   readonly #meta: Meta;
   readonly #random: Random;
@@ -114,7 +123,13 @@ export class Cluster {
       options,
       founder,
       await Promise.all([
-        FollowedRows.open<NodeRow>({ ...common, prefix: NODES, codec: nodeCodec, took: tookNode }),
+        FollowedRows.open<NodeRow>({
+          ...common,
+          prefix: NODES,
+          codec: nodeCodec,
+          took: tookNode,
+          changed: options.nodesChanged,
+        }),
         FollowedRows.open<OwnerRow>({ ...common, prefix: OWNERS, codec: ownerCodec, took }),
         FollowedRows.open<MoveRow>({ ...common, prefix: MOVES, codec: moveCodec, took }),
       ]),
@@ -170,9 +185,7 @@ export class Cluster {
   /** The node to which this one, the owner, should hand the shard over. */
   targetOf(topicId: string, shard: number): number | undefined {
     const to = this.#moves.get(shardName(topicId, shard))?.to;
-    return to !== undefined && to !== this.node && this.isUpAs(to, 'broker') && this.owns(topicId, shard)
-      ? to
-      : undefined;
+    return to !== undefined && to !== this.node && this.canServe(to) && this.owns(topicId, shard) ? to : undefined;
   }
 
   /** Asks the owner to hand the shard over. */
@@ -203,6 +216,11 @@ export class Cluster {
     return this.#nodes.entries();
   }
 
+  /** As {@link registeredNodes}, within a watch's delay. */
+  registered(): RegisteredNode[] {
+    return [...this.#nodes.entries()].flatMap(([id, row]) => asRegistered(id, row));
+  }
+
   /** Those that can own shards now. */
   upBrokers(): { readonly node: number; readonly session: string; readonly isDraining: boolean }[] {
     return [...this.#nodes.entries()].flatMap(([id, { session }]) =>
@@ -212,6 +230,20 @@ export class Cluster {
 
   isUpAs(node: number, role: NodeRole): boolean {
     return this.stateOf(node) === 'up' && hasRole(this.traitsOf(node), role);
+  }
+
+  /** A broker that is up and not impaired. */
+  canServe(node: number): boolean {
+    return this.isUpAs(node, 'broker') && this.impairmentOf(node) === undefined;
+  }
+
+  impairmentOf(node: number): Impairment | undefined {
+    return impairmentOf(this.#nodes.get(String(node)));
+  }
+
+  /** As {@link NodeRow.failures}. */
+  failuresOf(node: number): number {
+    return this.#nodes.get(String(node))?.failures ?? 0;
   }
 
   traitsOf(node: number): NodeTraits {

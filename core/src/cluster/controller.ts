@@ -1,7 +1,7 @@
 /**
  * Names the owners of shards, on one node of the cluster at a time. Every change is guarded by the row `controller`, so that two nodes that both
- * believe to be the one do no harm. A node is down when it was silent for two seconds of this node's clock in which Meta took this node's own beats: a
- * slow Meta makes nobody look dead.
+ * believe to be the one do no harm. A node is down when it was silent for its failure timeout, by this node's clock, while Meta took this node's own
+ * beats: a slow Meta makes nobody look dead. The shards of a node that is down or impaired get other owners.
  */
 import type { Topic } from '../adapter.ts';
 import { META_LIMITS, type Meta, type MetaEntry, type MetaGuard } from '../meta/port.ts';
@@ -10,14 +10,14 @@ import { Pace } from '../pace.ts';
 import { headKey, isUnsealed, type SegmentRow, segmentCodec } from '../shard/chain.ts';
 import { epochOfHead } from '../shard/stored-epochs.ts';
 import type { EngineInstance } from '../storage-options.ts';
-import type { Clock, Logger, Random } from '../world.ts';
+import type { Clock, Counter, Logger, Metrics, Random } from '../world.ts';
 import type { Balancer } from './balancer.ts';
 import type { Cluster } from './cluster.ts';
+import { DEFAULT_FAILURE_TIMEOUT_MS } from './health/failure-timeout.ts';
 import { Placement } from './placement.ts';
 import { hasRole } from './roles.ts';
-import { CONTROLLER_KEY, controllerCodec, NODES, nodeCodec, ownerCodec, shardName } from './rows.ts';
+import { type BeatRow, CONTROLLER_KEY, controllerCodec, NODES, nodeCodec, ownerCodec, shardName } from './rows.ts';
 
-const SILENT_MS = 2000;
 const OWN_BEATS = 2;
 /** Owners named by one commit: each is two guards and a row. */
 const AT_ONCE: number = Math.floor((META_LIMITS.operations - 1) / 3);
@@ -32,10 +32,13 @@ export interface ControllerOptions {
   readonly logger: Logger;
   readonly engines: ReadonlyMap<string, EngineInstance>;
   readonly balancer: Balancer;
+  readonly metrics: Metrics;
+  /** For nodes of earlier releases, whose heartbeats name no timeout. */
+  readonly failureTimeoutMs?: number;
   topics(): Iterable<Topic>;
   topicById(id: string): Topic | undefined;
-  /** What a node has said last, whatever it is: another value is a sign of life. */
-  beatOf(node: number): string;
+  /** The node's last heartbeat. */
+  beatOf(node: number): BeatRow | undefined;
 }
 
 interface Heard {
@@ -49,6 +52,8 @@ interface Heard {
 interface Needy {
   readonly name: string;
   readonly index: number;
+  /** The owner that is down or impaired. */
+  readonly former: number | undefined;
   /** Of the owner row. */
   readonly epoch: number;
   /** Higher than `epoch` for a shard that was restored, or written before the node became a cluster. */
@@ -66,7 +71,9 @@ interface Named {
 /** Where shards without an owner may go. */
 interface Targets {
   readonly living: ReadonlySet<number>;
-  /** Of those, the ones that are to stay. */
+  /** Of those, the ones that are not impaired; all of them if every one is. */
+  readonly serving: ReadonlySet<number>;
+  /** Of those, the ones that should get shards. */
   readonly fit: readonly number[];
   readonly placement: Placement;
 }
@@ -81,9 +88,14 @@ export class Controller {
   #guard: MetaGuard | undefined;
   /** Counted at most once from one whole round to the next, and kept up with what is named meanwhile. */
   #placement: Placement | undefined;
+  readonly #failovers: Counter;
 
   constructor(options: ControllerOptions) {
     this.#options = options;
+    this.#failovers = options.metrics.counter(
+      'robust_cluster_failovers_total',
+      'Shards that this node, as the controller, has taken from an owner that was down or impaired',
+    );
   }
 
   /** Looks who is silent, takes the role from a silent controller, and does what there is to do. */
@@ -114,17 +126,18 @@ export class Controller {
   }
 
   #silent(ownBeats: number): number[] {
-    const { cluster, clock, beatOf } = this.#options;
+    const { cluster, clock, beatOf, failureTimeoutMs = DEFAULT_FAILURE_TIMEOUT_MS } = this.#options;
     const now = clock.monotonic();
     const silent: number[] = [];
     for (const [id, { state, session }] of cluster.nodes()) {
       const node = Number(id);
+      const { at, count, timeoutMs = failureTimeoutMs } = beatOf(node) ?? {};
       // one that was taken for dead begins a new session: that is a sign of life, too
-      const beat = `${session} ${beatOf(node)}`;
+      const beat = `${session} ${at} ${count}`;
       const heard = this.#heard.get(node);
       if (heard === undefined || heard.beat !== beat || state !== 'up') {
         this.#heard.set(node, { beat, at: now, ownBeats });
-      } else if (now - heard.at >= SILENT_MS && ownBeats - heard.ownBeats >= OWN_BEATS && node !== cluster.node) {
+      } else if (now - heard.at >= timeoutMs && ownBeats - heard.ownBeats >= OWN_BEATS && node !== cluster.node) {
         silent.push(node);
       }
     }
@@ -171,17 +184,19 @@ export class Controller {
     const result = await meta.commit({
       id: random.uuid(),
       guards: [guard, { key, revision: found.revision }],
-      puts: [{ key, value: nodeCodec.encode({ ...row, state: 'down' }) }],
+      puts: [{ key, value: nodeCodec.encode({ ...row, state: 'down', failures: (row.failures ?? 0) + 1 }) }],
     });
     if (result.ok) logger.warn({ node }, 'a node is silent: its shards get other owners where that is possible');
   }
 
   async #nameOwners(topics: Iterable<Topic>, guard: MetaGuard): Promise<void> {
-    const { cluster, clock } = this.#options;
+    const { cluster, clock, balancer } = this.#options;
     const up = cluster.upBrokers();
     if (up.length === 0) return;
     const living = new Set(up.map(({ node }) => node));
-    const fit = [...living].filter((node) => cluster.takesShards(node));
+    const serving = new Set(preferred([...living], (node) => cluster.canServe(node)));
+    const staying = preferred([...serving], (node) => cluster.takesShards(node));
+    const fit = preferred(staying, (node) => !balancer.isOnProbation(node));
     const removed = [...cluster.nodes()].filter(([, { state }]) => state === 'removed').length;
     // nothing waits for these any more
     if (removed !== this.#removed) this.#bound.clear();
@@ -190,13 +205,13 @@ export class Controller {
     const needy: { readonly topic: Topic; readonly indexes: readonly number[] }[] = [];
     for (const topic of topics) {
       const indexes: number[] = [];
-      for (let index = 0; index < topic.shards; index++) if (this.#isNeedy(topic, index, living)) indexes.push(index);
+      for (let index = 0; index < topic.shards; index++) if (this.#isNeedy(topic, index, serving)) indexes.push(index);
       if (indexes.length > 0) needy.push({ topic, indexes });
       await pace.step();
     }
     if (needy.length === 0) return;
     this.#placement ??= new Placement(cluster);
-    const targets = { living, fit: fit.length > 0 ? fit : [...living], placement: this.#placement };
+    const targets = { living, serving, fit, placement: this.#placement };
     const named: Named[] = [];
     const look = async ({ topic, indexes }: (typeof needy)[number]) => {
       const asked = await this.#asked(topic.id, indexes);
@@ -220,17 +235,18 @@ export class Controller {
     return this.#options.cluster.ownerOf(topic.id, first) === undefined ? 1 : 2;
   }
 
-  /** Nobody owns it, or a node that is not there. */
-  #isNeedy(topic: Topic, index: number, living: ReadonlySet<number>): boolean {
+  /** Nobody owns it, or a node that cannot serve. */
+  #isNeedy(topic: Topic, index: number, serving: ReadonlySet<number>): boolean {
     const { cluster } = this.#options;
     const owner = cluster.ownerOf(topic.id, index);
     if (owner === undefined) return true;
-    return !living.has(owner.node) && this.#bound.get(shardName(topic.id, index)) !== this.#boundBy(topic, owner.epoch);
+    if (serving.has(owner.node)) return false;
+    return this.#bound.get(shardName(topic.id, index)) !== this.#boundBy(topic, owner.epoch, owner.node);
   }
 
   /** While this is the same, a shard that waits for a node goes on waiting. */
-  #boundBy({ settings }: Topic, epoch: number): string {
-    return `${epoch} ${settings.engine}`;
+  #boundBy({ settings }: Topic, epoch: number, owner = -1): string {
+    return `${epoch} ${settings.engine} ${this.#options.cluster.stateOf(owner)}`;
   }
 
   async #asked(topicId: string, needy: readonly number[]): Promise<Needy[]> {
@@ -238,6 +254,7 @@ export class Controller {
     const before = needy.map((index) => ({
       index,
       name: shardName(topicId, index),
+      former: cluster.ownerOf(topicId, index)?.node,
       epoch: cluster.ownerOf(topicId, index)?.epoch ?? 0,
       owner: cluster.ownerGuard(topicId, index),
     }));
@@ -262,12 +279,17 @@ export class Controller {
   }
 
   /**
-   * The node on whose disk its segments lie; else the one that placement prefers. `undefined`: the shard waits for a node that is down, since what is
+   * The node on whose disk its segments lie; else the one that placement prefers. `undefined`: the shard waits for a node that is down or impaired, since what is
    * not sealed on its disk may grow there still, or since its records would lie on two disks.
    */
-  #choose(topic: Topic, { name, epoch }: Needy, rows: readonly SegmentRow[], targets: Targets): number | undefined {
+  #choose(
+    topic: Topic,
+    { name, epoch, former }: Needy,
+    rows: readonly SegmentRow[],
+    targets: Targets,
+  ): number | undefined {
     const { cluster, engines } = this.#options;
-    const { living, fit, placement } = targets;
+    const { living, serving, fit, placement } = targets;
     const isLocal = engines.get(topic.settings.engine)?.capabilities.placement === 'node';
     const disks = rows.map((row) => ({
       row,
@@ -275,11 +297,13 @@ export class Controller {
     }));
     const isBound = ({ row, disk }: (typeof disks)[number]): boolean =>
       disk !== undefined && (isLocal || isUnsealed(row)) && !living.has(disk) && cluster.stateOf(disk) !== 'removed';
-    if (disks.some(isBound)) {
-      this.#bound.set(name, this.#boundBy(topic, epoch));
+    const home = disks.findLast(
+      ({ row, disk }) => disk !== undefined && (isLocal || isUnsealed(row) ? living : serving).has(disk),
+    )?.disk;
+    if (disks.some(isBound) || (home !== undefined && home === former)) {
+      this.#bound.set(name, this.#boundBy(topic, epoch, former));
       return undefined;
     }
-    const home = disks.findLast(({ disk }) => disk !== undefined && living.has(disk))?.disk;
     const node = home ?? placement.best(fit, topic);
     if (node !== undefined) placement.put(topic, node);
     return node;
@@ -287,7 +311,7 @@ export class Controller {
 
   async #commit(named: readonly Named[], guard: MetaGuard): Promise<void> {
     const { meta, random } = this.#options;
-    await meta.commit({
+    const result = await meta.commit({
       id: random.uuid(),
       guards: [guard, ...named.flatMap(({ shard: { owner, head } }) => [owner, head])],
       puts: named.map(({ shard: { owner, epoch, headEpoch }, node }) => ({
@@ -295,5 +319,12 @@ export class Controller {
         value: ownerCodec.encode({ node, epoch: Math.max(epoch, headEpoch) + 1 }),
       })),
     });
+    if (result.ok) this.#failovers.value += named.filter(({ shard }) => shard.former !== undefined).length;
   }
+}
+
+/** The nodes that pass the test, or all of them if none does. */
+function preferred(nodes: readonly number[], test: (node: number) => boolean): readonly number[] {
+  const passed = nodes.filter(test);
+  return passed.length > 0 ? passed : nodes;
 }

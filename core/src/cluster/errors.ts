@@ -23,6 +23,14 @@ export function ownerDown(where: string, node: number): StorageError {
   });
 }
 
+/** This node is cut off from Meta, and the shard may have got another owner since. */
+export function ownerUnknown(where: string): StorageError {
+  return new StorageError('NOT_OWNER', 'this node is cut off from its cluster and does not know the owner', {
+    where,
+    hint: 'Ask another node',
+  });
+}
+
 /** What lay on the disk of a node that was removed. */
 export function goneWithNode(where: string, node: number): StorageError {
   return new StorageError('SEGMENT_LOST', `only node ${node} had it, which was removed from the cluster`, {

@@ -1,16 +1,14 @@
 /** What an operator sees of a cluster, and does with its nodes. Any node can be asked. */
-import type { ClusterNode, Topic } from '../adapter.ts';
-import { isStorageError, RobustError, StorageError } from '../errors.ts';
+import type { ClusterNode } from '../adapter.ts';
+import { isStorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
-import { rowsOf } from '../meta/rows-of.ts';
-import { Pace } from '../pace.ts';
-import { segmentCodec } from '../shard/chain.ts';
-import type { EngineInstance } from '../storage-options.ts';
 import type { TopicPolicy } from '../topics/policy.ts';
-import type { Clock } from '../world.ts';
 import type { Balancer } from './balancer.ts';
-import type { Cluster } from './cluster.ts';
-import { hasRole, type NodeTraits, traitsOf } from './roles.ts';
+import { type DepartureOptions, type DrainProgress, drainProgress } from './departure.ts';
+import { drainNode, removeNode, undrainNode } from './node-commands.ts';
+import { onlyCopies, ShardsByNode, type ShardsOnNode } from './only-copies.ts';
+import { type ReplicaCensus, takeCensus } from './replica-census.ts';
+import { type Impairment, type NodeTraits, traitsOf } from './roles.ts';
 import { CONTROLLER_KEY, controllerCodec, shardName } from './rows.ts';
 import type { SharedPolicy } from './shared-policy.ts';
 
@@ -24,15 +22,14 @@ export interface NodeInCluster extends NodeTraits {
   readonly shards: number;
   /** Of a draining one: shards that have still to go. */
   readonly leaving?: number;
+  /** Of a draining one, unless Meta is unavailable. */
+  readonly drain?: DrainProgress;
+  /** It sends heartbeats, but cannot serve. */
+  readonly impaired?: Impairment;
+  /** Recent failures. From the second on, it waits longer before it gets shards again. */
+  readonly failures?: number;
   /** How far its clock is ahead of that of the node that was asked, or of most nodes where that one is off. */
   readonly aheadMs?: number;
-}
-
-/** Shards of one topic, and one node. */
-export interface ShardsOnNode {
-  readonly node: number;
-  readonly topic: string;
-  readonly shards: readonly number[];
 }
 
 export interface ClusterStatus {
@@ -45,19 +42,25 @@ export interface ClusterStatus {
   readonly waiting: readonly ShardsOnNode[];
   /** Records that lie on one node's own disk, or in its memory, and nowhere else; unknown while Meta is away. */
   readonly onlyCopies: readonly (ShardsOnNode & { readonly bytes: number })[] | undefined;
+  /** Of the journal, unless Meta is unavailable. */
+  readonly replicas?: ReplicaCensus;
 }
 
 export interface ClusterOperator {
   /** `withoutMeta`: what this node knows, while Meta is away. */
   status(options?: { readonly withoutMeta?: boolean }): Promise<ClusterStatus>;
   /**
-   * Other nodes get the shards of this one, which is to be stopped; until its next start, or `undrain`.
-   * @throws ONLY_COPY without `force`: it has records that no other node can read meanwhile
+   * Other nodes get the shards of this one, which is to be stopped; until its next start, or `undrain`. With `decommission` it is to be removed, and stays drained across
+   * restarts. {@link NodeInCluster.drain} says when it is done.
+   * @throws without `force`: ONLY_COPY if it has records that no other node can read meanwhile, QUORUM_AT_RISK if stopping it would stop Meta or a topic
    */
-  drain(node: number, options?: { readonly force?: boolean }): Promise<void>;
+  drain(node: number, options?: { readonly force?: boolean; readonly decommission?: boolean }): Promise<void>;
   undrain(node: number): Promise<void>;
-  /** For good, and with all that only its disks have: its machine must be off. @throws INVALID_ARGUMENT: it is up, or there is no such node */
-  remove(node: number): Promise<void>;
+  /**
+   * Removes a node permanently. Its machine must be off.
+   * @throws INVALID_ARGUMENT: it is up, or there is no such node; DATA_AT_RISK without `acceptDataLoss`: records would be lost
+   */
+  remove(node: number, options?: { readonly acceptDataLoss?: boolean }): Promise<void>;
   /** Rules and defaults of topics that hold on all nodes, and those in this node's configuration. */
   rules(): { readonly shared: TopicPolicy; readonly own: TopicPolicy; readonly areSame: boolean };
   /** Those of this node's configuration hold on all nodes from now on. */
@@ -66,16 +69,11 @@ export interface ClusterOperator {
   balance(): Promise<number>;
 }
 
-export interface OperatorOptions {
-  readonly cluster: Cluster;
+export interface OperatorOptions extends DepartureOptions {
   readonly balancer: Balancer;
   /** How far the clocks are ahead, by node. */
   ahead(): ReadonlyMap<string, number>;
   readonly policy: SharedPolicy;
-  readonly meta: Meta;
-  readonly clock: Clock;
-  readonly engines: ReadonlyMap<string, EngineInstance>;
-  topics(): Iterable<Topic>;
 }
 
 /** Moves asked for by one commit. */
@@ -91,42 +89,21 @@ export function clusterOperator(options: OperatorOptions): ClusterOperator {
         known(() => controllerOf(options.meta)),
         known(() => onlyCopies(options)),
       ]);
+      const nodes = nodesOf(options, copies ?? []);
+      // an engine may wait for Meta where core gives up, so it is asked only if Meta has just answered
+      const replicas = copies && (await known(() => takeCensus(options, cluster.registered())));
       return {
         controller,
-        nodes: nodesOf(options, copies ?? []),
+        nodes: (copies && (await known(() => withProgress(options, nodes)))) ?? nodes,
         moving: [...cluster.moves()].length,
         waiting: waitingShards(options),
         onlyCopies: copies,
+        ...(replicas !== undefined && { replicas }),
       };
     },
-    drain: async (node, { force = false } = {}) => {
-      if (cluster.stateOf(node) !== 'up') throw notUp(node);
-      const only = force ? [] : (await onlyCopies(options)).filter((copy) => copy.node === node);
-      if (only.length > 0)
-        throw new RobustError('ONLY_COPY', `node ${node} alone has records of ${namesOf(only)}`, {
-          hint: 'They cannot be read or written while it is away. Drain it all the same with --force, or bring the topics to an engine that all nodes reach: robust-server topic alter TOPIC --engine INSTANCE',
-        });
-      await cluster.changeNode(node, (row) => {
-        if (row?.state !== 'up') throw notUp(node);
-        return { ...row, draining: true };
-      });
-    },
-    undrain: (node) =>
-      cluster.changeNode(node, (row) => {
-        if (row?.state !== 'up') throw notUp(node);
-        const { draining, ...rest } = row;
-        return rest;
-      }),
-    remove: (node) =>
-      cluster.changeNode(node, (row) => {
-        if (row === undefined)
-          throw new StorageError('INVALID_ARGUMENT', `there is no node ${node} in this cluster`, { hint: SEE_STATUS });
-        if (row.state === 'up')
-          throw new StorageError('INVALID_ARGUMENT', `node ${node} is up`, {
-            hint: 'Stop it first, and see that nothing starts it again',
-          });
-        return { session: row.session, state: 'removed' };
-      }),
+    drain: (node, how = {}) => drainNode(options, node, how),
+    undrain: (node) => undrainNode(options, node),
+    remove: (node, how = {}) => removeNode(options, node, how),
     rules: () => ({ shared: policy.get() ?? policy.own, own: policy.own, areSame: !policy.isDifferent }),
     applyRules: () => policy.set(policy.own),
     balance: async () => {
@@ -141,35 +118,23 @@ export function clusterOperator(options: OperatorOptions): ClusterOperator {
   };
 }
 
-type CopiesOptions = Pick<OperatorOptions, 'cluster' | 'engines' | 'meta' | 'clock' | 'topics'>;
-
-/** Before this node registers: what lies on its disk alone can have no other owner. @throws ROLES_INVALID */
-export async function refuseStrandedRecords(options: CopiesOptions, traits: NodeTraits = {}): Promise<void> {
-  const { cluster } = options;
-  if (hasRole(traits, 'broker') || !hasRole(cluster.traitsOf(cluster.node), 'broker')) return;
-  const only = (await onlyCopies(options)).filter(({ node }) => node === cluster.node);
-  if (only.length > 0)
-    throw new RobustError('ROLES_INVALID', `roles lacks broker, and this node alone has records of ${namesOf(only)}`, {
-      hint: 'Start it with the role broker, and move them first: robust-server topic alter TOPIC --engine journal',
-    });
-}
-
 /** The rest of the status is known here. */
 function whileAway(error: unknown): undefined {
   if (!isStorageError(error, 'META_UNAVAILABLE')) throw error;
 }
 
-const SEE_STATUS = '`robust-server cluster status` shows the nodes';
-
-function notUp(node: number): StorageError {
-  return new StorageError('INVALID_ARGUMENT', `no node ${node} is up in this cluster`, { hint: SEE_STATUS });
-}
-
-const NAMED = 5;
-
-function namesOf(found: readonly ShardsOnNode[]): string {
-  const names = found.slice(0, NAMED).map(({ topic }) => topic);
-  return `${names.join(', ')}${found.length > NAMED ? ` and ${found.length - NAMED} more topics` : ''}`;
+function withProgress(options: OperatorOptions, nodes: readonly NodeInCluster[]): Promise<NodeInCluster[]> {
+  const rows = new Map(options.cluster.nodes());
+  return Promise.all(
+    nodes.map(async (node) => {
+      if (node.state !== 'draining') return node;
+      const isDecommission = rows.get(String(node.id))?.decommissioning === true;
+      return {
+        ...node,
+        drain: await drainProgress(options, node.id, { isDecommission, shardsLeft: node.leaving ?? 0 }),
+      };
+    }),
+  );
 }
 
 async function controllerOf(meta: Meta): Promise<number | undefined> {
@@ -182,11 +147,17 @@ function nodesOf(options: OperatorOptions, copies: readonly ShardsOnNode[]): Nod
   const clocks = options.ahead();
   const shards = new Map<number, number>();
   for (const [, { node }] of cluster.owners()) shards.set(node, (shards.get(node) ?? 0) + 1);
-  const nodes = [...cluster.nodes()].map(([id, { state, draining, version, listeners = {} }]) => ({
+  const impairment = (id: string): Pick<NodeInCluster, 'impaired'> => {
+    const impaired = cluster.impairmentOf(Number(id));
+    return impaired === undefined ? {} : { impaired };
+  };
+  const nodes = [...cluster.nodes()].map(([id, { state, draining, version, failures, listeners = {} }]) => ({
     id: Number(id),
     state: state === 'up' && draining === true ? ('draining' as const) : state,
     ...(version !== undefined && { version }),
     ...traitsOf(cluster.traitsOf(Number(id))),
+    ...impairment(id),
+    ...(failures !== undefined && { failures }),
     listeners,
     shards: shards.get(Number(id)) ?? 0,
     ...(cluster.isDraining(Number(id)) && { leaving: leaving(options, Number(id), copies) }),
@@ -208,45 +179,11 @@ function leaving({ cluster, topics }: OperatorOptions, node: number, copies: rea
 
 /** Whose owner is not there, and who can have no other one. */
 function waitingShards({ cluster, topics }: OperatorOptions): ShardsOnNode[] {
-  const found = new Grouped();
+  const found = new ShardsByNode();
   for (const { id, name, shards } of topics())
     for (let index = 0; index < shards; index++) {
       const node = cluster.ownerNamed(shardName(id, index))?.node;
       if (node !== undefined && !cluster.isUpAs(node, 'broker')) found.add(node, name, index, 0);
     }
   return found.all().map(({ bytes, ...shards }) => shards);
-}
-
-async function onlyCopies(options: CopiesOptions): Promise<(ShardsOnNode & { readonly bytes: number })[]> {
-  const { cluster, engines, meta, clock, topics } = options;
-  const names = new Map([...topics()].map(({ id, name }) => [id, name]));
-  const found = new Grouped();
-  const pace = new Pace(clock);
-  for await (const { key, value } of rowsOf(meta, 'chain/')) {
-    const [, topicId = '', shard = ''] = key.split('/');
-    const topic = names.get(topicId);
-    const row = segmentCodec.decode(value, key);
-    const node = cluster.diskOf(row, engines.get(row.instance)?.capabilities.placement);
-    const isHeld = row.state !== 'LOST' && row.state !== 'DELETING';
-    if (topic !== undefined && node !== undefined && isHeld && cluster.stateOf(node) !== 'removed')
-      found.add(node, topic, Number(shard), row.bytes);
-    await pace.step();
-  }
-  return found.all();
-}
-
-class Grouped {
-  readonly #found = new Map<string, { node: number; topic: string; shards: Set<number>; bytes: number }>();
-
-  add(node: number, topic: string, shard: number, bytes: number): void {
-    const key = `${node} ${topic}`;
-    const group = this.#found.get(key) ?? { node, topic, shards: new Set(), bytes: 0 };
-    this.#found.set(key, group);
-    group.shards.add(shard);
-    group.bytes += bytes;
-  }
-
-  all(): (ShardsOnNode & { readonly bytes: number })[] {
-    return [...this.#found.values()].map((group) => ({ ...group, shards: [...group.shards].sort((a, b) => a - b) }));
-  }
 }

@@ -11,12 +11,16 @@ export interface NodeTraits {
   readonly zone?: string;
 }
 
+/** Why a node that sends heartbeats cannot serve. `disk`: the disk of its replicas is full, broken, hung or very slow. `network`: it and other nodes do not reach each other. */
+export type Impairment = 'disk' | 'network';
+
 /** A node that has started at least once, and was not removed. */
 export interface RegisteredNode extends NodeTraits {
   readonly id: number;
   readonly isUp: boolean;
   /** It is about to be stopped, and should get nothing new. */
   readonly isDraining: boolean;
+  readonly impairment?: Impairment;
 }
 
 export function hasRole({ roles }: NodeTraits, role: NodeRole): boolean {

@@ -11,7 +11,7 @@
  */
 import type { ClusterNode } from '../adapter.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
-import type { NodeTraits } from './roles.ts';
+import type { Impairment, NodeTraits } from './roles.ts';
 
 export interface ClusterRow {
   readonly id: string;
@@ -33,8 +33,14 @@ export interface NodeRow extends NodeTraits {
   readonly state: 'up' | 'down' | 'removed';
   /** It is about to be stopped: its shards go to others. Holds as long as its process runs. */
   readonly draining?: boolean;
-  /** Its disk takes no replicated records, which the disks of others may: its shards go as if it were drained. */
+  /** It is drained in order to be removed. Unlike `draining`, this holds across restarts. */
+  readonly decommissioning?: boolean;
+  /** It cannot serve, so other nodes take its shards over. */
+  readonly impaired?: Impairment;
+  /** Set together with `impaired`, for earlier releases. They set it for a full or broken disk. */
   readonly unwritable?: boolean;
+  /** How often it has crashed, was declared down or became impaired, since it last ran for an hour without any of these. */
+  readonly failures?: number;
   /** Of the program. */
   readonly version?: string;
   /** Names of its engine instances; earlier releases do not say. */
@@ -52,17 +58,31 @@ export const nodeCodec: RowCodec<NodeRow> = rowCodec('N', 1, (json) => {
   return { ...json, session, state };
 });
 
-export interface BeatRow {
+/** What a node says about its health in each heartbeat. Earlier releases say nothing. */
+export interface HealthReport {
+  /** How long the others should wait for its next heartbeat. */
+  readonly timeoutMs?: number;
+  /** How long a small durable write to the disk of its replicas takes. */
+  readonly diskMs?: number;
+  /** The nodes whose data port it cannot reach. */
+  readonly unreachable?: readonly number[];
+}
+
+export interface BeatRow extends HealthReport {
   readonly count: number;
   /** Wall time of the node. */
   readonly at: number;
 }
 
 export const BEATS = 'beat/';
+export const BEAT_MS = 500;
 
-export const beatCodec: RowCodec<BeatRow> = rowCodec('B', 1, ({ count, at }) => ({
+export const beatCodec: RowCodec<BeatRow> = rowCodec('B', 1, ({ count, at, timeoutMs, diskMs, unreachable }) => ({
   count: whole(count),
   at: whole(at),
+  ...(timeoutMs !== undefined && { timeoutMs: whole(timeoutMs) }),
+  ...(diskMs !== undefined && { diskMs: whole(diskMs) }),
+  ...(Array.isArray(unreachable) && { unreachable: unreachable.map(whole) }),
 }));
 
 export interface ControllerRow {

@@ -1,7 +1,8 @@
 import type { EngineInstance, StorageProblem } from '../storage-options.ts';
 import type { Cluster } from './cluster.ts';
 import type { ClusterClock } from './cluster-clock.ts';
-import { hasRole, type NodeRole } from './roles.ts';
+import type { NodeHealth } from './health/node-health.ts';
+import { hasRole, type Impairment, type NodeRole } from './roles.ts';
 import type { SharedPolicy } from './shared-policy.ts';
 
 /** What a node says of its cluster, though it serves its own shards. */
@@ -19,6 +20,9 @@ export function clusterWarnings(parts: {
       where: `node ${node}`,
       detail: `${shards} ${shards === 1 ? 'shard waits' : 'shards wait'} for it: start it again. \`robust-server cluster status\` shows what lies on its disk alone`,
     });
+  for (const { id, impairment } of cluster.registered())
+    if (impairment !== undefined && id !== cluster.node)
+      warnings.push({ code: 'NODE_IMPAIRED', where: `node ${id}`, detail: IMPAIRMENTS[impairment] });
   for (const role of missingRoles(cluster, engines))
     warnings.push({
       code: 'ROLE_MISSING',
@@ -41,6 +45,35 @@ export function clusterWarnings(parts: {
     });
   return warnings;
 }
+
+/** Why this node cannot serve. A disk that is full or broken is reported by its engine. */
+export function ownProblems(node: number, health: NodeHealth): StorageProblem[] {
+  const where = `node ${node}`;
+  if (health.isStale)
+    return [
+      {
+        code: 'NODE_IMPAIRED',
+        where,
+        detail:
+          'it is cut off from Meta and sends clients to other nodes. Check the network, and that the other nodes run',
+      },
+    ];
+  if (health.isCutOff) return [{ code: 'NODE_IMPAIRED', where, detail: IMPAIRMENTS.network }];
+  if (!health.hasSlowDisk) return [];
+  return [
+    {
+      code: 'NODE_IMPAIRED',
+      where,
+      detail: "its journal disk hangs or is far slower than the other nodes'. Check the disk",
+    },
+  ];
+}
+
+const IMPAIRMENTS: Readonly<Record<Impairment, string>> = {
+  disk: 'its journal disk is full, broken, hung or very slow, so other nodes serve its shards. Its /readyz says which',
+  network:
+    'it and other nodes do not reach each other on cluster.port, so other nodes serve its shards. Check the firewall and cluster.advertised',
+};
 
 function missingRoles(cluster: Cluster, engines: ReadonlyMap<string, EngineInstance>): NodeRole[] {
   const hasJournal = [...engines.values()].some(({ definition }) => definition.name === 'journal');

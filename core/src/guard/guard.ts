@@ -6,6 +6,7 @@ import type {
   ArchiveShelf,
   CreateOptions,
   EngineDefinition,
+  EngineReplication,
   IngestOptions,
   IngestResult,
   MaintainOptions,
@@ -73,6 +74,23 @@ class GuardedEngine implements StorageEngine {
   get store(): string | undefined {
     const { store } = this.#inner;
     return typeof store === 'string' ? store : undefined;
+  }
+
+  get replication(): EngineReplication | undefined {
+    const { replication } = this.#inner;
+    if (replication === undefined) return undefined;
+    const context = this.#context;
+    return {
+      async *segments(configs) {
+        try {
+          yield* replication.segments(configs);
+        } catch (error) {
+          throw context.failure(error, 'list its replicas', context.instance);
+        }
+      },
+      writeQuorum: (config, nodes) => replication.writeQuorum(config, nodes),
+      probeDisk: () => this.#call('probe its disk', 'all', () => replication.probeDisk()),
+    };
   }
 
   get shelf(): ArchiveShelf | undefined {

@@ -1,6 +1,6 @@
 /** The shards that somebody on this node uses: made when first asked for, opened and closed as their owner changes, told to whoever follows them. */
 import type { ShardFollower, ShardOwner, Topic, TopicEvent } from '../adapter.ts';
-import { notOwner, ownerDown } from '../cluster/errors.ts';
+import { notOwner, ownerDown, ownerUnknown } from '../cluster/errors.ts';
 import { RoutedShard } from '../cluster/routed-shard.ts';
 import { StorageError } from '../errors.ts';
 import { Pace } from '../pace.ts';
@@ -77,8 +77,13 @@ export class Shards {
 
   ownerOf(topic: Topic, index: number): ShardOwner {
     checkIndex(topic, index);
-    const { cluster } = this.#environment;
+    const { cluster, engines } = this.#environment;
     const owner = cluster?.ownerOf(topic.id, index);
+    if (cluster?.isStale === true && owner !== undefined) {
+      const isOnOwnDisk =
+        owner.node === cluster.node && engines.get(topic.settings.engine)?.capabilities.placement === 'node';
+      if (!isOnOwnDisk) return { ...owner, unavailable: ownerUnknown(`${topic.name}/${index}`) };
+    }
     if (cluster === undefined || cluster.owns(topic.id, index)) {
       const log = this.log(topic.id, index);
       const stored = owner?.epoch ?? this.#storedEpochs.get(topic.id)?.[index] ?? 0;

@@ -34,7 +34,7 @@ export async function upkeep(log: ShardLog): Promise<void> {
 function homeNode({ environment, rows }: ShardLog): number | undefined {
   const newest = rows.findLast((row) => diskOf(environment, row) !== undefined);
   const node = newest && elsewhere(environment, newest);
-  return node !== undefined && environment.cluster?.stateOf(node) === 'up' ? node : undefined;
+  return node !== undefined && environment.cluster?.canServe(node) === true ? node : undefined;
 }
 
 /** Which segments can't be read, or that nothing of the shard can be written to its engine. Gone with the shard. */

@@ -110,7 +110,11 @@ describe('Operating a cluster', () => {
     expect(one.ownerOf(topic, index).unavailable).toMatchObject({ code: 'NODE_DOWN' });
     expect((await one.cluster.status()).onlyCopies).toMatchObject([{ node: 2, topic: 't', shards: [index] }]);
 
-    await one.cluster.remove(2);
+    await expect(one.cluster.remove(2)).rejects.toMatchObject({
+      code: 'DATA_AT_RISK',
+      message: expect.stringContaining(`t (shard ${index})`),
+    });
+    await one.cluster.remove(2, { acceptDataLoss: true });
     await soon(() => owners(one, topic)).toEqual([1, 1]);
     const { base } = await one.ownShard(topic, index).append([batch(['c'])]);
     expect(base).toBeGreaterThanOrEqual(2);

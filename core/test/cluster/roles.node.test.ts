@@ -23,7 +23,7 @@ describe('Roles and zones', () => {
     const { storage } = await nodes.start(1);
     await nodes.start(2, { traits: { roles: ['journal'], zone: 'b' } });
     await nodes.stop(2);
-    await storage.cluster.drain(1);
+    await storage.cluster.drain(1, { force: true });
     expect(await registeredNodes(nodes.meta)).toEqual([
       { id: 1, isUp: true, isDraining: true },
       { id: 2, isUp: false, isDraining: false, roles: ['journal'], zone: 'b' },
@@ -35,7 +35,7 @@ describe('Roles and zones', () => {
     await expect.poll(() => storage.status().warnings, SOON).toMatchObject([{ code: 'ROLE_MISSING' }]);
     await nodes.start(2, { traits: { roles: ['broker'] } });
     expect(new Set(await ownersOf(storage, 't', 20))).toEqual(new Set([2]));
-    expect(storage.status().warnings).toEqual([]);
+    expect(storage.status().warnings).toMatchObject([{ code: 'NO_REDUNDANCY' }]);
     expect(await storage.cluster.balance()).toBe(0);
     await expect(storage.moveShard(storage.topic('t'), 0, 1)).rejects.toThrow(/as a broker/);
   });

@@ -47,7 +47,7 @@ export const MUTANTS = [
   },
   {
     name: 'a shard whose newest segment may grow on a dead disk gets another owner',
-    changes: [{ file: 'cluster/controller.ts', from: 'if (disks.some(isBound)) {', to: 'if (disks.length < 0) {' }],
+    changes: [{ file: 'cluster/controller.ts', from: 'if (disks.some(isBound) || ', to: 'if (' }],
   },
   {
     name: "what lies on another node's disk is looked for on this one",

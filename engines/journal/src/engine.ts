@@ -2,6 +2,7 @@ import {
   type Clock,
   type Counter,
   type CreateOptions,
+  type EngineReplication,
   type IngestOptions,
   type IngestResult,
   isStorageError,
@@ -48,19 +49,22 @@ export interface EngineParts {
   readonly rows: SegmentRows;
   readonly members: Members;
   readonly replica: Replica;
-  readonly store: CopyStore & Pick<StorageEngine, 'close'>;
+  readonly store: CopyStore;
   readonly upkeep: Upkeep;
+  readonly replication: EngineReplication;
   readonly counters: JournalCounters;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
   /** The other nodes are not served any more. */
   leave(): void;
+  closeDisk(): Promise<void>;
 }
 
 /** Segments on the disks of several nodes. */
 export class JournalEngine implements StorageEngine {
   readonly incarnation: string;
+  readonly replication: EngineReplication;
   readonly #parts: EngineParts;
   readonly #locks = new IdLocks();
   readonly #writers = new Map<SegmentId, JournalWriter>();
@@ -73,6 +77,7 @@ export class JournalEngine implements StorageEngine {
   constructor(parts: EngineParts) {
     this.#parts = parts;
     this.incarnation = parts.incarnation;
+    this.replication = parts.replication;
   }
 
   create(id: SegmentId, options: CreateOptions): Promise<SegmentWriter> {
@@ -131,14 +136,14 @@ export class JournalEngine implements StorageEngine {
   }
 
   async #close(): Promise<void> {
-    const { meta, members, store, leave, upkeep } = this.#parts;
+    const { meta, members, closeDisk, leave, upkeep } = this.#parts;
     for (const writer of [...this.#writers.values()]) await writer.close();
     members.close();
     meta.close();
     await upkeep.close();
     await Promise.all(this.#told);
     leave();
-    await store.close();
+    await closeDisk();
   }
 
   async #create(id: SegmentId, options: CreateOptions): Promise<SegmentWriter> {

@@ -68,9 +68,9 @@ export class Members {
   }
 
   /** Tells the others which disk this node has. @throws INSTANCE_CHANGED on a single node that had another one */
-  async join(): Promise<void> {
+  async join({ isUnverified }: { readonly isUnverified: boolean }): Promise<void> {
     const { meta, nodes, logger, random, traits } = this.#options;
-    const row = { ...this.self, ...traits };
+    const row = { ...this.self, ...traits, ...(isUnverified && { isUnverified }) };
     const key = `${NODE_PREFIX}${this.self.node}`;
     for (;;) {
       const found = await meta.get(key);
@@ -146,13 +146,13 @@ export class Members {
 
   /** Asks each whether it is there. */
   async survey(): Promise<readonly Member[]> {
-    const ask = async ({ node, storage }: Disk): Promise<void> => {
+    const ask = async ({ node, storage, hasBadDisk }: Member): Promise<void> => {
       const port = this.of(node);
       const answer = await port
         .hello()
         .catch(() => port.hello())
         .catch(() => undefined);
-      if (answer?.storage === storage) this.#missing.delete(node);
+      if (answer?.storage === storage && hasBadDisk !== true) this.#missing.delete(node);
       else {
         this.avoid(node);
         this.#missing.set(node, this.#missing.get(node) ?? this.#options.clock.monotonic());
@@ -196,7 +196,12 @@ export class Members {
       const row = diskCodec.decode(value, key);
       const state = states.find(({ id }) => id === row.node);
       if (state === undefined && row.node !== this.self.node && (await meta.retry(() => isGone(row.node)))) continue;
-      roster.push({ ...row, isJournal: hasRole(row, 'journal'), isDraining: state?.isDraining === true });
+      roster.push({
+        ...row,
+        isJournal: hasRole(row, 'journal'),
+        isDraining: state?.isDraining === true,
+        hasBadDisk: state?.impairment === 'disk',
+      });
     }
     return roster;
   }

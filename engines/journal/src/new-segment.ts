@@ -3,7 +3,7 @@ import type { Members } from './members.ts';
 import { isAmong, takesCopies } from './placement.ts';
 import { recruit } from './recruit.ts';
 import type { Disk, SegmentRow } from './rows.ts';
-import { type JournalSettings, majorityOf, type ReplicationSettings, replicationOf } from './settings.ts';
+import { type JournalSettings, type ReplicationSettings, replicationOf, writeQuorumOf } from './settings.ts';
 
 export interface PlacingOptions {
   readonly members: Members;
@@ -82,10 +82,9 @@ async function replicationFor(
   if ((await members.all()).filter(({ isJournal }) => isJournal).length >= wanted.replicas) return wanted;
   // fewer copies are made, and less is promised, only by what is known now: a node may just have joined
   const nodes = (await members.refresh()).filter(({ isJournal }) => isJournal).length;
-  if (nodes >= wanted.quorum) return wanted;
-  const asked = topic.quorum ?? settings.quorum;
-  if (asked === undefined) return { ...wanted, quorum: majorityOf(nodes) };
-  throw new StorageError('NOT_SUPPORTED', `An append is to be on ${asked} disks, and there are ${nodes} nodes`, {
+  const quorum = writeQuorumOf(settings, topic, nodes);
+  if (nodes >= quorum || (topic.quorum ?? settings.quorum) === undefined) return { ...wanted, quorum };
+  throw new StorageError('NOT_SUPPORTED', `An append is to be on ${quorum} disks, and there are ${nodes} nodes`, {
     hint: 'Let more nodes with the role journal join the cluster, or set a lower quorum',
   });
 }

@@ -1,9 +1,20 @@
-import { type EngineContext, isStorageError, RetryingMeta, type StorageEngine, StorageError } from '@robustmq/core';
+import { resolve } from 'node:path';
+import {
+  type DirectoryMarker,
+  type EngineContext,
+  isStorageError,
+  RetryingMeta,
+  type StorageEngine,
+  StorageError,
+} from '@robustmq/core';
 import { openSegmentStore } from '@robustmq/engine-segment-store';
+import { DiskProbe } from './disk-probe.ts';
 import { JournalEngine } from './engine.ts';
 import { Members } from './members.ts';
 import { type CopyStore, Replica } from './replica/replica.ts';
 import { serveReplica } from './replica/serve-replica.ts';
+import { describeReplication } from './replication.ts';
+import { RestoredDisk } from './restored-disk.ts';
 import { ENSEMBLE_KEY, ensembleCodec } from './rows.ts';
 import { SegmentRows } from './segment-rows.ts';
 import { DEFAULT_SETTINGS, type JournalSettings } from './settings.ts';
@@ -19,12 +30,28 @@ export async function openJournal(ctx: EngineContext<Partial<JournalSettings>>):
       hint: `Move ${ctx.config.dir ?? ctx.dir} away, and start the node: it gets its copies again from the other nodes`,
     });
   });
+  const dir = resolve(ctx.config.dir ?? ctx.dir);
+  const probe = new DiskProbe(ctx.fs, dir);
+  let marker: DirectoryMarker | undefined;
+  const close = async (): Promise<void> => {
+    await Promise.all([probe.close(), store.close()]);
+    await marker?.close();
+  };
   try {
-    return await openOn(ctx, store);
+    marker = await ctx.markDirectory?.(dir);
+    return await openOn(ctx, { store, marker, close, probe: () => probe.run() });
   } catch (error) {
-    await store.close();
+    await close();
     throw error;
   }
+}
+
+export interface JournalDisk {
+  readonly store: CopyStore;
+  readonly marker?: DirectoryMarker | undefined;
+  /** Resolves once a small write is durable. */
+  probe(): Promise<void>;
+  close(): Promise<void>;
 }
 
 type JournalContext = Pick<
@@ -46,7 +73,7 @@ type JournalContext = Pick<
 /** The engine on a disk that is open. */
 export async function openOn(
   ctx: JournalContext,
-  store: CopyStore & Pick<StorageEngine, 'close'>,
+  { store, marker, probe, close }: JournalDisk,
 ): Promise<StorageEngine> {
   const { instance, node, nodes, clock, random, logger, metrics } = ctx;
   const settings = { ...DEFAULT_SETTINGS, ...ctx.config };
@@ -60,13 +87,18 @@ export async function openOn(
     registered: async () => (await ctx.registeredNodes?.()) ?? [],
     isGone: async (other) => (await ctx.isGone?.(other)) ?? false,
   });
-  const replica = new Replica({ store, of: (other) => members.of(other) });
+  if (marker?.isCopy === true && nodes === undefined) {
+    logger.warn({}, "the journal's directory is a copy: if it is a backup, the records written since are missing");
+    await marker.trust();
+  }
+  const restored = marker?.isCopy === true ? await RestoredDisk.open(marker, store, logger) : undefined;
+  const replica = new Replica({ store, restored: restored?.copies, of: (other) => members.of(other) });
   members.serve(replica);
   const incarnation = await ensembleId(meta, ctx);
-  await members.join();
+  await members.join({ isUnverified: restored !== undefined });
   if (nodes === undefined)
     logger.warn({}, 'there is one node: what is on this engine has one copy until the node is in a cluster');
-  const upkeep = new Upkeep({ settings, rows, members, replica, store, clock, random, logger });
+  const upkeep = new Upkeep({ settings, rows, members, replica, store, restored, clock, random, logger });
   const labels = { instance };
   metrics.gauge('robust_journal_lacking_segments', HELP.lacking, () => upkeep.lacking, labels);
   metrics.gauge('robust_journal_misplaced_segments', HELP.misplaced, () => upkeep.misplaced, labels);
@@ -75,10 +107,13 @@ export async function openOn(
     takeovers: metrics.counter('robust_journal_takeovers_total', HELP.takeovers, labels),
   };
   const end = nodes === undefined ? undefined : serveReplica(nodes, members.service, replica);
+  const probeDisk = async (): Promise<void> => void (await Promise.all([probe(), store.copies.synced()]));
   return new JournalEngine({
     ...{ incarnation, meta, rows, members, replica, store, clock, random, logger },
     ...{ settings, upkeep, counters },
+    replication: describeReplication({ settings, rows, members, probeDisk }),
     leave: () => end?.(),
+    closeDisk: close,
   });
 }
 
@@ -94,7 +129,7 @@ async function ensembleId(meta: RetryingMeta, { random }: Pick<JournalContext, '
 
 const HELP = {
   lacking: 'Sealed segments with fewer copies than they should have, when this node looked last',
-  misplaced: 'Sealed segments with a copy that has still to be made, moved or dropped, when this node looked last',
+  misplaced: 'Segments with a copy that has still to be made, moved or dropped, when this node looked last',
   leftOut: 'Replicas that segments written here have gone on without, since they were silent',
   takeovers: 'Segments that this node has recovered',
 } as const;

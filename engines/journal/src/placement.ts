@@ -8,6 +8,10 @@ export interface Member extends Disk {
   /** It has the role `journal`. */
   readonly isJournal: boolean;
   readonly isDraining: boolean;
+  /** Its disk is full, broken, hung or very slow. It is treated as silent. */
+  readonly hasBadDisk?: boolean;
+  /** As `DiskRow.isUnverified`. */
+  readonly isUnverified?: boolean;
   /** `away`: silent for so long that others take its place. */
   readonly presence: 'up' | 'silent' | 'away';
 }

@@ -53,9 +53,16 @@ export const ensembleCodec: RowCodec<EnsembleRow> = rowCodec('E', 1, ({ id }) =>
 });
 
 /** With the traits of its node, which the cluster learns only after the disk is in use. */
-export type DiskRow = Disk & NodeTraits;
+export interface DiskRow extends Disk, NodeTraits {
+  /** It was restored from a backup, and may lack what the rows of segments say it has. */
+  readonly isUnverified?: boolean;
+}
 
-export const diskCodec: RowCodec<DiskRow> = rowCodec('D', 1, (json) => ({ ...traitsOf(json), ...disk(json) }));
+export const diskCodec: RowCodec<DiskRow> = rowCodec('D', 1, (json) => ({
+  ...traitsOf(json),
+  ...disk(json),
+  ...(json.isUnverified === true && { isUnverified: true }),
+}));
 
 export const segmentCodec: RowCodec<SegmentRow> = rowCodec('J', 1, (json) => {
   const { copy, state, replicas } = json;

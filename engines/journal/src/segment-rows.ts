@@ -1,6 +1,8 @@
 import type { MetaMutation, Random, RetryingMeta, SegmentCheckpoint, SegmentId } from '@robustmq/core';
 import { CHECKPOINT_PREFIX, checkpointCodec, SEGMENT_PREFIX, type SegmentRow, segmentCodec } from './rows.ts';
 
+const PAGE = 1000;
+
 export interface KnownSegment {
   readonly id: SegmentId;
   readonly row: SegmentRow;
@@ -67,6 +69,16 @@ export class SegmentRows {
       revision,
     }));
     return { segments, more };
+  }
+
+  /** All segments, a page at a time. */
+  async *pages(): AsyncGenerator<readonly KnownSegment[]> {
+    for (let after: SegmentId | undefined, more = true; more; ) {
+      const page = await this.page({ prefix: '', after, limit: PAGE });
+      yield page.segments;
+      after = page.segments.at(-1)?.id;
+      more = page.more && after !== undefined;
+    }
   }
 
   /** @returns its revision; `undefined`: a guard did not hold */

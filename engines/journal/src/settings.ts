@@ -116,6 +116,16 @@ export function replicationOf(
   return { replicas, quorum };
 }
 
+/** The quorum of a new segment. Unless one is configured, a cluster with too few journal `nodes` for it takes a majority of those. */
+export function writeQuorumOf(
+  settings: Pick<JournalSettings, 'replicas' | 'quorum'>,
+  topic: Partial<ReplicationSettings>,
+  nodes: number,
+): number {
+  const { quorum } = replicationOf(settings, topic);
+  return nodes >= quorum || (topic.quorum ?? settings.quorum) !== undefined ? quorum : majorityOf(nodes);
+}
+
 /** A topic that names only a quorum gets as many replicas as that takes. */
 export function replicasOf(settings: Pick<JournalSettings, 'replicas'>, topic: Partial<ReplicationSettings>): number {
   return topic.replicas ?? Math.max(settings.replicas, topic.quorum ?? 0);

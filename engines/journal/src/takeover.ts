@@ -112,14 +112,18 @@ async function settleEnd(
   const { members, clock, logger } = options;
   const { copy, term, replicas, quorum } = row;
   // one that was cut vouches for no end, as long as another may yet say more
-  const isFinal =
-    came.length + failed.filter((error) => isStorageError(error, 'CORRUPT', 'SEGMENT_LOST')).length === replicas.length;
-  const certain = came.filter(({ mayBeShort }) => isFinal || mayBeShort !== true);
+  const isFinal = came.length + failed.filter(isDamage).length === replicas.length;
+  // a restored one vouches for none until it was compared with all others, and a wiped disk can never be compared with
+  const isCompared =
+    came.length + failed.filter((error) => isStorageError(error, 'SEGMENT_UNKNOWN')).length === replicas.length;
+  const certain = came.filter(({ mayBeShort, isRestored }) =>
+    isRestored === true ? isCompared : isFinal || mayBeShort !== true,
+  );
   // whoever does not answer may have it all: so many of the answers have what was acknowledged
   const counted = quorum - (replicas.length - certain.length);
   // the longest, though no other may reach it: a log that was cut short looks like one that lagged
   const last = counted > 0 ? came.toSorted((a, b) => b.end - a.end)[0] : undefined;
-  if (last === undefined) throw tooFew(id, row, { failed, disks: await members.refresh() });
+  if (last === undefined) throw tooFew(id, row, { came, failed, disks: await members.refresh() });
   const { end, bytes, disk: from } = last;
   const committed = Math.max(...came.map((answer) => answer.committed));
   if (end < committed)
@@ -139,7 +143,7 @@ async function settleEnd(
     whole.came.length < quorum && whole.failed.every((error) => isStorageError(error, 'DISK_FULL') || isDamage(error));
   if (isStuck && whole.failed.length > 0 && counted > 1)
     return await settleEnd(options, id, row, { came: came.filter((answer) => answer !== last), failed });
-  const damaged = failed.filter((error) => isStorageError(error, 'CORRUPT')).length;
+  const damaged = failed.filter(isUnusable).length;
   const holders = await reachQuorum(options, { id, row, damaged, goal: { term, end, bytes, from } }, whole);
   if (holders === undefined) return undefined;
   logger.info({ segment: id, end, replicas: holders.length }, 'a segment was taken over');
@@ -189,15 +193,19 @@ async function reachQuorum(
   );
 }
 
+/** The disk is the one that the row names, and its copy is damaged, or missing after a restore. */
+function isUnusable(error: unknown): boolean {
+  return isStorageError(error, 'CORRUPT', 'SEGMENT_UNKNOWN');
+}
+
 /** `disks`: those that there are. */
 function tooFew(
   id: SegmentId,
   { replicas, quorum }: SegmentRow,
-  { failed, disks }: { readonly failed: readonly unknown[]; readonly disks: readonly Disk[] },
+  { came, failed, disks }: Gathered<Answer> & { readonly disks: readonly Disk[] },
 ): StorageError {
   const enough = replicas.length - quorum + 1;
-  const damaged = failed.filter((error) => isStorageError(error, 'CORRUPT')).length;
-  const gone = damaged + replicas.filter((disk) => !isAmong(disk, disks)).length;
+  const gone = failed.filter(isUnusable).length + replicas.filter((disk) => !isAmong(disk, disks)).length;
   const nodes = replicas.map(({ node }) => node).join(', ');
   const [cause] = failed;
   if (replicas.length - gone < enough)
@@ -206,6 +214,27 @@ function tooFew(
       hint: 'Put an old disk back, or keep what is left with `topic recover --accept-loss`',
       cause,
     });
+  const restored = came.flatMap(({ disk, isRestored }) => (isRestored === true ? disk.node : [])).join(', ');
+  if (restored !== '' && came.length + gone >= replicas.length)
+    return new StorageError(
+      'SEGMENT_LOST',
+      `The end of the segment may be lost: ${gone} of nodes ${nodes} no longer have it, and the disk of node ${restored} was restored from a backup`,
+      {
+        where: `segment ${id}`,
+        hint: 'Put an old disk back, or keep what is left with `topic recover --accept-loss`',
+        cause,
+      },
+    );
+  if (restored !== '')
+    return new StorageError(
+      'TIMEOUT',
+      `The disk of node ${restored} was restored from a backup, so the end of the segment is known once all of nodes ${nodes} answer`,
+      {
+        where: `segment ${id}`,
+        hint: 'Start these nodes. If one is lost for good, remove it with --accept-data-loss, then run `topic recover --accept-loss`',
+        cause,
+      },
+    );
   return new StorageError('TIMEOUT', `Where the segment ends is known once ${enough} of nodes ${nodes} answer`, {
     where: `segment ${id}`,
     hint: 'Start these nodes again, or check the network between them',

@@ -19,7 +19,7 @@ export interface ClusterJson extends ClusterStatus {
 export const DRAIN_NODE: JsonSchema = {
   type: 'object',
   additionalProperties: false,
-  properties: { force: { type: 'boolean' } },
+  properties: { force: { type: 'boolean' }, decommission: { type: 'boolean' } },
 };
 
 export const REMOVE_NODE: JsonSchema = {
@@ -27,7 +27,7 @@ export const REMOVE_NODE: JsonSchema = {
   additionalProperties: false,
   required: ['machineIsOff'],
   // to be said in so many words
-  properties: { machineIsOff: { type: 'boolean', enum: [true] } },
+  properties: { machineIsOff: { type: 'boolean', enum: [true] }, acceptDataLoss: { type: 'boolean' } },
 };
 
 export const MOVE_SHARD: JsonSchema = {
@@ -73,7 +73,10 @@ export function clusterRoutes(app: FastifyInstance, context: AdminContext): void
 
   app.post<ById>(`${CLUSTER}/nodes/:id/drain`, async (request, reply) => {
     allow(request, 'alter');
-    await operator().drain(idOf(request.params), checkBody<{ force?: boolean }>(request.body, DRAIN_NODE));
+    await operator().drain(
+      idOf(request.params),
+      checkBody<{ force?: boolean; decommission?: boolean }>(request.body, DRAIN_NODE),
+    );
     return reply.code(204).send();
   });
 
@@ -85,13 +88,13 @@ export function clusterRoutes(app: FastifyInstance, context: AdminContext): void
 
   app.post<ById>(`${CLUSTER}/nodes/:id/remove`, async (request, reply) => {
     allow(request, 'alter');
-    checkBody(request.body, REMOVE_NODE);
+    const how = checkBody<{ acceptDataLoss?: boolean }>(request.body, REMOVE_NODE);
     const id = idOf(request.params);
     const member = context.member();
     const { nodes } = await operator().status({ withoutMeta: true });
     const isMember = (await member?.status())?.members.some((one) => one.id === id) === true;
     // a member whose first start failed has never registered
-    if (!isMember || nodes.some((one) => one.id === id)) await operator().remove(id);
+    if (!isMember || nodes.some((one) => one.id === id)) await operator().remove(id, how);
     await member?.remove(id);
     return reply.code(204).send();
   });

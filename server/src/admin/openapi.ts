@@ -277,7 +277,11 @@ export function openApi(version: string, ofBrokers: object = {}): object {
       [`${CLUSTER}/nodes/{id}/remove`]: {
         parameters: byId,
         post: {
-          ...operation('Gives up a node, and what only its disks have', { 204: 'gone', 400: 'error' }),
+          ...operation('Removes a node permanently, unless that would lose records', {
+            204: 'gone',
+            400: 'error',
+            409: 'error',
+          }),
           requestBody: body(REMOVE_NODE),
         },
       },

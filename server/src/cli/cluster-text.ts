@@ -1,5 +1,5 @@
 /** A cluster as people read it. */
-import { NODE_ROLES, type ShardsOnNode } from '@robustmq/core';
+import { type DrainProgress, NODE_ROLES, type ShardsOnNode, type TopicSegments } from '@robustmq/core';
 import { formatUnit } from '@robustmq/core/config';
 import type { ClusterJson } from '../admin/cluster-routes.ts';
 import { table } from './table.ts';
@@ -9,9 +9,10 @@ const CLOCK_MS = 10_000;
 
 type MetaJson = NonNullable<ClusterJson['meta']>;
 
-export function statusText({ asked, controller, nodes, moving, waiting, onlyCopies, meta }: ClusterJson): string {
+export function statusText(cluster: ClusterJson): string {
+  const { asked, controller, nodes, moving, waiting, onlyCopies, meta } = cluster;
   const rows = nodes.map(
-    ({ id, state, version = '', shards, aheadMs = 0, listeners, roles = NODE_ROLES, zone = '' }) => {
+    ({ id, state, impaired, version = '', shards, aheadMs = 0, listeners, roles = NODE_ROLES, zone = '' }) => {
       const member = meta?.members.find((one) => one.id === id);
       const duties = [
         ...(id === controller ? ['names owners'] : []),
@@ -23,7 +24,7 @@ export function statusText({ asked, controller, nodes, moving, waiting, onlyCopi
       const isThere = state === 'up' || state === 'draining';
       return [
         id === asked ? `${id} *` : id,
-        state,
+        impaired === undefined ? state : `${state}, ${impaired} impaired`,
         version,
         shards,
         clock || (isThere ? 'ok' : ''),
@@ -39,6 +40,12 @@ export function statusText({ asked, controller, nodes, moving, waiting, onlyCopi
     '* has answered\n',
   ];
   if (meta !== undefined) lines.push(leaderless(meta));
+  for (const { id, drain } of nodes)
+    if (drain !== undefined)
+      lines.push(
+        `\nNode ${id} is ${drain.isDecommission ? 'being decommissioned' : 'draining'}: ${drainText(drain)}.\n`,
+      );
+  lines.push(replicasText(cluster));
   if (moving > 0) lines.push(`\n${moving} shards are on their way to another node.\n`);
   if (waiting.length > 0) lines.push(`\nThese wait for a node that is down:\n${shardTable(waiting)}`);
   if (onlyCopies === undefined) lines.push('\nWhat lies on one node only is not known while the metadata is away.\n');
@@ -50,6 +57,38 @@ export function statusText({ asked, controller, nodes, moving, waiting, onlyCopi
       )}`,
     );
   return lines.join('');
+}
+
+export function drainText({
+  isDecommission,
+  shardsLeft,
+  segmentsLeft,
+  risks,
+  canStop,
+  canRemove,
+}: DrainProgress): string {
+  if (risks.length > 0) return `stopping it would cause an outage: ${risks.join('; ')}`;
+  if (!canStop || segmentsLeft > 0) return `${shardsLeft} shards to move, ${segmentsLeft} segments to copy`;
+  return isDecommission && canRemove ? 'it can be stopped and removed' : 'it can be stopped';
+}
+
+function replicasText({ replicas }: ClusterJson): string {
+  if (replicas === undefined) return '';
+  const { underReplicated, offline, lost } = replicas;
+  const section = (title: string, found: readonly TopicSegments[]): string =>
+    found.length === 0
+      ? ''
+      : `\n${title}\n${table(
+          ['TOPIC', 'SHARDS', 'SEGMENTS'],
+          found.map(({ topic, shards, segments }) => [topic, ranges(shards), segments]),
+        )}`;
+  return [
+    underReplicated > 0
+      ? `\n${underReplicated} segments have fewer replicas on running nodes than they should have.\n`
+      : '',
+    section('These have too few replicas on running nodes to be read:', offline),
+    section('These are LOST with their disks. Give them up with `topic recover TOPIC --accept-loss`:', lost),
+  ].join('');
 }
 
 export function membersText(meta: MetaJson): string {

@@ -17,6 +17,7 @@ import {
   NODE_ROLES,
   nodeFileSystem,
   type OpenEngineInstance,
+  openDirectoryMarker,
   openInstance,
   openStorage,
   passLostCommits,
@@ -252,6 +253,8 @@ export async function startNode(
     const identity = {
       node: nodeId,
       traits,
+      markDirectory: (dir: string) =>
+        openDirectoryMarker(dir, { check: config.node.restoreCheck ?? 'copies', clock: machineClock }),
       ...(isAlone && { isGone: async () => true }),
       ...(links !== undefined && { nodes: links.nodes }),
     };
@@ -278,7 +281,10 @@ export async function startNode(
         logger,
         metrics,
         tuning: config.storage,
-        ...(links !== undefined && { peers: links.peers }),
+        ...(links !== undefined && { peers: links.peers, pings: links.nodes.pings }),
+        ...(config.node.failureTimeoutMs !== undefined && { failureTimeoutMs: config.node.failureTimeoutMs }),
+        isStarting: () => readiness.phase === 'starting',
+        voters: async () => (await member?.status())?.members.flatMap(({ id, isVoter }) => (isVoter ? id : [])) ?? [],
       }),
     );
     readiness.storage = storage;

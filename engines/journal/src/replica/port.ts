@@ -32,6 +32,8 @@ export interface FencedCopy {
   readonly committed: number;
   /** Its log was found cut: it may have synced more. */
   readonly mayBeShort?: boolean;
+  /** Its disk was restored from a backup, so it may have synced more. `mayBeShort` is set too, for earlier releases. */
+  readonly isRestored?: boolean;
 }
 
 export interface RaiseOptions {

@@ -19,6 +19,7 @@ import type {
 /** What is asked of another replica at once. */
 const READ_BYTES = 1024 * 1024;
 const MAX_READERS = 256;
+const PAGE = 1000;
 
 /** What a replica needs of its disk. */
 export type CopyStore = Pick<
@@ -28,6 +29,8 @@ export type CopyStore = Pick<
 
 export interface ReplicaOptions {
   readonly store: CopyStore;
+  /** As `RestoredDisk.copies`. */
+  readonly restored?: ReadonlySet<string> | undefined;
   /** The replica of a node. */
   of(node: number): ReplicaPort;
 }
@@ -81,6 +84,11 @@ export class Replica implements ReplicaPort {
   async append(target: Target, options: AppendOptions, batches: readonly Uint8Array[]): Promise<{ end: number }> {
     this.#check(target);
     const { copy } = target;
+    if (this.#options.restored?.has(copy) === true)
+      throw new StorageError('IO_ERROR', 'The copy was restored from a backup, and takes no appends', {
+        where: `copy ${copy}`,
+        outcome: 'none',
+      });
     const end = await this.#inTurn(copy, options.term, (writer) => store(writer, batches));
     this.#committed.set(copy, Math.max(options.committed, this.#committed.get(copy) ?? 0));
     return { end };
@@ -89,7 +97,13 @@ export class Replica implements ReplicaPort {
   async fence(target: Target, { term }: { readonly term: number }): Promise<FencedCopy> {
     this.#check(target);
     const { end, bytes, mayBeShort } = await this.#options.store.copies.fence(target.copy, { epoch: term });
-    return { end, bytes, committed: this.#committed.get(target.copy) ?? 0, ...(mayBeShort && { mayBeShort }) };
+    return {
+      end,
+      bytes,
+      committed: this.#committed.get(target.copy) ?? 0,
+      ...(mayBeShort && { mayBeShort }),
+      ...(this.#options.restored?.has(target.copy) === true && { mayBeShort: true, isRestored: true }),
+    };
   }
 
   async raise(target: Target, { term, end, bytes, from }: RaiseOptions, pace: Pace = noPace): Promise<void> {
@@ -277,6 +291,16 @@ export class Replica implements ReplicaPort {
     } while (next < end && lacking <= WINDOW_BYTES);
     return { batches, bytes };
   }
+}
+
+/** The names of all copies on a disk. */
+export async function allCopies(store: Pick<CopyStore, 'list'>): Promise<Set<string>> {
+  const found = new Set<string>();
+  for (let page = await store.list({ prefix: '', limit: PAGE }); page.length > 0; ) {
+    for (const copy of page) found.add(copy);
+    page = await store.list({ prefix: '', limit: PAGE, after: page.at(-1) ?? '' });
+  }
+  return found;
 }
 
 /** Appends those that are not there yet. @returns the end, all below which is synced */

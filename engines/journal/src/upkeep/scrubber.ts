@@ -16,6 +16,7 @@ export class Scrubber {
   readonly #pace: Pace;
   /** By copy: when it is read next. */
   readonly #due = new Map<string, number>();
+  readonly #damaged = new Set<string>();
 
   constructor(options: UpkeepOptions, pace: Pace) {
     this.#options = options;
@@ -38,6 +39,7 @@ export class Scrubber {
         await replica.verify(here, { base, end }, this.#pace);
         this.#due.set(copy, now + CHECK_MS);
       }
+      this.#damaged.delete(copy);
       return true;
     } catch (error) {
       if (!isDamage(error)) throw error;
@@ -46,19 +48,27 @@ export class Scrubber {
       if (known?.row.copy !== copy) return true;
       logger.error({ segment: id, err: error }, 'the copy of a segment on this node is damaged');
       this.#due.set(copy, now + AGAIN_MS);
+      this.#damaged.add(copy);
       const others = known.row.replicas.filter((disk) => !isSame(disk, members.self));
       // as long as no other is known to be good this one stays: a part of it may be worth something
       if (!(await this.#isAnyGood(row, others))) return false;
       if ((await rows.put(id, { ...known.row, replicas: others }, known.revision)) === undefined) return false;
       this.#due.delete(copy);
+      this.#damaged.delete(copy);
       await replica.delete(here);
       return false;
     }
   }
 
+  /** Whether a row still names this node for a copy that was found damaged. */
+  isDamaged(copy: string): boolean {
+    return this.#damaged.has(copy);
+  }
+
   /** Forgets all other copies. */
   keep(copies: ReadonlySet<string>): void {
     for (const copy of this.#due.keys()) if (!copies.has(copy)) this.#due.delete(copy);
+    for (const copy of this.#damaged) if (!copies.has(copy)) this.#damaged.delete(copy);
   }
 
   async #isAnyGood({ copy, base, end }: SegmentRow, disks: readonly Disk[]): Promise<boolean> {

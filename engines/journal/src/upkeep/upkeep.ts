@@ -1,7 +1,8 @@
 import type { Clock, Logger, MaintainOptions, Random, SegmentConfigs, SegmentId, StorageError } from '@robustmq/core';
 import type { Members } from '../members.ts';
 import { ensembleOf, isAmong, type Member } from '../placement.ts';
-import type { CopyStore, Replica } from '../replica/replica.ts';
+import { allCopies, type CopyStore, type Replica } from '../replica/replica.ts';
+import type { RestoredDisk } from '../restored-disk.ts';
 import type { Disk, SegmentRow } from '../rows.ts';
 import type { KnownSegment, SegmentRows } from '../segment-rows.ts';
 import { type JournalSettings, replicasOf } from '../settings.ts';
@@ -16,6 +17,7 @@ export interface UpkeepOptions {
   readonly members: Members;
   readonly replica: Replica;
   readonly store: CopyStore;
+  readonly restored: RestoredDisk | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -26,7 +28,6 @@ const ORPHAN_MS = 3_600_000;
 /** While nothing is missing and nobody comes or goes, all rows are read once in so long. */
 const REST_MS = 60_000;
 const SCRUB_BYTES_PER_SECOND = 10_000_000;
-const PAGE = 1000;
 
 /** Brings copies to where they should be: of what is written, by the next segment; of what is sealed, by copying. */
 export class Upkeep {
@@ -40,6 +41,8 @@ export class Upkeep {
   lacking = 0;
   /** And those with a copy to make, move or drop. */
   misplaced = 0;
+  /** The members and settings with which those two were counted. */
+  #counted: string | undefined;
   #configs: SegmentConfigs | undefined;
   #healing: Promise<void> | undefined;
   /** When, and with which members and settings, nothing was left to do. */
@@ -88,9 +91,11 @@ export class Upkeep {
       if (signal.aborted) return;
       for (const disk of writer.row.replicas) if (!isAmong(disk, living)) await writer.leaveOut(disk.node);
       if (this.#movers(id, writer.row, living).length > 0) writer.rollSoon();
+      for (const { node, isUnverified } of living) if (isUnverified === true) await writer.rollUnlessIntact(node);
     }
     const view = JSON.stringify([all, configs?.revision]);
     if (this.#isWell(view)) return;
+    if (view !== this.#counted) await this.#count(view);
     this.#healing ??= this.#heal(view)
       .catch((error: unknown) => {
         if (!this.#closing.signal.aborted) logger.warn({ err: error }, 'copies could not be looked after');
@@ -129,37 +134,56 @@ export class Upkeep {
     return clock.monotonic() - this.#well.at < REST_MS;
   }
 
+  /** Updates the gauges without waiting for a pass, which may have hours of copying ahead. */
+  async #count(view: string): Promise<void> {
+    const found = { lacking: 0, misplaced: 0 };
+    for await (const page of this.#options.rows.pages()) this.#addUp(page, found);
+    this.lacking = found.lacking;
+    this.misplaced = found.misplaced;
+    this.#counted = view;
+  }
+
+  #addUp(page: readonly KnownSegment[], found: { lacking: number; misplaced: number }): void {
+    const { known: members } = this.#options.members;
+    found.lacking += page.filter((known) => known.row.state === 'SEALED' && this.#isLacking(known)).length;
+    found.misplaced += page.filter(({ id, row }) => this.#movers(id, row, members).length > 0).length;
+  }
+
   async #heal(view: string): Promise<void> {
-    const { rows, store, members, replica, clock } = this.#options;
-    const here = new Set(
-      await all((after) => store.list({ prefix: '', limit: PAGE, ...(after !== undefined && { after }) })),
-    );
+    const { rows, store, members, replica, clock, restored } = this.#options;
+    const here = await allCopies(store);
     const named = new Set<string>();
     const began = clock.monotonic();
     const found = { lacking: 0, misplaced: 0, busy: 0 };
-    for (let after: SegmentId | undefined, more = true; more; ) {
-      const page = await rows.page({ prefix: '', after, limit: PAGE });
-      const sealed = page.segments.filter(({ row }) => row.state === 'SEALED');
-      for (const { row } of page.segments) named.add(row.copy);
-      found.lacking += sealed.filter((known) => this.#isLacking(known)).length;
-      found.misplaced += sealed.filter(({ id, row }) => this.#movers(id, row, members.known).length > 0).length;
+    for await (const page of rows.pages()) {
+      this.#addUp(page, found);
       // a pass with much to copy takes long: what it has found shows meanwhile
       this.lacking = Math.max(this.lacking, found.lacking);
       this.misplaced = Math.max(this.misplaced, found.misplaced);
-      for (const known of sealed) {
+      for (const known of page) {
         if (this.#closing.signal.aborted) return;
-        if (await this.#look(known, here.has(known.row.copy))) found.busy++;
+        named.add(known.row.copy);
+        const hadWork = known.row.state === 'SEALED' && (await this.#look(known, here.has(known.row.copy)));
+        if (hadWork || (await this.#isInDoubt(known))) found.busy++;
       }
-      after = page.segments.at(-1)?.id;
-      more = page.more && after !== undefined;
     }
     for (const id of [...replica.suspects]) if ((await rows.get(id)) === undefined) replica.suspects.delete(id);
     this.#scrubber.keep(here);
-    this.lacking = found.lacking;
-    this.misplaced = found.misplaced;
+    if (view === this.#counted) {
+      this.lacking = found.lacking;
+      this.misplaced = found.misplaced;
+    }
     this.#well = found.misplaced + found.busy === 0 ? { at: began, view } : undefined;
+    if (restored?.isUnverified === true && found.busy === 0) await restored.verified(members);
     // a Meta without a single segment is not the one that these belong to
     if (named.size > 0) await this.#sweep(new Set([...here].filter((copy) => !named.has(copy))));
+  }
+
+  /** The row names this node's restored disk, which may not have what the row says. */
+  async #isInDoubt({ row }: KnownSegment): Promise<boolean> {
+    const { restored, members } = this.#options;
+    if (restored?.isUnverified !== true || !isAmong(members.self, row.replicas)) return false;
+    return row.state === 'SEALED' ? this.#scrubber.isDamaged(row.copy) : !(await restored.isCurrent(row));
   }
 
   #isLacking({ id, row }: KnownSegment): boolean {
@@ -196,10 +220,4 @@ export class Upkeep {
       logger.info({ copy }, 'a copy that belongs to no segment was deleted');
     }
   }
-}
-
-async function all(page: (after: string | undefined) => Promise<string[]>): Promise<string[]> {
-  const found: string[] = [];
-  for (let some = await page(undefined); some.length > 0; some = await page(found.at(-1))) found.push(...some);
-  return found;
 }

@@ -138,6 +138,15 @@ export class Ensemble implements Leader {
     if (follower !== undefined && !this.#isOver && this.#leaving === undefined) await this.#leaveOut(follower);
   }
 
+  /** Whether the replica on another node still has all that it has acknowledged, and takes appends. */
+  async isIntact(node: number): Promise<boolean> {
+    const follower = this.#followers.find(({ disk }) => disk.node === node);
+    return await (follower?.ask() ?? Promise.resolve()).then(
+      () => true,
+      () => false,
+    );
+  }
+
   /** Seals the row at the end, which is acknowledged, with those that have all of it. @returns the row */
   seal(): Promise<SegmentRow> {
     return this.#change(async () => {

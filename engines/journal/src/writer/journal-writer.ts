@@ -164,9 +164,16 @@ export class JournalWriter implements SegmentWriter {
 
   /** Another segment would have more replicas, or better placed ones. One that nobody writes is sealed at once: it gets its copies, and the next append another one. */
   rollSoon(): void {
+    // an empty one is spared once, since its first append is probably on its way
+    const isAbandoned = this.#mustRoll && !this.#isOver();
     this.#mustRoll = true;
     const { committed, end } = this.#ensemble;
-    if (this.#isRolling() && committed === end) this.seal().catch(() => {}); // whoever appends next is told
+    if ((this.#isRolling() || isAbandoned) && committed === end) this.seal().catch(() => {}); // whoever appends next is told
+  }
+
+  /** Rolls if the replica on a node whose disk was restored from a backup is from before that. */
+  async rollUnlessIntact(node: number): Promise<void> {
+    if (!(await this.#ensemble.isIntact(node))) this.rollSoon();
   }
 
   /** Goes without the replica of a node that is gone. */

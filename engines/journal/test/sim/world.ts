@@ -126,7 +126,7 @@ export class World {
         nodes: this.network.of(node, process),
         meta: this.weather.of(this.#meta, process),
       },
-      machine.disk.open(process),
+      { store: machine.disk.open(process), probe: async () => {}, close: async () => {} },
     );
     if (machine.process === process) machine.engine = engine;
   }

@@ -1,0 +1,169 @@
+import type { Nodes } from '../../broker.ts';
+import type { EngineInstance } from '../../storage-options.ts';
+import type { Clock } from '../../world.ts';
+import type { Cluster } from '../cluster.ts';
+import { hasRole, type Impairment, type NodeTraits } from '../roles.ts';
+import { BEAT_MS, type BeatRow, type HealthReport } from '../rows.ts';
+import { cutOffNodes } from './cut-off.ts';
+import { DiskWatch } from './disk-watch.ts';
+import { DEFAULT_FAILURE_TIMEOUT_MS, FailureTimeout, MAX_TIMEOUT_FACTOR } from './failure-timeout.ts';
+import { LinkWatch } from './link-watch.ts';
+
+/** A symptom counts once it was seen at this many ticks in a row: the reports of one failure do not all arrive at once. */
+const CONFIRM_TICKS = 3;
+/** An impairment ends after this many ticks without its symptom. */
+const RECOVER_TICKS = 10;
+/** Only nodes whose heartbeat arrived within this many ticks are compared with. The others may be dead. */
+const FRESH_TICKS = 4;
+
+export interface NodeHealthOptions {
+  readonly cluster: Cluster;
+  readonly clock: Clock;
+  readonly engines: ReadonlyMap<string, EngineInstance>;
+  readonly traits?: NodeTraits;
+  readonly pings?: Nodes;
+  readonly failureTimeoutMs?: number;
+  readonly isStarting?: () => boolean;
+}
+
+/** Decides whether this node can serve, from its own probes and the heartbeats of the others. */
+export class NodeHealth {
+  readonly #options: NodeHealthOptions;
+  readonly #timeout: FailureTimeout;
+  readonly #disk: DiskWatch | undefined;
+  readonly #links: LinkWatch | undefined;
+  readonly #beats = new Map<number, { readonly row: BeatRow; readonly tick: number }>();
+  readonly #slowDisk = new Symptom(RECOVER_TICKS);
+  readonly #cutOff = new Symptom(RECOVER_TICKS);
+  readonly #stale = new Symptom(1);
+  #ticks = 0;
+  #tickedAt: number | undefined;
+  #beatTick = 0;
+
+  constructor(options: NodeHealthOptions) {
+    const { clock, engines, pings, traits = {} } = options;
+    const { failureTimeoutMs = DEFAULT_FAILURE_TIMEOUT_MS, isStarting = () => false } = options;
+    this.#options = options;
+    this.#timeout = new FailureTimeout(failureTimeoutMs, clock, isStarting);
+    const replicated = [...engines.values()].flatMap(({ engine }) => engine.replication ?? []);
+    const probe = (): Promise<unknown> => Promise.allSettled(replicated.map((one) => one.probeDisk()));
+    this.#disk = replicated.length > 0 && hasRole(traits, 'journal') ? new DiskWatch(clock, probe) : undefined;
+    this.#links = pings && new LinkWatch(pings, MAX_TIMEOUT_FACTOR * failureTimeoutMs, () => this.#hasMeta);
+  }
+
+  get impairment(): Impairment | undefined {
+    if (this.#cutOff.isOn) return 'network';
+    return this.#slowDisk.isOn || this.#refusesWrites() ? 'disk' : undefined;
+  }
+
+  /** This node reaches Meta, but it and other nodes do not reach each other. */
+  get isCutOff(): boolean {
+    return this.#cutOff.isOn;
+  }
+
+  /** The disk hangs, or is far slower than those of the other nodes. */
+  get hasSlowDisk(): boolean {
+    return this.#slowDisk.isOn;
+  }
+
+  /** This node does not reach Meta while the rest of the cluster probably does, so the owners that it knows may be outdated. */
+  get isStale(): boolean {
+    return this.#stale.isOn;
+  }
+
+  /** For the next heartbeat. */
+  report(): HealthReport {
+    const unreachable = this.#unreachable();
+    return {
+      timeoutMs: this.#timeout.ms,
+      ...(this.#disk !== undefined && { diskMs: this.#disk.typicalMs }),
+      ...(unreachable.length > 0 && { unreachable }),
+    };
+  }
+
+  /** Meta has stored a heartbeat of this node. */
+  beat(): void {
+    this.#timeout.beat();
+    this.#beatTick = this.#ticks;
+  }
+
+  /** A heartbeat of any node has arrived. */
+  heard(node: number, row: BeatRow): void {
+    this.#beats.set(node, { row, tick: this.#ticks });
+  }
+
+  /** Called every {@link BEAT_MS}, whether or not Meta answers. */
+  tick(): void {
+    const { cluster, clock } = this.#options;
+    const now = clock.monotonic();
+    this.#disk?.tick(Math.max(0, now - (this.#tickedAt ?? now) - BEAT_MS));
+    this.#tickedAt = now;
+    this.#ticks++;
+    const announced = cluster.living().flatMap(({ id, listeners }) => (Object.keys(listeners).length > 0 ? id : []));
+    this.#links?.tick(announced.includes(cluster.node) ? announced.filter((id) => id !== cluster.node) : []);
+    const fresh = [...this.#beats].flatMap(([node, { row, tick }]) =>
+      this.#ticks - tick <= FRESH_TICKS && cluster.stateOf(node) === 'up' ? { node, ...row } : [],
+    );
+    const peersMs = fresh.flatMap(({ node, diskMs }) => (node === cluster.node ? [] : (diskMs ?? [])));
+    this.#slowDisk.observe(this.#disk?.isSlow(peersMs) === true);
+    const connectivity = fresh.map(({ node, unreachable = [] }) => ({
+      node,
+      unreachable,
+      isBroker: cluster.isUpAs(node, 'broker'),
+      isImpaired: cluster.impairmentOf(node) !== undefined,
+    }));
+    this.#cutOff.observe(cutOffNodes(connectivity).includes(cluster.node));
+    this.#stale.observe(!this.#hasMeta && this.#othersMayHaveMeta());
+  }
+
+  close(): void {
+    this.#links?.close();
+  }
+
+  get #hasMeta(): boolean {
+    return (this.#ticks - this.#beatTick) * BEAT_MS <= this.#timeout.settingMs;
+  }
+
+  /** False when Meta is down for everybody: then no shard gets a new owner, and this node knows as much as the others. */
+  #othersMayHaveMeta(): boolean {
+    const links = [...(this.#links?.links() ?? [])];
+    const unreachable = this.#unreachable();
+    return (
+      2 * unreachable.length > links.length ||
+      links.some(([node, { hasMeta }]) => hasMeta && !unreachable.includes(node))
+    );
+  }
+
+  #unreachable(): number[] {
+    return [...(this.#links?.links() ?? [])].flatMap(([node, { missed }]) => {
+      const timeoutMs = Math.max(this.#timeout.ms, this.#beats.get(node)?.row.timeoutMs ?? 0);
+      return missed * BEAT_MS > timeoutMs ? node : [];
+    });
+  }
+
+  /** An owner's own disk is part of each quorum, so its shards take no records while that disk is full or broken. */
+  #refusesWrites(): boolean {
+    return [...this.#options.engines.values()].some(
+      ({ capabilities, health }) =>
+        capabilities.durability === 'quorum' && (health.status === 'full' || health.status === 'failed'),
+    );
+  }
+}
+
+/** An observation with hysteresis. */
+class Symptom {
+  isOn = false;
+  readonly #recoverTicks: number;
+  #contrary = 0;
+
+  constructor(recoverTicks: number) {
+    this.#recoverTicks = recoverTicks;
+  }
+
+  observe(isSeen: boolean): void {
+    this.#contrary = isSeen === this.isOn ? 0 : this.#contrary + 1;
+    if (this.#contrary < (this.isOn ? this.#recoverTicks : CONFIRM_TICKS)) return;
+    this.isOn = isSeen;
+    this.#contrary = 0;
+  }
+}

@@ -1,0 +1,134 @@
+import { Loop } from '../loop.ts';
+import type { StorageProblem } from '../storage-options.ts';
+import type { Logger, Metrics } from '../world.ts';
+import type { DepartureOptions } from './departure.ts';
+import { namesOf } from './only-copies.ts';
+import { describeQuorum, healthyOf, type Quorum, quorumsOf, spareOf } from './quorums.ts';
+import { countSegments, type ReplicaCensus, takeCensus } from './replica-census.ts';
+
+const INTERVAL_MS = 2000;
+/** Replicas are counted whenever a node changes its state. Otherwise this often while some are missing, */
+const DEGRADED_CENSUS_MS = 10_000;
+/** and this often while none are. */
+const CENSUS_MS = 60_000;
+
+export interface MonitorOptions extends DepartureOptions {
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+}
+
+/** Keeps the health of the whole cluster at hand for this node's `/readyz` and metrics. */
+export class ClusterMonitor {
+  readonly #options: MonitorOptions;
+  readonly #votersLoop: Loop;
+  readonly #censusLoop: Loop;
+  #voters: readonly number[] = [];
+  #census: ReplicaCensus = { underReplicated: 0, offline: [], lost: [] };
+  #censusDueAt = 0;
+
+  constructor(options: MonitorOptions) {
+    this.#options = options;
+    const { clock, logger } = options;
+    const loop = (name: string, round: () => Promise<void>): Loop =>
+      new Loop({ name, intervalMs: INTERVAL_MS, clock, logger, round });
+    this.#votersLoop = loop('voters', async () => {
+      this.#voters = await options.voters().catch(() => this.#voters);
+    });
+    this.#censusLoop = loop('replica census', () => this.#count());
+    this.#addMetrics();
+    this.refresh();
+  }
+
+  /** Something has happened that may change the answers. */
+  refresh(): void {
+    this.#censusDueAt = Number.NEGATIVE_INFINITY;
+    this.#votersLoop.run();
+    this.#censusLoop.run();
+  }
+
+  warnings(): StorageProblem[] {
+    const { offline, lost } = this.#census;
+    const warnings: StorageProblem[] = [];
+    const nodes = this.#options.cluster.registered();
+    const healthy = healthyOf(nodes);
+    const tight = nodes.length > 1 ? this.#quorums().find((quorum) => spareOf(quorum, healthy) <= 0) : undefined;
+    if (tight !== undefined) {
+      const missing = tight.members.filter((node) => !healthy.includes(node));
+      const advice = missing.length > 0 ? `Start or repair node ${missing.join(', ')}` : 'Let more nodes join';
+      warnings.push({
+        code: 'NO_REDUNDANCY',
+        where: 'cluster',
+        detail: `it cannot tolerate another failure: ${describeQuorum(tight)}. ${advice}`,
+      });
+    }
+    if (offline.length > 0)
+      warnings.push({
+        code: 'NODE_DOWN',
+        where: 'cluster',
+        detail: `${countSegments(offline)} segments of ${namesOf(offline)} have too few replicas on running nodes. Start the nodes that are down`,
+      });
+    if (lost.length > 0)
+      warnings.push({
+        code: 'SEGMENT_LOST',
+        where: 'cluster',
+        detail: `${countSegments(lost)} segments of ${namesOf(lost)} were on disks that were wiped or removed. Put an old disk back, or give them up: robust-server topic recover TOPIC --accept-loss`,
+      });
+    return warnings;
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#votersLoop.stop(), this.#censusLoop.stop()]);
+  }
+
+  #quorums(): Quorum[] {
+    const { cluster, engines, topics } = this.#options;
+    return quorumsOf({ nodes: cluster.registered(), voters: this.#voters, engines, topics: topics() }).cluster;
+  }
+
+  async #count(): Promise<void> {
+    const { cluster, clock } = this.#options;
+    const now = clock.monotonic();
+    if (now < this.#censusDueAt) return;
+    this.#censusDueAt = now + DEGRADED_CENSUS_MS;
+    this.#census = await takeCensus(this.#options, cluster.registered());
+    const wasRefreshed = this.#censusDueAt < now;
+    if (this.#census.underReplicated === 0 && !wasRefreshed) this.#censusDueAt = now + CENSUS_MS;
+  }
+
+  #addMetrics(): void {
+    const { cluster, metrics, topics } = this.#options;
+    const up = () => cluster.registered().filter(({ isUp }) => isUp);
+    metrics.gauge('robust_cluster_nodes_up', 'Nodes that send heartbeats', () => up().length);
+    metrics.gauge(
+      'robust_cluster_nodes_expected',
+      'Nodes that have joined the cluster and were not removed',
+      () => cluster.registered().length,
+    );
+    metrics.gauge(
+      'robust_cluster_nodes_impaired',
+      'Nodes that send heartbeats but cannot serve, because of their disk or network',
+      () => up().filter(({ impairment }) => impairment !== undefined).length,
+    );
+    metrics.gauge('robust_cluster_tolerated_failures', 'How many more nodes may fail before the cluster stops', () => {
+      const healthy = healthyOf(cluster.registered());
+      return Math.max(0, Math.min(...this.#quorums().map((quorum) => spareOf(quorum, healthy))));
+    });
+    metrics.gauge('robust_cluster_ownerless_shards', 'Shards without an owner that is up', () => {
+      let count = 0;
+      for (const { id, shards } of topics())
+        for (let index = 0; index < shards; index++)
+          if (!cluster.isUpAs(cluster.ownerOf(id, index)?.node ?? -1, 'broker')) count++;
+      return count;
+    });
+    metrics.gauge(
+      'robust_cluster_under_replicated_segments',
+      'Journal segments with fewer replicas on running nodes than they should have',
+      () => this.#census.underReplicated,
+    );
+    metrics.gauge(
+      'robust_cluster_unavailable_segments',
+      'Journal segments with too few replicas on running nodes to be read',
+      () => countSegments([...this.#census.offline, ...this.#census.lost]),
+    );
+  }
+}

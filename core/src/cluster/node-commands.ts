@@ -1,0 +1,111 @@
+/** Drain and remove. Neither loses data or stops the cluster unless the operator accepts that. */
+import { RobustError, StorageError } from '../errors.ts';
+import { type DepartureOptions, lossesOfRemoval, onOwnDisk, quorumRisks } from './departure.ts';
+import { namesOf } from './only-copies.ts';
+import { countSegments, type TopicSegments } from './replica-census.ts';
+import { NODES, type NodeRow, nodeCodec } from './rows.ts';
+
+const SEE_STATUS = '`robust-server cluster status` shows the nodes';
+/** How many topics, and how many shards of each, a refusal lists. */
+const LISTED = 20;
+
+/** As `ClusterOperator.drain`. */
+export async function drainNode(
+  options: DepartureOptions,
+  node: number,
+  { force = false, decommission = false }: { readonly force?: boolean; readonly decommission?: boolean },
+): Promise<void> {
+  if ((await rowOf(options, node))?.state !== 'up') throw notUp(node);
+  if (!force) {
+    await refuseOnlyCopies(options, node, decommission);
+    await refuseQuorumLoss(options, node);
+  }
+  await options.cluster.changeNode(node, (row) => {
+    if (row?.state !== 'up') throw notUp(node);
+    return { ...row, draining: true, ...(decommission && { decommissioning: true }) };
+  });
+}
+
+export function undrainNode({ cluster }: DepartureOptions, node: number): Promise<void> {
+  return cluster.changeNode(node, (row) => {
+    if (row === undefined || (row.state !== 'up' && row.decommissioning !== true)) throw notUp(node);
+    const { draining, decommissioning, ...rest } = row;
+    return rest;
+  });
+}
+
+/** As `ClusterOperator.remove`. */
+export async function removeNode(
+  options: DepartureOptions,
+  node: number,
+  { acceptDataLoss = false }: { readonly acceptDataLoss?: boolean },
+): Promise<void> {
+  const checked = stopped(node, await rowOf(options, node));
+  if (checked.state === 'removed') return;
+  const losses = acceptDataLoss ? [] : await lossesOfRemoval(options, node);
+  if (losses.length > 0)
+    throw new RobustError(
+      'DATA_AT_RISK',
+      `removing node ${node} would lose ${countSegments(losses)} segments that no running node has in full: ${listed(losses)}`,
+      {
+        hint: `Start the nodes that are down, then: robust-server cluster drain ${node} --decommission. If its disk is gone for good, give these records up with --accept-data-loss`,
+      },
+    );
+  await options.cluster.changeNode(node, (row) => {
+    if (stopped(node, row).session !== checked.session)
+      throw new StorageError('INVALID_ARGUMENT', `node ${node} has run again meanwhile`, {
+        hint: 'See that nothing starts it again, and repeat the command',
+      });
+    return { session: checked.session, state: 'removed' };
+  });
+}
+
+async function refuseOnlyCopies(options: DepartureOptions, node: number, decommission: boolean): Promise<void> {
+  // a decommission waits for segments that are on their way to another engine
+  const only = (await onOwnDisk(options, node)).filter(({ isMoving }) => !(decommission && isMoving));
+  if (only.length === 0) return;
+  const effect = decommission
+    ? 'They are lost when it is removed'
+    : 'They cannot be read or written while it is stopped';
+  throw new RobustError('ONLY_COPY', `node ${node} alone has records of ${namesOf(only)}`, {
+    hint: `${effect}. Move the topics to an engine that all nodes reach (robust-server topic alter TOPIC --engine INSTANCE), or drain it anyway with --force`,
+  });
+}
+
+async function refuseQuorumLoss(options: DepartureOptions, node: number): Promise<void> {
+  const risks = await quorumRisks(options, node);
+  if (risks.length > 0)
+    throw new RobustError('QUORUM_AT_RISK', `node ${node} cannot be stopped without an outage: ${risks.join('; ')}`, {
+      hint: 'Start or repair the other nodes, undo their drain, or let more nodes join. --force only moves its shards',
+    });
+}
+
+async function rowOf({ meta }: DepartureOptions, node: number): Promise<NodeRow | undefined> {
+  const found = await meta.get(`${NODES}${node}`);
+  return found && nodeCodec.decode(found.value, found.key);
+}
+
+function stopped(node: number, row: NodeRow | undefined): NodeRow {
+  if (row === undefined)
+    throw new StorageError('INVALID_ARGUMENT', `there is no node ${node} in this cluster`, { hint: SEE_STATUS });
+  if (row.state === 'up')
+    throw new StorageError('INVALID_ARGUMENT', `node ${node} is up`, {
+      hint: 'Stop it first, and see that nothing starts it again',
+    });
+  return row;
+}
+
+function notUp(node: number): StorageError {
+  return new StorageError('INVALID_ARGUMENT', `no node ${node} is up in this cluster`, { hint: SEE_STATUS });
+}
+
+function listed(losses: readonly TopicSegments[]): string {
+  const topics = losses.map(
+    ({ topic, shards }) => `${topic} (${shards.length === 1 ? 'shard' : 'shards'} ${some(shards)})`,
+  );
+  return some(topics);
+}
+
+function some(items: readonly (string | number)[]): string {
+  return `${items.slice(0, LISTED).join(', ')}${items.length > LISTED ? ` and ${items.length - LISTED} more` : ''}`;
+}

@@ -1,0 +1,93 @@
+/** Records that are stored on one node's own disk, or in its memory, and nowhere else. */
+import type { Topic } from '../adapter.ts';
+import { RobustError } from '../errors.ts';
+import type { Meta } from '../meta/port.ts';
+import { rowsOf } from '../meta/rows-of.ts';
+import { Pace } from '../pace.ts';
+import { type SegmentRow, segmentCodec } from '../shard/chain.ts';
+import type { EngineInstance } from '../storage-options.ts';
+import type { Clock } from '../world.ts';
+import type { Cluster } from './cluster.ts';
+import { hasRole, type NodeTraits } from './roles.ts';
+
+/** How many topics a message names. */
+const NAMED = 5;
+
+/** Shards of one topic, and one node. */
+export interface ShardsOnNode {
+  readonly node: number;
+  readonly topic: string;
+  readonly shards: readonly number[];
+}
+
+export interface ScanOptions {
+  readonly cluster: Cluster;
+  readonly meta: Meta;
+  readonly clock: Clock;
+  readonly engines: ReadonlyMap<string, EngineInstance>;
+  topics(): Iterable<Topic>;
+}
+
+/** A segment that is part of a shard. */
+export interface StoredSegment {
+  readonly topic: string;
+  readonly shard: number;
+  readonly row: SegmentRow;
+  /** The node that alone has it. */
+  readonly node: number | undefined;
+}
+
+/** Every segment that holds records or may hold some, read from Meta now. */
+export async function* storedSegments(options: ScanOptions): AsyncGenerator<StoredSegment> {
+  const { cluster, engines, meta, clock, topics } = options;
+  const names = new Map([...topics()].map(({ id, name }) => [id, name]));
+  const pace = new Pace(clock);
+  for await (const { key, value } of rowsOf(meta, 'chain/')) {
+    const [, topicId = '', shard = ''] = key.split('/');
+    const topic = names.get(topicId);
+    const row = segmentCodec.decode(value, key);
+    const node = cluster.diskOf(row, engines.get(row.instance)?.capabilities.placement);
+    const isGivenUp = row.state === 'LOST' || (node !== undefined && cluster.stateOf(node) === 'removed');
+    if (topic !== undefined && !isGivenUp && row.state !== 'DELETING') yield { topic, shard: Number(shard), row, node };
+    await pace.step();
+  }
+}
+
+export async function onlyCopies(options: ScanOptions): Promise<(ShardsOnNode & { readonly bytes: number })[]> {
+  const found = new ShardsByNode();
+  for await (const { node, topic, shard, row } of storedSegments(options))
+    if (node !== undefined) found.add(node, topic, shard, row.bytes);
+  return found.all();
+}
+
+/** Called before this node registers: records that only its disk has can have no other owner. @throws ROLES_INVALID */
+export async function refuseStrandedRecords(options: ScanOptions, traits: NodeTraits = {}): Promise<void> {
+  const { cluster } = options;
+  if (hasRole(traits, 'broker') || !hasRole(cluster.traitsOf(cluster.node), 'broker')) return;
+  const only = (await onlyCopies(options)).filter(({ node }) => node === cluster.node);
+  if (only.length > 0)
+    throw new RobustError('ROLES_INVALID', `roles lacks broker, and this node alone has records of ${namesOf(only)}`, {
+      hint: 'Start it with the role broker, and move them first: robust-server topic alter TOPIC --engine journal',
+    });
+}
+
+export function namesOf(found: readonly { readonly topic: string }[]): string {
+  const names = [...new Set(found.map(({ topic }) => topic))];
+  return `${names.slice(0, NAMED).join(', ')}${names.length > NAMED ? ` and ${names.length - NAMED} more topics` : ''}`;
+}
+
+export class ShardsByNode {
+  readonly #found = new Map<string, { node: number; topic: string; shards: Set<number>; bytes: number }>();
+
+  add(node: number, topic: string, shard: number, bytes: number): void {
+    const key = `${node} ${topic}`;
+    const group = this.#found.get(key) ?? { node, topic, shards: new Set(), bytes: 0 };
+    this.#found.set(key, group);
+    group.shards.add(shard);
+    group.bytes += bytes;
+  }
+
+  all(): (ShardsOnNode & { readonly bytes: number })[] {
+    return [...this.#found.values()].map((group) => ({ ...group, shards: [...group.shards].sort((a, b) => a - b) }));
+  }
+}

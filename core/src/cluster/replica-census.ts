@@ -1,0 +1,69 @@
+/** Which segments of replicating engines lack replicas, read from Meta's current rows. */
+import type { SegmentConfigs, SegmentReplicas } from '../engine.ts';
+import { Pace } from '../pace.ts';
+import { type ScanOptions, storedSegments } from './only-copies.ts';
+import { hasRole, type RegisteredNode } from './roles.ts';
+
+export interface CensusOptions extends ScanOptions {
+  configs(instance: string): SegmentConfigs;
+}
+
+/** Segments of one topic. */
+export interface TopicSegments {
+  readonly topic: string;
+  readonly shards: readonly number[];
+  readonly segments: number;
+}
+
+export interface ReplicaCensus {
+  /** Segments that have fewer replicas on running nodes than they should have. */
+  readonly underReplicated: number;
+  /** Segments that cannot be read until a node that is down returns. */
+  readonly offline: readonly TopicSegments[];
+  /** Segments whose replicas were on disks that were wiped or removed. */
+  readonly lost: readonly TopicSegments[];
+}
+
+export async function takeCensus(options: CensusOptions, nodes: readonly RegisteredNode[]): Promise<ReplicaCensus> {
+  const journalNodes = nodes.filter((node) => hasRole(node, 'journal')).length;
+  const up = nodes.flatMap(({ id, isUp }) => (isUp ? id : []));
+  const offline = new Set<string>();
+  const lost = new Set<string>();
+  let underReplicated = 0;
+  for await (const { id, nodes: holders, minimum, wanted } of replicatedSegments(options)) {
+    const running = holders.filter((node) => up.includes(node)).length;
+    if (running < Math.min(wanted, journalNodes)) underReplicated++;
+    if (running < minimum) (holders.length < minimum ? lost : offline).add(id);
+  }
+  return { underReplicated, offline: await byTopic(options, offline), lost: await byTopic(options, lost) };
+}
+
+export async function* replicatedSegments({ engines, clock, configs }: CensusOptions): AsyncGenerator<SegmentReplicas> {
+  const pace = new Pace(clock);
+  for (const { name, engine } of engines.values())
+    for await (const segment of engine.replication?.segments(configs(name)) ?? []) {
+      yield segment;
+      await pace.step();
+    }
+}
+
+/** Leaves out segments that no shard uses, such as those that wait for their deletion. */
+export async function byTopic(options: ScanOptions, ids: ReadonlySet<string>): Promise<TopicSegments[]> {
+  if (ids.size === 0) return [];
+  const found = new Map<string, number[]>();
+  for await (const { topic, shard, row } of storedSegments(options)) {
+    if (!ids.has(row.id)) continue;
+    const shards = found.get(topic) ?? [];
+    found.set(topic, shards);
+    shards.push(shard);
+  }
+  return [...found].map(([topic, shards]) => ({
+    topic,
+    shards: [...new Set(shards)].sort((a, b) => a - b),
+    segments: shards.length,
+  }));
+}
+
+export function countSegments(found: readonly TopicSegments[]): number {
+  return found.reduce((sum, { segments }) => sum + segments, 0);
+}

@@ -1,0 +1,52 @@
+import type { DirectoryMarker, Logger } from '@robustmq/core';
+import type { Members } from './members.ts';
+import { allCopies, type CopyStore } from './replica/replica.ts';
+import type { SegmentRow } from './rows.ts';
+
+/**
+ * This node's disk when its directory is a copy, which may be older than what Meta's rows say about it. The replicas that it had at the start take no appends,
+ * since they may have forgotten a fence, and do not vouch for the end of a segment. Until upkeep has checked every row that names the disk, the cluster knows it
+ * as unverified.
+ */
+export class RestoredDisk {
+  /** The names of the copies that it had at the start. */
+  readonly copies: ReadonlySet<string>;
+  readonly #marker: DirectoryMarker;
+  readonly #store: CopyStore;
+  readonly #logger: Logger;
+
+  private constructor(marker: DirectoryMarker, store: CopyStore, logger: Logger, copies: ReadonlySet<string>) {
+    this.copies = copies;
+    this.#marker = marker;
+    this.#store = store;
+    this.#logger = logger;
+  }
+
+  static async open(marker: DirectoryMarker, store: CopyStore, logger: Logger): Promise<RestoredDisk> {
+    logger.warn(
+      {},
+      "the journal's directory may be an older copy: its replicas count once they are compared with the others",
+    );
+    return new RestoredDisk(marker, store, logger, await allCopies(store));
+  }
+
+  get isUnverified(): boolean {
+    return this.#marker.isCopy;
+  }
+
+  /** Whether the replica of an open segment was created by this process. */
+  async isCurrent({ copy }: SegmentRow): Promise<boolean> {
+    if (this.copies.has(copy)) return false;
+    return await this.#store.copies.reader(copy).then(
+      () => true,
+      () => false,
+    );
+  }
+
+  /** The disk has everything that the rows say it has. */
+  async verified(members: Members): Promise<void> {
+    await members.join({ isUnverified: false });
+    await this.#marker.trust();
+    this.#logger.info({}, "the journal's replicas were compared with the others, and count again");
+  }
+}
