@@ -1,6 +1,7 @@
-import { execFile } from 'node:child_process';
+import { execFile, spawnSync } from 'node:child_process';
 import { appendFile, mkdir, readFile, rm, stat, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 
 const run = promisify(execFile);
@@ -8,6 +9,8 @@ const NOT_SYNCED = 'written, and never synced';
 
 /** An ext4 for each node, on a loop device. A disk is named by where it is mounted; its image lies beside that. */
 export class Disks {
+  readonly #mounted = new Set<string>();
+
   /** @returns undefined: this machine cannot mount one, or cannot cut its power */
   static async open(folder: string): Promise<Disks | undefined> {
     const disks = new Disks();
@@ -28,11 +31,17 @@ export class Disks {
     await mkdir(disk);
     await run('mkfs.ext4', ['-q', '-m', '0', '-E', 'lazy_journal_init=1', `${disk}.img`, '2G']);
     await mount(disk);
+    this.#mounted.add(disk);
   }
 
   async discard(disk: string): Promise<void> {
     await run('umount', [disk]);
+    this.#mounted.delete(disk);
     await rm(`${disk}.img`);
+  }
+
+  async discardAll(): Promise<void> {
+    for (const disk of this.#mounted) await this.discard(disk);
   }
 
   /** Nothing may use it. The file system stops without writing its cache or its journal, and is mounted again: all that was not synced is gone. */
@@ -59,6 +68,34 @@ export class Disks {
     );
     await meanwhile();
     await rm(ballast);
+  }
+
+  /** Every write blocks, without an error. */
+  async whileHung(disk: string, meanwhile: () => Promise<unknown>): Promise<void> {
+    await refuseUnmounted(disk);
+    // A process that is blocked on a frozen file system cannot be killed, so an interrupted run must thaw it too.
+    const thaw = (): void => void spawnSync('fsfreeze', ['--unfreeze', disk]);
+    process.on('exit', thaw);
+    try {
+      await run('fsfreeze', ['--freeze', disk]);
+      await meanwhile();
+    } finally {
+      thaw();
+      process.off('exit', thaw);
+    }
+  }
+
+  /** Writes take up to `delayMs`: the file system is frozen that long, again and again. */
+  async whileSlow(disk: string, delayMs: number, meanwhile: () => Promise<unknown>): Promise<void> {
+    let isOver = false;
+    const freezeRepeatedly = async (): Promise<void> => {
+      while (!isOver) await this.whileHung(disk, () => sleep(delayMs));
+    };
+    const work = meanwhile().finally(() => {
+      isOver = true;
+    });
+    for (const result of await Promise.allSettled([freezeRepeatedly(), work]))
+      if (result.status === 'rejected') throw result.reason;
   }
 }
 

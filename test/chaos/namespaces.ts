@@ -1,7 +1,10 @@
 import { spawnSync } from 'node:child_process';
 
+/** The exit code of a suite that cannot run on this machine: see tools/run-step.ts. */
+export const UNAVAILABLE = 69;
+
 const OWN = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
-const INSIDE = 'CHAOS_HAS_NAMESPACES';
+const INSIDE = 'ROBUST_TEST_IN_NAMESPACES';
 
 /**
  * Runs this program again with a network, mounts and processes of its own, and ends with it. That network has nothing but loopback, and

@@ -40,9 +40,12 @@ export class Network {
     const rule = ({ from, ports, loses }: Cut): string =>
       `add rule ip chaos cuts ct mark ${from} tcp ${loses === 'requests' ? 'dport' : 'sport'} { ${ports} } counter drop`;
     nft(cuts.map(rule).join('\n'));
-    await meanwhile();
-    if (!/packets [1-9]/.test(nft('list chain ip chaos cuts'))) throw new Error('the partition has cut nothing');
-    nft('flush chain ip chaos cuts');
+    try {
+      await meanwhile();
+      if (!/packets [1-9]/.test(nft('list chain ip chaos cuts'))) throw new Error('the partition has cut nothing');
+    } finally {
+      nft('flush chain ip chaos cuts');
+    }
   }
 }
 

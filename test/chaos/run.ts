@@ -1,33 +1,24 @@
 /**
- * `npm run chaos -- [--minutes N | --rounds N] [--seed S] [--only NAME,...] [--engines journal,local,s3] [--keep] [--list]`: three real servers under Kafka and MQTT
- * load go through one scenario after the other. All that was acknowledged must be there, once and in order. See README.md beside this file.
+ * `npm run chaos -- [--minutes N | --rounds N] [--seed S] [--only NAME,...] [--engines journal,local,s3] [--continue] [--no-limits] [--keep] [--list]`:
+ * three real servers under Kafka and MQTT load go through one scenario after the other. All that was acknowledged must be there, once and in order.
+ * See README.md beside this file.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { SeededRandom } from '@robustmq/core/testing';
-import { History } from '../crash/history.ts';
-import { ClusterNodes } from '../support/cluster-nodes.ts';
 import { seed as defaultSeed } from '../support/seeds.ts';
 import { startMinio } from '../support/servers/s3-server.ts';
-import { until } from '../support/wait.ts';
 import { Disks } from './disks.ts';
-import { enterNamespaces } from './namespaces.ts';
+import { LoadedCluster } from './loaded-cluster.ts';
+import { enterNamespaces, UNAVAILABLE } from './namespaces.ts';
 import { Network } from './network.ts';
-import { type Means, pick, type Scenario, upTo } from './scenario.ts';
+import { Results } from './results.ts';
+import { type Means, pick, RECOVERY_LIMIT_MS, type Scenario, upTo } from './scenario.ts';
 import { SCENARIOS } from './scenarios/index.ts';
-import { Workload } from './workload.ts';
 
 const NEEDS = { network: 'root and nftables', disks: 'root, loop devices and xfs_io' };
-/** As tools/ci.ts knows it. */
-const UNAVAILABLE = 69;
-/** Small segments and frequent upkeep, so that rolling, merging and deleting are part of the run. */
-const SETTINGS = [
-  'engines.journal={use: journal, checkpointBytes: 1048576, slowAppendMs: 1000}',
-  ...['defaults.segment.bytes=200000', 'storage.deleteGraceMs=1000', 'storage.maintenanceIntervalMs=500'],
-  'node.drainTimeoutMs=5000',
-];
 
 const { values: flags } = parseArgs({
   options: {
@@ -36,6 +27,8 @@ const { values: flags } = parseArgs({
     only: { type: 'string', default: '*' },
     engines: { type: 'string', default: 'journal,local,s3' },
     seed: { type: 'string', default: String(defaultSeed) },
+    continue: { type: 'boolean' },
+    'no-limits': { type: 'boolean' },
     keep: { type: 'boolean' },
     list: { type: 'boolean' },
   },
@@ -64,31 +57,26 @@ if (possible.length === 0) {
   process.exit(UNAVAILABLE);
 }
 const minio = engines.includes('s3') ? await startMinio() : undefined;
-const nodes = new ClusterNodes({
-  folder,
-  sets: [...SETTINGS, ...(await objectStore())],
-  gidOf: network && ((id) => network.attach(id)),
-  prepare: (disk) => disks?.make(disk),
-});
-const history = new History();
-const workload = new Workload(nodes, history, seed + 1);
-const done: Record<string, number> = {};
-let failure: unknown;
+const results = new Results({ enforcesLimits: flags['no-limits'] !== true });
+let cluster: LoadedCluster | undefined;
+let clusters = 0;
 
-try {
-  await nodes.begin();
-  for (const engine of engines) await workload.add(engine);
-  await workload.served();
-  for (const [name, scenario] of schedule()) {
-    await play(name, scenario);
-    if (history.violations.length > 0) break;
-  }
-  await workload.finish();
-  history.checkLogs();
-} catch (error) {
-  failure = error;
+for (const [name, scenario] of schedule()) {
+  await attempt(name, async () => play(cluster ?? (await startCluster()), name, scenario));
+  if (!results.isClean && flags.continue !== true) break;
 }
-await report();
+await attempt('the final check', async () => cluster?.finish());
+await cluster?.close();
+await minio?.stop();
+results.print(
+  seed,
+  asked.map(([name]) => name),
+);
+if (results.isClean && flags.keep !== true) {
+  await disks?.discardAll();
+  await rm(folder, { recursive: true });
+} else console.error(`Data and logs are kept in ${folder}`);
+process.exit(results.isClean ? 0 : 1);
 
 /** @param pattern a name, or the beginning of names and `*` */
 function named(pattern: string): [string, Scenario][] {
@@ -103,10 +91,10 @@ function usage(mistake?: string): never {
   process.exit(mistake === undefined ? 0 : 2);
 }
 
-async function objectStore(): Promise<string[]> {
+async function objectStore(bucket: string): Promise<string[]> {
   if (minio === undefined) return [];
   const { endpoint, accessKeyId, secretAccessKey } = minio;
-  const s3 = { use: 's3', bucket: 'chaos', endpoint, accessKeyId, secretAccessKey, flushIntervalMs: 100 };
+  const s3 = { use: 's3', bucket, endpoint, accessKeyId, secretAccessKey, flushIntervalMs: 100 };
   await minio.createBucket(s3.bucket);
   return [`engines.s3=${JSON.stringify(s3)}`];
 }
@@ -123,13 +111,41 @@ function* schedule(): Generator<[string, Scenario]> {
     }
 }
 
-async function play(name: string, scenario: Scenario): Promise<void> {
+/** After a failure the cluster's state is unknown, so the next scenario gets a new one. */
+async function attempt(name: string, work: () => Promise<unknown>): Promise<void> {
+  try {
+    await work();
+  } catch (error) {
+    await cluster?.close();
+    console.error(`Last log lines:\n${cluster?.nodes.log}`);
+    console.error(error);
+    results.fail(name, `${error}`.split('\n')[0] ?? '', cluster?.folder);
+    cluster = undefined;
+  }
+}
+
+async function startCluster(): Promise<LoadedCluster> {
+  const name = `cluster-${++clusters}`;
+  cluster = new LoadedCluster(seed + 1, {
+    folder: join(folder, name),
+    sets: await objectStore(name),
+    gidOf: network && ((id) => network.attach(id)),
+    prepare: (disk) => disks?.make(disk),
+  });
+  await cluster.start(engines);
+  return cluster;
+}
+
+async function play(loaded: LoadedCluster, name: string, scenario: Scenario): Promise<void> {
+  const { nodes, workload, history } = loaded;
   const victim = pick(random, nodes.ids);
+  await workload.replaceLargeTopics();
   // who was away owns nothing, and its loss would prove little
-  for (const engine of engines) if (engine !== 'local') await workload.moveTo(engine, ...nodes.ids);
-  await workload.served();
+  await loaded.spreadShards();
   await upTo(random, 1000);
   console.log(`${new Date().toISOString()} ${name}, node ${victim} drawn; ${history.counts.acknowledged} acknowledged`);
+  const began = performance.now();
+  workload.takeOutages();
   // it has the means that it needs; and chance of its own, since how often it draws may depend on what it finds
   await scenario.run({
     ...(means as Means),
@@ -137,27 +153,12 @@ async function play(name: string, scenario: Scenario): Promise<void> {
     workload,
     victim,
     random: new SeededRandom(Math.floor(random.next() * 2 ** 31)),
+    async recovers(what, work) {
+      const since = performance.now();
+      await work;
+      results.timed(name, what, performance.now() - since, RECOVERY_LIMIT_MS);
+    },
   });
-  await workload.served();
-  for (const id of nodes.ids)
-    await until(`node ${id} to be ready`, () => nodes.admin(id, 'GET', '/readyz').then(() => true));
-  await workload.check();
-  done[name] = (done[name] ?? 0) + 1;
-}
-
-async function report(): Promise<void> {
-  const { violations, counts } = history;
-  const clean = failure === undefined && violations.length === 0;
-  await nodes.kill();
-  await minio?.stop();
-  if (!clean) console.error(`Last words:\n${nodes.log}\nData and logs stay: ${folder}`);
-  for (const { anomaly, detail } of violations) console.error(`${anomaly}: ${detail}`);
-  if (failure !== undefined) console.error(failure);
-  const notRun = asked.map(([name]) => name).filter((name) => done[name] === undefined);
-  console.log(JSON.stringify({ seed, seconds: Math.round(performance.now() / 1000), done, notRun, ...counts, clean }));
-  if (clean && flags.keep !== true) {
-    for (let id = 1; id <= Math.max(...nodes.ids); id++) await disks?.discard(nodes.diskOf(id));
-    await rm(folder, { recursive: true });
-  }
-  process.exit(clean ? 0 : 1);
+  await loaded.check();
+  results.completed(name, workload.takeOutages(), performance.now() - began, scenario.maxOutageMs);
 }

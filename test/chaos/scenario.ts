@@ -5,6 +5,13 @@ import type { Disks } from './disks.ts';
 import type { Network } from './network.ts';
 import type { Workload } from './workload.ts';
 
+/** Service must resume this soon after a node fails partially. */
+export const RECOVERY_LIMIT_MS = 10_000;
+/** Long enough for a fault to stall clients if it is going to. A stall then extends the fault until it ends. */
+const MIN_FAULT_MS = 6000;
+
+let probeTopics = 0;
+
 /** What only root can have. */
 export interface Means {
   readonly network: Network;
@@ -17,12 +24,16 @@ export interface Stage extends Means {
   readonly random: Random;
   /** Any node, drawn by the seed. */
   readonly victim: number;
+  /** Prints how long `work` took, and fails the scenario if that exceeds {@link RECOVERY_LIMIT_MS}. */
+  recovers(what: string, work: Promise<unknown>): Promise<void>;
 }
 
 /** It finds three healthy nodes under load, and leaves three that run. */
 export interface Scenario {
   readonly what: string;
   readonly needs?: keyof Means;
+  /** The scenario fails if an outage is longer. */
+  readonly maxOutageMs?: number;
   run(stage: Stage): Promise<void>;
 }
 
@@ -42,4 +53,25 @@ export function upTo(random: Random, ms: number): Promise<void> {
 export async function othersServe({ workload, random }: Stage): Promise<void> {
   await upTo(random, 2000);
   await workload.served('replicated');
+  await workload.delivered('replicated');
+}
+
+/** Like {@link othersServe}, for a fault that may take some seconds to affect clients. */
+export async function othersKeepServing({ workload }: Stage): Promise<void> {
+  await sleep(MIN_FAULT_MS);
+  await workload.served('replicated');
+  await workload.delivered('replicated');
+}
+
+/** Provides a journal topic without load, whose one shard is on this node. */
+export async function withTopicOn(
+  { nodes }: Stage,
+  id: number,
+  meanwhile: (topic: string) => Promise<unknown>,
+): Promise<void> {
+  const name = `probe-${++probeTopics}`;
+  await nodes.admin(id, 'POST', 'topics', { name, settings: { shards: 1, engine: 'journal' } });
+  await nodes.move(name, 0, id);
+  await meanwhile(name);
+  await nodes.admin(nodes.others(id)[0] ?? id, 'DELETE', `topics/${name}`);
 }

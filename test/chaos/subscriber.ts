@@ -3,8 +3,12 @@ import mqttPacket from 'mqtt-packet';
 import { decodePayload } from '../crash/payload.ts';
 import { dial } from '../support/dial.ts';
 
-/** Then it tries the next node. */
-const PATIENCE_MS = 5000;
+const CONNECT_TIMEOUT_MS = 3000;
+/** Like a real client, it leaves a node that does not answer its pings. */
+const PING_INTERVAL_MS = 500;
+const PING_TIMEOUT_MS = 2000;
+/** It also leaves a node that answers pings but delivers nothing. This is longer than any limit on outages, so it cannot hide such a stall. */
+const STALL_TIMEOUT_MS = 15_000;
 
 /** An MQTT client with a kept session that subscribes once, with QoS 1: on whichever node, it may get a message again, but must skip none. */
 export class Subscriber {
@@ -31,13 +35,28 @@ export class Subscriber {
 
   async #run(port: () => number): Promise<void> {
     while (!this.#stop.signal.aborted) {
-      const socket = dial(port(), PATIENCE_MS);
+      const socket = dial(port());
       const parser = mqttPacket.parser({ protocolVersion: 4 });
       const send = (packet: mqttPacket.Packet | undefined) => packet && socket.write(mqttPacket.generate(packet));
       send({ cmd: 'connect', clientId: `${this.#topic}-subscriber`, protocolVersion: 4, clean: false });
-      parser.on('packet', (packet: mqttPacket.Packet) => send(this.#answer(packet)));
+      let silence = setTimeout(() => socket.destroy(), CONNECT_TIMEOUT_MS);
+      let pings: NodeJS.Timeout | undefined;
+      const stall = setTimeout(() => {
+        if (!this.#stop.signal.aborted)
+          console.log(`  the subscriber of ${this.#topic} leaves a node that delivers nothing`);
+        socket.destroy();
+      }, STALL_TIMEOUT_MS);
+      parser.on('packet', (packet: mqttPacket.Packet) => {
+        if (socket.destroyed || this.#stop.signal.aborted) return void socket.destroy();
+        clearTimeout(silence);
+        silence = setTimeout(() => socket.destroy(), PING_TIMEOUT_MS);
+        pings ??= setInterval(() => send({ cmd: 'pingreq' }), PING_INTERVAL_MS);
+        if (packet.cmd === 'publish') stall.refresh();
+        send(this.#answer(packet));
+      });
       socket.on('data', (bytes) => parser.parse(bytes)).on('error', () => {}); // 'close' follows
       await new Promise((resolve) => socket.on('close', resolve));
+      for (const timer of [silence, pings, stall]) clearTimeout(timer);
       await sleep(50);
     }
   }

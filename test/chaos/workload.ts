@@ -6,16 +6,23 @@ import { LogReader } from '../crash/log-reader.ts';
 import { MqttLoad } from '../crash/mqtt-load.ts';
 import type { ClusterNodes } from '../support/cluster-nodes.ts';
 import { inTime, until } from '../support/wait.ts';
+import { OutageMeter, type Outages } from './outage-meter.ts';
+import { Router } from './router.ts';
 import { Subscriber } from './subscriber.ts';
 
 const SHARDS = 3;
 /** An MQTT publisher fills its whole window after each pause. */
-const PAUSE_MS = { kafka: 80, mqtt: 600 };
+const PAUSE_MS = { kafka: 80, mqtt: 300 };
 const TRICKLE_MS = 1000;
 /** Then a client tries the next node. */
 const REQUEST_TIMEOUT_MS = 3000;
+/** A topic is replaced at this size, about four minutes of load, so that reading or copying all of it takes bounded time. */
+const MAX_TOPIC_RECORDS = 30_000;
 /** Kafka's errors that its protocol calls retriable, and that a produce can get. */
 const RETRIED: ReadonlySet<number | string> = new Set([3, 5, 6, 7, 19, 20, 56]);
+
+/** `replicated`: the topics that survive the loss of a node. */
+type Scope = 'all' | 'replicated';
 
 interface LoadedTopic {
   readonly name: string;
@@ -23,6 +30,8 @@ interface LoadedTopic {
   readonly loads: readonly Load[];
   readonly subscriber: Subscriber;
   readonly running: Promise<unknown>;
+  /** Stops its clients at once. */
+  abort(): void;
 }
 
 /** A topic on each engine, with an idempotent Kafka producer for each partition and an MQTT publisher; and who reads it all. */
@@ -34,6 +43,9 @@ export class Workload {
   readonly #random: SeededRandom;
   readonly #topics = new Map<string, LoadedTopic>();
   readonly #where = (topic: string, partition: number): Promise<number> => this.#nodes.portOf(topic, partition);
+  readonly #meter = new OutageMeter();
+  /** Of the journal topic. */
+  #router: Router | undefined;
   #count = 0;
   #isTrickling = false;
 
@@ -50,47 +62,91 @@ export class Workload {
       name,
       settings: { shards: SHARDS, engine },
     });
-    const subscriber = new Subscriber(name, this.#client('mqtt').port);
-    await until(`a subscription to ${name}`, () => subscriber.isSubscribed);
+    const router = engine === 'journal' ? new Router(this.#nodes, this.#history, name) : undefined;
+    const stop = new AbortController();
+    const subscriber = new Subscriber(name, router?.mqttPorts() ?? this.#inTurn('mqtt'));
+    const abort = (): void => {
+      stop.abort();
+      subscriber.stop();
+      router?.close();
+    };
+    await until(`a subscription to ${name}`, () => subscriber.isSubscribed).catch((error: unknown) => {
+      abort();
+      throw error;
+    });
     const common = { topic: name, random: this.#random, patienceMs: REQUEST_TIMEOUT_MS };
-    const loads: Load[] = [new MqttLoad(this.#history, `${name}-mqtt`, { ...common, ...this.#client('mqtt') })];
-    for (let partition = 0; partition < SHARDS; partition++)
-      loads.push(
-        new IdempotentLoad(this.#history, `${name}-${partition}`, {
-          ...common,
-          partition,
-          ...this.#client('kafka'),
+    const publisher = new MqttLoad(this.#history, `${name}-mqtt`, {
+      ...common,
+      port: router?.mqttPorts() ?? this.#inTurn('mqtt'),
+      pauseMs: () => this.#pauseMs('mqtt'),
+    });
+    const loads: Load[] = [publisher];
+    for (let partition = 0; partition < SHARDS; partition++) {
+      const producer: IdempotentLoad = new IdempotentLoad(this.#history, `${name}-${partition}`, {
+        ...common,
+        partition,
+        port: router === undefined ? this.#inTurn('kafka') : () => router.kafkaPort(partition, producer),
+        pauseMs: () => this.#pauseMs('kafka'),
+      });
+      loads.push(producer);
+    }
+    if (router !== undefined) {
+      this.#router = router;
+      this.#meter.watch(
+        loads.flatMap((load) => {
+          const sent = () => this.#history.sentEnd(load.name);
+          return [
+            { kind: 'writes', sent, done: () => this.#history.acknowledgedEnd(load.name) },
+            { kind: 'deliveries', sent, done: () => subscriber.countOf(load.name) },
+          ];
         }),
       );
-    const { signal } = new AbortController();
-    this.#topics.set(engine, {
-      name,
-      engine,
-      loads,
-      subscriber,
-      running: Promise.all(loads.map((load) => load.run(signal))),
+    }
+    const running = Promise.all(loads.map((load) => load.run(stop.signal)));
+    this.#topics.set(engine, { name, engine, loads, subscriber, running, abort });
+  }
+
+  has(engine: string): boolean {
+    return this.#topics.has(engine);
+  }
+
+  /** How often a partition of the journal topic has changed its owner. */
+  get ownerChanges(): number {
+    return this.#router?.ownerChanges ?? 0;
+  }
+
+  /** The longest outages of the journal topic since the last call. */
+  takeOutages(): Outages {
+    return this.#meter.take();
+  }
+
+  /** @returns a function that lists the writers that have had nothing new acknowledged since this call */
+  waitingWriters(scope: Scope): () => Load[] {
+    const writers = this.#inScope(scope).flatMap(({ loads }) =>
+      loads.map((load) => ({ load, isServed: this.#history.progress(load.name) })),
+    );
+    return () => writers.filter(({ isServed }) => !isServed()).map(({ load }) => load);
+  }
+
+  /** Waits until each writer has something new acknowledged. */
+  async served(scope: Scope = 'all'): Promise<void> {
+    const waiting = this.waitingWriters(scope);
+    await until(`${scope} topics to be served`, () => {
+      const described = waiting().map(({ name, errors }) => `${name} ${JSON.stringify([...errors])}`);
+      return described.length === 0 || described.join(', ');
     });
   }
 
-  /** Until each client has something new acknowledged. `replicated`: those of topics that outlive a node. */
-  async served(which: 'all' | 'replicated' = 'all'): Promise<void> {
-    const clients = [...this.#topics.values()]
-      .filter(({ engine }) => which === 'all' || engine !== 'local')
-      .flatMap(({ loads }) => loads.map((load) => ({ load, isServed: this.#history.progress(load.name) })));
-    await until(`${which} topics to be served`, () => {
-      const waiting = clients.filter(({ isServed }) => !isServed());
-      return (
-        waiting.length === 0 || waiting.map(({ load }) => `${load.name} ${JSON.stringify([...load.errors])}`).join(', ')
-      );
-    });
+  /** Waits until the subscribers have everything that is acknowledged by now. */
+  async delivered(scope: Scope): Promise<void> {
+    await Promise.all(this.#inScope(scope).map((topic) => this.#delivered(topic)));
   }
 
   /** All that is acknowledged by now can be read, and no client has had an error that it would hand to its application. */
   async check(): Promise<void> {
     const outstanding = this.#history.outstanding();
-    for (const topic of this.#topics.values()) {
-      const { name, loads } = topic;
-      await this.#delivered(topic);
+    await this.delivered('all');
+    for (const { name, loads } of this.#topics.values()) {
       await inTime(`a read of ${name}`, this.#reader.catchUp(this.#where, name, SHARDS));
       await inTime(`a read of ${name}`, this.#reader.lookBack(this.#where, name, SHARDS, this.#random));
       for (const load of loads)
@@ -104,13 +160,10 @@ export class Workload {
   /** The shards of the topic go to these nodes in turn. */
   async moveTo(engine: string, ...ids: number[]): Promise<void> {
     const topic = this.#topics.get(engine)?.name;
-    for (let shard = 0; topic !== undefined && shard < SHARDS; shard++) {
-      const to = ids[shard % ids.length] ?? 1;
-      await until(`${topic}/${shard} to be at node ${to}`, async () => {
-        if ((await this.#where(topic, shard)) === this.#nodes.portsOf(to).kafka) return true;
-        return await this.#nodes.admin(to, 'POST', 'cluster/move', { topic, shard, to });
-      });
-    }
+    if (topic === undefined) return;
+    await Promise.all(
+      Array.from({ length: SHARDS }, (_, shard) => this.#nodes.move(topic, shard, ids[shard % ids.length] ?? 1)),
+    );
   }
 
   /** From the first offset on. */
@@ -123,21 +176,55 @@ export class Workload {
   async withoutLocal(losingDisk: () => Promise<void>): Promise<void> {
     const topic = this.#topics.get('local');
     if (topic === undefined) return losingDisk();
-    await this.#finish([topic]);
-    await this.#nodes.admin(await this.#nodes.leader(), 'DELETE', `topics/${topic.name}`);
+    await this.#delete(topic);
     await losingDisk();
     await this.add('local');
   }
 
-  /** Clients send little meanwhile. */
+  /** Each topic that has reached its maximum size is read from the start, deleted and replaced. */
+  async replaceLargeTopics(): Promise<void> {
+    for (const topic of [...this.#topics.values()]) {
+      const records = topic.loads.reduce((sum, { name }) => sum + this.#history.acknowledgedEnd(name), 0);
+      if (records < MAX_TOPIC_RECORDS) continue;
+      await this.#delete(topic);
+      await this.add(topic.engine);
+    }
+  }
+
+  /** Outages are not measured meanwhile, nor until all writers are served again. */
+  async unmeasured(meanwhile: () => Promise<void>): Promise<void> {
+    await this.#meter.suspended(async () => {
+      await meanwhile();
+      await this.served();
+    });
+  }
+
+  /** Clients send little meanwhile. Their long pauses are not counted as outages. */
   async trickling(meanwhile: () => Promise<void>): Promise<void> {
-    this.#isTrickling = true;
-    await meanwhile();
-    this.#isTrickling = false;
+    await this.unmeasured(async () => {
+      this.#isTrickling = true;
+      await meanwhile();
+      this.#isTrickling = false;
+    });
   }
 
   async finish(): Promise<void> {
     await this.#finish([...this.#topics.values()]);
+  }
+
+  /** Stops all clients without checking anything. */
+  abort(): void {
+    for (const topic of this.#topics.values()) topic.abort();
+    this.#meter.close();
+  }
+
+  #inScope(scope: Scope): LoadedTopic[] {
+    return [...this.#topics.values()].filter(({ engine }) => scope === 'all' || engine !== 'local');
+  }
+
+  async #delete(topic: LoadedTopic): Promise<void> {
+    await this.#finish([topic]);
+    await this.#nodes.admin(await this.#nodes.leader(), 'DELETE', `topics/${topic.name}`);
   }
 
   async #delivered({ name, loads, subscriber }: LoadedTopic): Promise<void> {
@@ -155,19 +242,19 @@ export class Workload {
     for (const load of topics.flatMap(({ loads }) => loads)) load.stop();
     await inTime('the last acknowledgements', Promise.all(topics.map(({ running }) => running)));
     await this.check();
-    for (const { engine, subscriber } of topics) {
-      subscriber.stop();
+    for (const { engine, abort } of topics) {
+      abort();
       await this.readAgain(engine);
       this.#topics.delete(engine);
     }
   }
 
-  /** It tries the nodes in turn. */
-  #client(protocol: 'kafka' | 'mqtt'): { port(): number; pauseMs(): number } {
+  #pauseMs(protocol: 'kafka' | 'mqtt'): number {
+    return this.#isTrickling ? TRICKLE_MS : PAUSE_MS[protocol];
+  }
+
+  #inTurn(protocol: 'kafka' | 'mqtt'): () => number {
     let turn = this.#count;
-    return {
-      pauseMs: () => (this.#isTrickling ? TRICKLE_MS : PAUSE_MS[protocol]),
-      port: () => this.#nodes.portsOf(this.#nodes.ids[turn++ % this.#nodes.ids.length] ?? 1)[protocol],
-    };
+    return () => this.#nodes.portsOf(this.#nodes.ids[turn++ % this.#nodes.ids.length] ?? 1)[protocol];
   }
 }

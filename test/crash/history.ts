@@ -127,6 +127,11 @@ export class History {
     return () => states.length > next;
   }
 
+  /** One past the writer's last sent sequence. */
+  sentEnd(name: string): number {
+    return this.#writer(name).shards.length;
+  }
+
   /** One past the writer's last acknowledged sequence. */
   acknowledgedEnd(name: string): number {
     return this.#writer(name).states.length;

@@ -64,6 +64,11 @@ export class IdempotentLoad implements Load {
     this.#wire?.goDeaf();
   }
 
+  /** Closes the current connection. Unacknowledged batches are sent again on the next one. */
+  reconnect(): void {
+    this.#wire?.close();
+  }
+
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted && !(this.#stopping && this.#inFlight.length === 0)) {
       const wire = await KafkaWire.open(this.#to.port(), this.#to.patienceMs).catch(() => undefined);

@@ -1,12 +1,15 @@
+import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import type { ClusterJson } from '../../server/src/admin/cluster-routes.ts';
 import { freePorts } from './free-port.ts';
 import { KafkaWire } from './kafka-wire.ts';
-import { type Ports, ServerProcess } from './server-process.ts';
+import { BIN, type Ports, ServerProcess } from './server-process.ts';
 import { inTime, until } from './wait.ts';
 
 const ANSWER_MS = 20_000;
+const COMMAND_TIMEOUT_MS = 120_000;
 
 export interface ClusterOptions {
   readonly folder: string;
@@ -30,14 +33,16 @@ export interface NodePorts extends Ports {
   readonly cluster: number;
 }
 
-/** Three real servers that are one cluster, on this machine. */
+/** A cluster of real servers on this machine. It starts with three. */
 export class ClusterNodes {
   ids: readonly number[] = [];
   readonly #options: ClusterOptions;
   readonly #token: string;
   readonly #running = new Map<number, ServerProcess>();
   readonly #ports = new Map<number, NodePorts>();
+  readonly #bins = new Map<number, string>();
   #turn = 0;
+  #isClosed = false;
 
   constructor(options: ClusterOptions) {
     this.#options = options;
@@ -46,16 +51,49 @@ export class ClusterNodes {
 
   async begin(): Promise<void> {
     await writeFile(this.#token, 'a secret of three nodes');
-    await this.start(await this.#add(), ['--cluster', 'init', '--token-file', this.#token]);
-    await this.#join([await this.#add(), await this.#add()], 1);
+    await this.start(await this.#add(), this.initFlags());
+    await this.grow(2);
+  }
+
+  /** Joins new nodes, and waits until as many nodes vote as the cluster's size allows. */
+  async grow(count: number): Promise<void> {
+    const [seed = 0] = this.ids;
+    const added: number[] = [];
+    while (added.length < count) added.push(await this.#add());
+    await Promise.all(added.map((id) => this.start(id, this.joinFlags(seed))));
+    const voters = this.ids.length >= 5 ? 5 : 3;
+    await until(
+      `${voters} voters`,
+      async () => (await this.meta(seed))?.members.filter(({ isVoter }) => isVoter).length === voters,
+    );
+  }
+
+  initFlags(): string[] {
+    return ['--cluster', 'init', '--token-file', this.#token];
+  }
+
+  joinFlags(seed: number): string[] {
+    return ['--join', `127.0.0.1:${this.portsOf(seed).meta}`, '--token-file', this.#token];
+  }
+
+  /** The node runs this server from its next start on. */
+  install(id: number, bin: string): void {
+    this.#bins.set(id, bin);
+  }
+
+  /** The node uses new ports from its next start on. */
+  async assignPorts(id: number): Promise<void> {
+    const [kafka, mqtt, amqp, admin, rocketmq, remoting, meta, cluster] = await freePorts(8);
+    this.#ports.set(id, { kafka, mqtt, amqp, admin, rocketmq, remoting, meta, cluster });
   }
 
   async start(id: number, flags: readonly string[] = []): Promise<void> {
-    const { folder, sets, bin, gidOf, amqp = false, rocketmq = false } = this.#options;
+    if (this.#isClosed) throw new Error('the cluster is closed');
+    const { folder, sets, gidOf, amqp = false, rocketmq = false } = this.#options;
     const ports = this.portsOf(id);
     const server = new ServerProcess({
       ...{ flags, ports, amqp, rocketmq, data: this.dataOf(id), gid: gidOf?.(id), logFile: join(folder, `${id}.log`) },
-      ...(bin !== undefined && { bin }),
+      bin: this.#binOf(id),
       sets: [`node.id=${id}`, `meta.port=${ports.meta}`, `cluster.port=${ports.cluster}`, ...sets],
     });
     // also one that does not start is to be ended
@@ -71,14 +109,24 @@ export class ClusterNodes {
 
   /** As the manual says: a node that is dead is given up, and a new one joins. */
   async replace(id: number): Promise<void> {
-    this.ids = this.others(id);
+    await this.remove(id);
+    await this.grow(1);
+  }
+
+  /** Removes a node that no longer runs, without accepting data loss. */
+  async remove(id: number): Promise<void> {
+    this.forget(id);
     const [asked = 0] = this.ids;
     // refused until the others have noticed
     await until(`node ${id} to be removed`, async () => {
       await this.admin(asked, 'POST', `cluster/nodes/${id}/remove`, { machineIsOff: true });
       return true;
     });
-    await this.#join([await this.#add()], asked);
+  }
+
+  /** The node is no longer one of {@link ids}. */
+  forget(id: number): void {
+    this.ids = this.others(id);
   }
 
   node(id: number): ServerProcess {
@@ -121,8 +169,23 @@ export class ClusterNodes {
     return text;
   }
 
+  /** Runs the node's own command line against its Admin HTTP. @returns standard output */
+  async command(id: number, ...words: string[]): Promise<string> {
+    const admin = ['--admin', `http://127.0.0.1:${this.portsOf(id).admin}`];
+    const options = { timeout: COMMAND_TIMEOUT_MS, killSignal: 'SIGKILL' } as const;
+    return (await promisify(execFile)(this.#binOf(id), [...words, ...admin], options)).stdout;
+  }
+
   async status(id: number): Promise<ClusterJson> {
     return JSON.parse(await this.admin(id, 'GET', 'cluster'));
+  }
+
+  /** Waits until each node sees all nodes as up. */
+  async allUp(): Promise<void> {
+    for (const id of this.ids)
+      await until(`node ${id} to see all nodes up`, async () =>
+        (await this.status(id)).nodes.every((node) => node.state === 'up' || !this.ids.includes(node.id)),
+      );
   }
 
   /** What a node knows of the members of Meta. */
@@ -159,13 +222,31 @@ export class ClusterNodes {
     return found;
   }
 
+  /** Waits until the node serves the shard. */
+  async move(topic: string, shard: number, to: number): Promise<void> {
+    await until(`${topic}/${shard} to be at node ${to}`, async () => {
+      if ((await this.portOf(topic, shard)) === this.portsOf(to).kafka) return true;
+      return await this.admin(to, 'POST', 'cluster/move', { topic, shard, to });
+    });
+  }
+
   async kill(): Promise<void> {
     await Promise.all([...this.#running.values()].map((server) => server.kill()));
+  }
+
+  /** Kills all nodes and refuses further starts, which a failed test may still attempt. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.kill();
   }
 
   /** The last words of each. */
   get log(): string {
     return [...this.#running].map(([id, server]) => `-- node ${id}\n${server.log}`).join('\n');
+  }
+
+  #binOf(id: number): string {
+    return this.#bins.get(id) ?? this.#options.bin ?? BIN;
   }
 
   #any(): number {
@@ -175,16 +256,9 @@ export class ClusterNodes {
   /** @returns its id */
   async #add(): Promise<number> {
     const id = this.#ports.size + 1;
-    const [kafka, mqtt, amqp, admin, rocketmq, remoting, meta, cluster] = await freePorts(8);
-    this.#ports.set(id, { kafka, mqtt, amqp, admin, rocketmq, remoting, meta, cluster });
+    await this.assignPorts(id);
     await this.#options.prepare?.(this.diskOf(id));
     this.ids = [...this.ids, id];
     return id;
-  }
-
-  async #join(ids: readonly number[], at: number): Promise<void> {
-    const flags = ['--join', `127.0.0.1:${this.portsOf(at).meta}`, '--token-file', this.#token];
-    await Promise.all(ids.map((id) => this.start(id, flags)));
-    await until('three votes', async () => (await this.meta(at))?.members.filter((m) => m.isVoter).length === 3);
   }
 }

@@ -6,7 +6,7 @@ import { createInterface } from 'node:readline';
 import { TLS, TLS_PORTS } from './dial.ts';
 import { stopProcess } from './stop-process.ts';
 
-const BIN = join(import.meta.dirname, '../../bin/robust-server');
+export const BIN: string = join(import.meta.dirname, '../../bin/robust-server');
 const START_TIMEOUT_MS = 60_000;
 const STDERR_LINES = 40;
 

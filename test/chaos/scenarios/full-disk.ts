@@ -1,20 +1,23 @@
 import { until } from '../../support/wait.ts';
-import { othersServe, type Scenarios, type Stage } from '../scenario.ts';
+import { othersKeepServing, RECOVERY_LIMIT_MS, type Scenarios, type Stage } from '../scenario.ts';
 
 export const FULL_DISKS: Scenarios = {
   'full-disk': {
     what: 'the disk of a node is full, then has room again; nobody restarts it',
     needs: 'disks',
+    maxOutageMs: RECOVERY_LIMIT_MS,
     run: (stage) => fill(stage, stage.victim),
   },
   'full-disk-leader': {
     what: 'the same for the leader of Meta',
     needs: 'disks',
+    maxOutageMs: RECOVERY_LIMIT_MS,
     run: async (stage) => fill(stage, await stage.nodes.leader()),
   },
   'full-disk-nearly': {
     what: 'a node has no room for records, but enough for Meta: it does not look dead',
     needs: 'disks',
+    maxOutageMs: RECOVERY_LIMIT_MS,
     run: (stage) => fill(stage, stage.victim, 48 * 2 ** 20),
   },
 };
@@ -26,6 +29,6 @@ function fill(stage: Stage, id: number, leftBytes = 0): Promise<void> {
       const said = await nodes.admin(id, 'GET', '/readyz').catch(String);
       return said.includes('DISK_FULL') || said;
     });
-    await othersServe(stage);
+    await othersKeepServing(stage);
   });
 }

@@ -1,11 +1,17 @@
 import type { Scenarios } from '../scenario.ts';
+import { BAD_DISKS } from './bad-disk.ts';
 import { DAMAGES } from './damage.ts';
+import { DATA_PORT_CUTS } from './data-port.ts';
 import { FULL_DISKS } from './full-disk.ts';
+import { INSTABILITIES } from './instability.ts';
+import { ISOLATIONS } from './isolation.ts';
 import { KILLS } from './kill.ts';
+import { MEMBERSHIP_CHANGES } from './membership.ts';
 import { PARTITIONS } from './partition.ts';
 import { PAUSES } from './pause.ts';
 import { POWER_CUTS } from './power-cut.ts';
 import { RESTARTS } from './restart.ts';
+import { RESTORES } from './restore.ts';
 import { WIPES } from './wipe.ts';
 
 /** `nats-N`: after what Jepsen reported of NATS 2.12.1 as nats-io/nats-server#N. */
@@ -13,9 +19,15 @@ export const SCENARIOS: Scenarios = {
   ...KILLS,
   ...PAUSES,
   ...PARTITIONS,
+  ...ISOLATIONS,
+  ...DATA_PORT_CUTS,
   ...FULL_DISKS,
+  ...BAD_DISKS,
+  ...INSTABILITIES,
   ...POWER_CUTS,
   ...DAMAGES,
   ...WIPES,
+  ...RESTORES,
   ...RESTARTS,
+  ...MEMBERSHIP_CHANGES,
 };

@@ -1,18 +1,18 @@
 import { until } from '../../support/wait.ts';
 import { type Scenarios, type Stage, upTo } from '../scenario.ts';
 
+const MAX_STOP_MS = 30_000;
+
 export const RESTARTS: Scenarios = {
   'rolling-restart': {
     what: 'each node in turn is drained, stopped and started, as the manual says',
     async run(stage) {
       const { nodes, workload } = stage;
       for (const id of nodes.ids) {
-        await drain(stage, id);
-        await until(
-          `node ${id} to be empty`,
-          async () => !(await nodes.status(id)).nodes.find((one) => one.id === id)?.leaving,
-        );
+        // --force accepts that the topic on the nodes' own disks is unavailable meanwhile
+        await nodes.command(id, 'cluster', 'drain', `${id}`, ...(workload.has('local') ? ['--force'] : []));
         await restart(stage, id);
+        await nodes.allUp();
         await workload.served();
       }
     },
@@ -31,7 +31,17 @@ export const RESTARTS: Scenarios = {
     async run({ nodes, victim, random }) {
       await Promise.all(nodes.others(victim).map((id) => nodes.node(id).kill()));
       await upTo(random, 8000);
-      await nodes.stop(victim);
+      await stopInTime(nodes, victim);
+      await Promise.all(nodes.ids.map((id) => nodes.start(id)));
+    },
+  },
+  shutdown: {
+    what: 'SIGTERM of all nodes, one after the other and then all at once; each must exit within 30 s',
+    async run({ nodes, workload }) {
+      for (const id of nodes.ids) await stopInTime(nodes, id);
+      await Promise.all(nodes.ids.map((id) => nodes.start(id)));
+      await workload.served();
+      await Promise.all(nodes.ids.map((id) => stopInTime(nodes, id)));
       await Promise.all(nodes.ids.map((id) => nodes.start(id)));
     },
   },
@@ -42,6 +52,14 @@ function drain({ nodes }: Stage, id: number): Promise<void> {
   return until(`node ${id} to be drained`, () =>
     nodes.admin(id, 'POST', `cluster/nodes/${id}/drain`, { force: true }).then(() => true),
   );
+}
+
+async function stopInTime(nodes: Stage['nodes'], id: number): Promise<void> {
+  const began = performance.now();
+  await nodes.stop(id);
+  const tookMs = Math.round(performance.now() - began);
+  console.log(`  node ${id} exited ${tookMs} ms after SIGTERM`);
+  if (tookMs > MAX_STOP_MS) throw new Error(`node ${id} took ${tookMs} ms to exit`);
 }
 
 async function restart({ nodes }: Stage, id: number): Promise<void> {

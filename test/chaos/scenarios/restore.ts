@@ -1,0 +1,79 @@
+import assert from 'node:assert/strict';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { until } from '../../support/wait.ts';
+import { copyDirectory } from '../copy-directory.ts';
+import { othersServe, type Scenarios, type Stage } from '../scenario.ts';
+import { allCopies, JOURNAL } from './wipe.ts';
+
+/** Long enough for two nodes to elect a leader and take over the third node's shards, if they wrongly would. */
+const WITHOUT_WITNESS_MS = 8000;
+
+export const RESTORES: Scenarios = {
+  'restored-node': {
+    what: 'a node is restored from an older backup, and starts with a node that was away; they must wait for the third',
+    run: (stage) =>
+      restore(stage, '', async () => {
+        const waiting = stage.workload.waitingWriters('replicated');
+        const writers = waiting().length;
+        await sleep(WITHOUT_WITNESS_MS);
+        assert.equal(waiting().length, writers, 'writes were acknowledged without the only up-to-date node');
+      }),
+  },
+  'restored-journal': {
+    what: "the same with only the journal's directory restored",
+    // Meta is intact, so topics on other engines may be served. The history shows whether the journal has lost anything.
+    run: (stage) => restore(stage, JOURNAL, () => sleep(WITHOUT_WITNESS_MS)),
+  },
+  'three-copies': {
+    what: 'all nodes are killed, and start together from copies of their data directories',
+    async run(stage) {
+      const { nodes, workload } = stage;
+      await nodes.kill();
+      for (const id of nodes.ids) {
+        await copyDirectory(nodes.dataOf(id), backupOf(stage, id));
+        await restoreBackup(stage, id, nodes.dataOf(id));
+      }
+      await Promise.all(nodes.ids.map((id) => nodes.start(id)));
+      await workload.readAgain('journal');
+    },
+  },
+};
+
+/** @param directory relative to the victim's data directory */
+function restore(stage: Stage, directory: string, withoutWitness: () => Promise<void>): Promise<void> {
+  const { nodes, workload, victim } = stage;
+  const [away = 0, witness = 0] = nodes.others(victim);
+  const path = join(nodes.dataOf(victim), directory);
+  const startWitnessLast = async (): Promise<void> => {
+    for (const id of [victim, away])
+      await until(`the Admin HTTP of node ${id}`, () => nodes.admin(id, 'GET', '/status.json').then(() => true));
+    await withoutWitness();
+    await nodes.start(witness);
+  };
+  return workload.withoutLocal(async () => {
+    await allCopies(stage);
+    await nodes.node(away).kill();
+    await othersServe(stage);
+    await nodes.node(victim).pause();
+    await copyDirectory(path, backupOf(stage, victim));
+    nodes.node(victim).resume();
+    // after the restore, only the witness has what is acknowledged now
+    await othersServe(stage);
+    await nodes.kill();
+    await restoreBackup(stage, victim, path);
+    await Promise.all([nodes.start(victim), nodes.start(away), startWitnessLast()]);
+    await workload.served();
+    await workload.readAgain('journal');
+  });
+}
+
+async function restoreBackup(stage: Stage, id: number, path: string): Promise<void> {
+  await copyDirectory(backupOf(stage, id), path);
+  await rm(backupOf(stage, id), { recursive: true });
+}
+
+function backupOf({ nodes }: Stage, id: number): string {
+  return `${nodes.diskOf(id)}-backup`;
+}
