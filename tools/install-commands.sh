@@ -9,6 +9,7 @@ for name in "$@"; do
   missing+=("$name")
   case $name in
     etcd) packages+=(etcd-server) ;;
+    ip) packages+=(iproute2) ;;
     mosquitto_pub | mosquitto_sub) packages+=(mosquitto-clients) ;;
     xz) packages+=(xz-utils) ;;
     *) packages+=("$name") ;;
