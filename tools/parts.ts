@@ -34,6 +34,16 @@ export const SUITES: Readonly<Record<string, Part>> = {
     needs: ['chaos'],
     run: 'node test/chaos/run.ts',
   },
+  'three-hosts': {
+    what: 'docs/cluster.md works as typed on three hosts; as root',
+    needs: ['commands kcat mosquitto_pub openssl ip'],
+    run: 'node test/three-hosts/run.ts',
+  },
+  upgrade: {
+    what: 'a rolling upgrade under load loses nothing, nor does a rollback halfway',
+    needs: ['release 015ad3f6'],
+    run: 'node test/upgrade/run.ts',
+  },
   'crash-delayed': {
     what: 'delayed messages on three nodes come once, through kills and pauses',
     run: 'node test/crash/delayed-cluster.ts',

@@ -35,6 +35,7 @@ export const CI: readonly Step[] = [
   { suite: 'released', minutes: 8 },
   { suite: 'crash', flags: ['--rounds', '10', '--seconds', '40', '--alter'], minutes: 8 },
   { suite: 'paho-go', minutes: 8 },
+  { suite: 'three-hosts', minutes: 8 },
   { suite: 's3-archive', maySkip: true, minutes: 8 },
 ];
 
@@ -57,6 +58,8 @@ export const ALL: readonly Step[] = [
   { suite: 'amqp-fuzz', minutes: 15 },
   { suite: 'sim', flags: ['--seeds', '40'], minutes: 15 },
   { suite: 'crash-cluster', minutes: 10 },
+  { suite: 'upgrade', minutes: 15 },
+  { suite: 'three-hosts', minutes: 8 },
   { suite: 'crash-amqp', minutes: 10 },
   { suite: 'crash-delayed', minutes: 10 },
   { suite: 'crash-rocketmq', minutes: 10 },

@@ -21,6 +21,9 @@ jobs:
     timeout-minutes: 300
     steps:
       - uses: actions/checkout@v4
+        with:
+          # the suite `upgrade` takes an earlier release from the history
+          fetch-depth: 0
       # the oldest Node that the README allows; npm ci installs the one that the tests run on
       - uses: actions/setup-node@v4
         with:

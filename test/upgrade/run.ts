@@ -1,0 +1,67 @@
+/** Three nodes of an earlier release are upgraded one at a time under the chaos load, as docs/cluster.md describes. Nothing acknowledged may be lost. */
+import { existsSync } from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { homedir, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { LoadedCluster } from '../chaos/loaded-cluster.ts';
+import { UNAVAILABLE } from '../chaos/namespaces.ts';
+import { describeOutages } from '../chaos/results.ts';
+import { seed } from '../support/seeds.ts';
+import { BIN } from '../support/server-process.ts';
+
+const RELEASE = '015ad3f6';
+/** Where tools/install-release.sh puts it. */
+const INSTALLED = join(process.env.ROBUST_CACHE ?? join(homedir(), '.cache/robustmq'), 'releases', RELEASE);
+const BINS = { old: join(INSTALLED, 'bin/robust-server'), new: BIN };
+
+type Step = readonly [node: number, version: keyof typeof BINS];
+
+const upgrade = (...ids: number[]): Step[] => ids.map((id) => [id, 'new']);
+const rollBack = (...ids: number[]): Step[] => ids.map((id) => [id, 'old']);
+const CASES: Readonly<Record<string, readonly Step[]>> = {
+  'a rolling upgrade': upgrade(1, 2, 3),
+  'a rollback after two nodes, then the whole upgrade': [...upgrade(3, 2), ...rollBack(2, 3), ...upgrade(2, 3, 1)],
+};
+
+if (!existsSync(join(INSTALLED, '.installed'))) {
+  console.log(
+    `Commit ${RELEASE} is not installed. Run \`npm test -- upgrade\`; in a shallow clone, \`git fetch --unshallow\` first.`,
+  );
+  process.exit(UNAVAILABLE);
+}
+let failed = 0;
+for (const [name, steps] of Object.entries(CASES)) {
+  const folder = await mkdtemp(join(tmpdir(), 'robust-upgrade-'));
+  const cluster = new LoadedCluster(seed, { folder, sets: [], bin: BINS.old });
+  console.log(name);
+  try {
+    await cluster.start(['journal', 'local']);
+    for (const step of steps) await restartWith(cluster, step);
+    await cluster.finish();
+    await cluster.close();
+    console.log(`  all ${cluster.history.counts.acknowledged} acknowledged records are there`);
+    await rm(folder, { recursive: true });
+  } catch (error) {
+    failed++;
+    await cluster.close();
+    console.error(`Last log lines:\n${cluster.nodes.log}\nData and logs are kept in ${folder}\n`, error);
+  }
+}
+console.log(`${Object.keys(CASES).length - failed} passed, ${failed} failed`);
+process.exit(failed === 0 ? 0 : 1);
+
+async function restartWith(cluster: LoadedCluster, [id, version]: Step): Promise<void> {
+  const { nodes, workload } = cluster;
+  // so that both versions own shards, and hand them to each other
+  await cluster.spreadShards();
+  workload.takeOutages();
+  // --force: the topic on the nodes' own disks is unavailable meanwhile
+  await nodes.command(id, 'cluster', 'drain', `${id}`, '--force');
+  await nodes.stop(id);
+  await workload.served('replicated');
+  nodes.install(id, BINS[version]);
+  await nodes.start(id);
+  await nodes.allUp();
+  await cluster.check();
+  console.log(`  node ${id} runs the ${version} version; ${describeOutages(workload.takeOutages())}`);
+}
