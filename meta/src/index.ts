@@ -10,4 +10,5 @@ export {
   type RaftMetaOptions,
   type Recovery,
   recoverRaftMember,
+  refuseFormerCluster,
 } from './raft.ts';

@@ -2,6 +2,7 @@ import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { hasRole, type Random } from '@robustmq/core';
 import type { LevelMeta } from './level-meta.ts';
+import type { FormerClusterOptions } from './raft/former-cluster.ts';
 import type { Beginning, MetaMember, RaftMetaOptions } from './raft/open.ts';
 import type { Recovery } from './raft/recover.ts';
 
@@ -21,12 +22,20 @@ export async function isRaftMember(dir: string): Promise<boolean> {
 
 /**
  * Meta over the members of a cluster, of which this node is one if it has the role meta. Raft and gRPC are loaded by the first call. Resolves once there is a leader.
- * @throws NOT_A_MEMBER, ROLES_INVALID, JOIN_REFUSED, MEMBER_REMOVED, TOKEN_INVALID, DATA_FOREIGN, NODE_ID_CHANGED, PORT_IN_USE, CORRUPT, ...
+ * @throws NOT_A_MEMBER, ROLES_INVALID, JOIN_REFUSED, CLUSTER_EXISTS, MEMBER_REMOVED, TOKEN_INVALID, DATA_FOREIGN, NODE_ID_CHANGED, PORT_IN_USE, CORRUPT, ...
  */
 export async function openRaftMeta(options: RaftMetaOptions): Promise<LevelMeta & { readonly member: MetaMember }> {
   if (!hasRole(options, 'meta')) return (await import('./grpc/open-client.ts')).openClient(options);
   const { openMember } = await import('./raft/open.ts');
   return openMember(options);
+}
+
+/**
+ * For a node with an empty data directory that is about to run alone: listens briefly for members that still call its address.
+ * @throws CLUSTER_EXISTS, PORT_IN_USE, BIND_FAILED
+ */
+export async function refuseFormerCluster(options: FormerClusterOptions): Promise<void> {
+  return (await import('./raft/former-cluster.ts')).refuseFormerCluster(options);
 }
 
 /**

@@ -40,6 +40,7 @@ export interface LinkOptions {
   readonly logger: Logger;
   /** A connection that worked has ended. */
   readonly cut?: () => void;
+  readonly maxRedialMs?: number;
 }
 
 export interface CallSettings {
@@ -302,7 +303,7 @@ export class Link {
     this.#credit?.end(new StorageError('NODE_DOWN', why.message));
     this.#credit = undefined;
     this.#restUntil = clock.monotonic() + this.#restMs * (0.5 + random.next() / 2);
-    this.#restMs = Math.min(2 * this.#restMs, MAX_REST_MS);
+    this.#restMs = Math.min(2 * this.#restMs, this.#options.maxRedialMs ?? MAX_REST_MS);
     if (this.#trouble === undefined && !this.#isClosed)
       logger.warn({ node: to, why: why.message }, 'another node cannot be reached');
     this.#trouble = why;

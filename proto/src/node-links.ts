@@ -39,6 +39,10 @@ export interface NodeLinksOptions {
   readonly logger: Logger;
   /** A connection to this node has ended: the first sign that its process has. */
   lost?(node: number): void;
+  /** Another node has connected and named itself, and the node that it wants, if any. Nothing of it is verified yet. */
+  called?(caller: { readonly cluster: string; readonly node: number; readonly to?: number }): void;
+  /** The longest pause before a node that cannot be reached is dialed again; 2 s by default. */
+  readonly maxRedialMs?: number;
 }
 
 export interface LinkCallOptions extends CallOptions {
@@ -69,6 +73,7 @@ export class NodeLinks implements Nodes {
     const welcome = (socket: Socket): void => {
       new Welcome(socket, `${socket.remoteAddress}:${socket.remotePort}`, {
         ...{ self, clock, random, services: this.#services },
+        called: (hello) => this.#options.called?.(hello),
         refused: (peer, why) => this.#refused(peer, why),
       });
     };
@@ -134,7 +139,14 @@ export class NodeLinks implements Nodes {
 
   /** Asks whoever is at an address, for who does not know the nodes yet. */
   async callAt(address: Address, service: string, request: Body, options: CallOptions = {}): Promise<Uint8Array> {
-    const link = new Link({ ...this.#options, to: undefined, address: () => address, tls: () => this.#tls });
+    // the caller gets the error, and may be trying many addresses
+    const link = new Link({
+      ...this.#options,
+      logger: silentLogger,
+      to: undefined,
+      address: () => address,
+      tls: () => this.#tls,
+    });
     try {
       return await link.call(service, request, options);
     } finally {

@@ -27,6 +27,8 @@ export interface WelcomeOptions {
   readonly services: Services;
   readonly clock: Clock;
   readonly random: Random;
+  /** Told of each first hello, before it is checked. */
+  readonly called?: (hello: Hello) => void;
   /** Told of who is not let in. */
   readonly refused: (peer: string, why: Error) => void;
 }
@@ -78,6 +80,7 @@ export class Welcome {
       else this.#refuse(NO_SECRET);
       return;
     }
+    this.#options.called?.(hello);
     const wrong = objection(self, hello);
     if (wrong !== undefined) {
       this.#refuse(wrong);

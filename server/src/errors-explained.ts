@@ -103,10 +103,15 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
     means: '`meta.use` is `raft`, and the data directory belongs to no member of a cluster yet.',
     todo: 'Start the node once with `--cluster init` to found a cluster, or with `--join HOST:PORT --token-file FILE` to join one.',
   },
+  CLUSTER_EXISTS: {
+    means:
+      'The node has no metadata and would start a new cluster, but it belongs to an existing one: members call its address, or one answers at an address in `meta.seeds`.',
+    todo: 'Remove its old id with `cluster remove ID --machine-is-off` on a running node, then start it with `cluster join` and an empty data directory. To start a new cluster instead, first stop all nodes of the old one.',
+  },
   JOIN_REFUSED: {
     means:
-      'The node cannot join the cluster: no member answers at the address, the token is that of another cluster, or its `node.id` is taken.',
-    todo: 'The message says which. The address is `meta.host` and `meta.port` of any member; each has the token in its data directory, in `raft/TOKEN`.',
+      'The node cannot join the cluster: what answers at the address is not a member or has other TLS settings, the token is that of another cluster, or its `node.id` is taken.',
+    todo: 'The message says which. The address is `meta.host` and `meta.port` of any member; each has the token in its data directory, in `raft/TOKEN`. A node that has lost its disk cannot have its id back: run `cluster remove ID --machine-is-off`, and join without `node.id`.',
   },
   TOKEN_INVALID: {
     means: 'The file that `--token-file` names cannot be read, or what is in it is too short for a secret.',

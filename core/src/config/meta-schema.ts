@@ -8,6 +8,7 @@ export interface MetaValues {
   readonly host: string;
   readonly port: number;
   readonly advertised?: string;
+  readonly seeds?: readonly string[];
   readonly endpoints: readonly string[];
   readonly prefix: string;
   readonly user?: string;
@@ -47,6 +48,13 @@ export const META_SCHEMA: JsonSchema = {
       format: 'host-port',
       pattern: '^(\\[.+\\]|[^:]+):[0-9]+$',
       description: 'Of a member: host:port where the others reach it, if not by host and port',
+    },
+    seeds: {
+      type: 'array',
+      maxItems: 16,
+      items: { type: 'string', format: 'host-port', pattern: '^(\\[.+\\]|[^:]+):[0-9]+$', description: 'host:port' },
+      description:
+        'Addresses of members, tried when the stored ones do not answer. A node with an empty disk does not found a cluster while one of them answers',
     },
     endpoints: {
       type: 'array',

@@ -11,14 +11,17 @@ export const RETRY_MS = 50;
 export class Failover {
   /** `host:port` of the members. */
   addresses: readonly string[];
+  /** From the configuration: tried after `addresses`, which may all be out of date. */
+  readonly #seeds: readonly string[];
   #options: ChannelOptions;
   #channel: Channel;
   /** By address: why it was left. */
   readonly #troubles = new Map<string, string>();
   #end: RobustError | undefined;
 
-  constructor(addresses: readonly string[], options: ChannelOptions) {
+  constructor(addresses: readonly string[], options: ChannelOptions, seeds: readonly string[] = []) {
     this.addresses = addresses;
+    this.#seeds = seeds;
     this.#options = options;
     // nodes spread over the members
     this.#channel = new Channel(addresses[options.node % addresses.length] ?? '', options);
@@ -63,10 +66,10 @@ export class Failover {
   }
 
   unavailable(): StorageError {
-    const each = this.addresses.map((address) => `${address} (${this.#troubles.get(address) ?? 'no answer yet'})`);
+    const each = this.#candidates.map((address) => `${address} (${this.#troubles.get(address) ?? 'no answer yet'})`);
     return new StorageError('META_UNAVAILABLE', `no member of Meta serves this node: ${each.join(', ')}`, {
       outcome: 'unknown',
-      hint: 'More than half of the nodes with the role meta must run, with the token and the cluster.tls authority of this one. If their addresses or token have changed, start it with --join and --token-file',
+      hint: 'More than half of the nodes with the role meta must run, with the token and the cluster.tls authority of this one. If their addresses have changed, list the new ones in meta.seeds. If their token has, start this node with --join and --token-file',
     });
   }
 
@@ -76,11 +79,16 @@ export class Failover {
     this.#channel.close();
   }
 
+  get #candidates(): string[] {
+    return [...new Set([...this.addresses, ...this.#seeds])];
+  }
+
   #leave(why: string): void {
     const { address } = this.#channel;
     this.#troubles.set(address, why);
     this.#channel.close();
-    const next = this.addresses[(this.addresses.indexOf(address) + 1) % this.addresses.length];
+    const candidates = this.#candidates;
+    const next = candidates[(candidates.indexOf(address) + 1) % candidates.length];
     this.#channel = new Channel(next ?? address, this.#options);
   }
 }

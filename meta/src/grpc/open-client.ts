@@ -1,6 +1,6 @@
 import { isBeating, NODE_ROLES, RobustError, sleep, systemClock, systemRandom } from '@robustmq/core';
 import type { LevelMeta } from '../level-meta.ts';
-import { joinWith, parseAddress, refuseOtherId, untilReady } from '../raft/begin.ts';
+import { joinWith, parseAddress, refuseOtherId, seedsOf, untilReady } from '../raft/begin.ts';
 import { removeMember } from '../raft/join.ts';
 import { type ClientIdentity, MemberDirectory, readToken } from '../raft/member-directory.ts';
 import { MEMBERS, memberCodec } from '../raft/member-rows.ts';
@@ -20,8 +20,7 @@ export async function openClient(options: RaftMetaOptions): Promise<LevelMeta & 
   if (given !== undefined) parseAddress(given.at);
   const stored = await directory.token();
   const token = given === undefined ? stored : await readToken(given.tokenFile).catch(() => stored); // it may be gone by now
-  const seeds = new Set([...addresses, ...(given === undefined ? [] : [given.at])]);
-  const members = new Failover([...seeds], { token, node: id, tls, clock, random });
+  const members = new Failover(addresses, { token, node: id, tls, clock, random }, seedsOf(options));
   const session = `${id}-${random.uuid()}`;
   let isOwnCluster = false;
   let saving = Promise.resolve();

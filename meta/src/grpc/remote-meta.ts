@@ -69,7 +69,7 @@ export class RemoteMeta implements Meta {
   async status(): Promise<MemberStatus> {
     const { members } = this.#options;
     if (this.#status !== undefined && this.#silentMs >= POLL_PATIENCE_MS.first)
-      return withKnownLag({ ...this.#status, role: 'follower', leader: 0, silentMs: this.#silentMs });
+      return withKnownLag({ ...this.#status, role: 'follower', leader: 0, votersUp: 0, silentMs: this.#silentMs });
     return withKnownLag(await members.call('Members', {}));
   }
 

@@ -5,6 +5,8 @@ import { type Admission, admitted, JOIN, type JoinAnswer, type JoinRequest, othe
 import { nameOfCluster } from './member-directory.ts';
 
 const TIMEOUT_MS = 15_000;
+const NOT_UP =
+  /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UNREACH|ETIMEDOUT|resolution failed|no answer in|not answered in|no hello came/;
 
 export interface Asking extends Pick<NodeLinksOptions, 'clock' | 'random' | 'tls'> {
   /** Of a member, and as it was written. */
@@ -13,16 +15,30 @@ export interface Asking extends Pick<NodeLinksOptions, 'clock' | 'random' | 'tls
   readonly token: string;
   /** Where a new member will listen: one that cannot is not let in. */
   readonly listen: Address | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** No member has answered, which may change. */
+export class NoAnswer extends RobustError {
+  /** Something accepted the connection, and did not speak as a member does. */
+  readonly wasDropped: boolean;
+
+  constructor(where: string, details: { readonly hint: string; readonly cause: Error }, wasDropped: boolean) {
+    super('JOIN_REFUSED', `no member answers at ${where}: ${details.cause.message}`, details);
+    this.wasDropped = wasDropped;
+  }
 }
 
 /** By gRPC, or by frames where the member is too old for that. @throws JOIN_REFUSED, MEMBER_REMOVED, ROLES_INVALID, PORT_IN_USE, BIND_FAILED */
 export async function askToJoin(request: JoinRequest, asking: Asking): Promise<Admission> {
-  const { at, where, token, listen, ...world } = asking;
+  const { at, where, token, listen, signal, ...world } = asking;
   const { id: node = 0, roles = NODE_ROLES } = request;
   const self = { cluster: nameOfCluster(token), node, session: world.random.uuid(), secret: token };
   // what goes wrong is in the error
   const links = new NodeLinks({ ...world, self, logger: silentLogger, address: () => undefined });
   const channel = new Channel(where, { ...world, token, node });
+  const interrupt = (): void => channel.close();
+  signal?.addEventListener('abort', interrupt);
   try {
     if (listen !== undefined) await links.listen({ ...listen, setting: 'meta' });
     try {
@@ -32,11 +48,15 @@ export async function askToJoin(request: JoinRequest, asking: Asking): Promise<A
       // such a member would take a node for one with all roles
       if (!isUnanswered(error) || isSplit(request)) throw error;
     }
-    const bytes = await links.callAt(at, JOIN, Buffer.from(JSON.stringify(request)), { timeoutMs: TIMEOUT_MS });
+    const bytes = await links.callAt(at, JOIN, Buffer.from(JSON.stringify(request)), {
+      timeoutMs: TIMEOUT_MS,
+      ...(signal && { signal }),
+    });
     return admitted(JSON.parse(Buffer.from(bytes).toString()) as JoinAnswer); // `MemberHost` wrote it
   } catch (error) {
     throw explained(error, request, asking);
   } finally {
+    signal?.removeEventListener('abort', interrupt);
     channel.close();
     await links.close();
   }
@@ -51,7 +71,8 @@ function explained(cause: unknown, request: JoinRequest, { where, tls }: Asking)
   if (!isUnanswered(cause)) return cause;
   if (/is of cluster/.test(cause.message)) return otherToken(`at ${where}`);
   const hints = ['Name meta.host and meta.port of a node that runs and has the role meta'];
-  if (!/ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UNREACH|resolution failed/.test(cause.message)) {
+  const wasDropped = cause.code !== 'NOT_SUPPORTED' && !NOT_UP.test(cause.message);
+  if (wasDropped) {
     hints.push(
       tls === undefined
         ? 'If it has cluster.tls, this node needs that, too'
@@ -59,8 +80,5 @@ function explained(cause: unknown, request: JoinRequest, { where, tls }: Asking)
     );
     if (isSplit(request)) hints.push('If its release knows no roles, upgrade it');
   }
-  return new RobustError('JOIN_REFUSED', `no member answers at ${where}: ${cause.message}`, {
-    hint: hints.join('. '),
-    cause,
-  });
+  return new NoAnswer(where, { hint: hints.join('. '), cause }, wasDropped);
 }

@@ -4,19 +4,23 @@ import { isDeepStrictEqual } from 'node:util';
 import type { MessagePort } from 'node:worker_threads';
 import {
   type Clock,
+  type DirectoryMarker,
   describeError,
   isStorageError,
   type Logger,
   messageWithHint,
   type Random,
+  type RestoreCheck,
   RobustError,
   StorageError,
   type Timer,
 } from '@robustmq/core';
 import { type Address, NodeLinks } from '@robustmq/proto';
 import { ChangeFeed } from '../grpc/change-feed.ts';
+import { Channel } from '../grpc/channel.ts';
 import { metaHandlers } from '../grpc/handlers.ts';
 import { GrpcServer } from '../grpc/server.ts';
+import { AddressBook } from './address-book.ts';
 import { checkRows, isDamageOf, replaceRows } from './damaged-rows.ts';
 import { forkedLog, isForkedLog } from './forked-log.ts';
 import { JOIN, type JoinAnswer, type JoinRequest, removed } from './join.ts';
@@ -25,6 +29,7 @@ import { type Identity, type MemberDirectory, nameOfCluster } from './member-dir
 import type { MemberLog } from './member-log.ts';
 import { addressOf } from './member-rows.ts';
 import { isOlderLog, lastingFailure, olderLog } from './older-log.ts';
+import { askForReport, fromJson, GREET, greet, REPORT, toJson, WHO } from './peer-calls.ts';
 import { MemberService } from './service.ts';
 
 const LOOK_MS = 500;
@@ -39,13 +44,14 @@ const ROWS_MS = 600_000;
 const ANNOUNCE_MS = 2000;
 /** For the node at the former address to say that it runs. */
 const TWIN_MS = 5000;
+/** A node with an empty disk listens only briefly for its former cluster before it founds a new one. */
+const REDIAL_MS = 250;
 
 const RAFT = 'meta.raft';
 const PROPOSE = 'meta.propose';
 const COPY = 'meta.copy';
 const ROWS = 'meta.rows';
 const REMOVED = 'meta.removed';
-const WHO = 'meta.who';
 const TRANSFER = 'meta.transfer';
 
 export interface HostOptions {
@@ -55,6 +61,9 @@ export interface HostOptions {
   /** `host:port` where they reach it. */
   readonly address: string;
   readonly tls?: SecureContextOptions | undefined;
+  /** Where to look for other members that are not at their stored addresses. */
+  readonly seeds?: readonly string[] | undefined;
+  readonly restoreCheck?: RestoreCheck | undefined;
   readonly session: string;
   readonly port: MessagePort;
   readonly clock: Clock;
@@ -67,6 +76,10 @@ export class MemberHost {
   readonly #identity: Identity;
   readonly #service: MemberService;
   readonly #links: NodeLinks;
+  readonly #addresses: AddressBook;
+  readonly #token: string;
+  #tls: SecureContextOptions | undefined;
+  #marker: DirectoryMarker | undefined;
   readonly #feed: ChangeFeed;
   readonly #grpc: GrpcServer;
   #member: Member | undefined;
@@ -87,21 +100,32 @@ export class MemberHost {
   #isClosed = false;
 
   private constructor(options: HostOptions, identity: Identity, token: string) {
-    const { session, port, tls, clock, random, logger } = options;
+    const { address, seeds = [], session, port, tls, clock, random, logger } = options;
     this.#options = options;
     this.#identity = identity;
+    this.#token = token;
+    this.#tls = tls;
+    this.#addresses = new AddressBook({
+      id: identity.id,
+      address,
+      seeds,
+      clock,
+      stored: (id) => this.#member?.addressOf(id) ?? this.#peers[id] ?? identity.seeds[id],
+      greet: (at, greeting) => greet(this.#links, at, greeting),
+    });
     this.#service = new MemberService(port, () => this.#member);
     const self = { cluster: nameOfCluster(token), node: identity.id, session, secret: token };
     this.#feed = new ChangeFeed(clock);
     const handlers = metaHandlers({
-      member: () => this.#there(),
+      member: () => this.#serving(),
       admit: (request) => this.#service.ask(request),
       feed: this.#feed,
       clock,
     });
     this.#grpc = new GrpcServer(self, handlers, random);
     this.#links = new NodeLinks({
-      address: (id) => addressOf(this.#member?.addressOf(id) ?? this.#peers[id] ?? identity.seeds[id]),
+      address: (id) => addressOf(this.#addresses.addressOf(id)),
+      maxRedialMs: REDIAL_MS,
       lost: (id) => this.#member?.hungUp(id),
       self,
       http2: (socket) => this.#grpc.accept(socket),
@@ -123,6 +147,12 @@ export class MemberHost {
       return [];
     });
     this.#links.serve(WHO, async () => Buffer.from(`${identity.id}`));
+    this.#links.serve(GREET, async (greeting) => toJson(this.#addresses.answer(fromJson(greeting))));
+    this.#links.serve(REPORT, async (_, from) => {
+      // a restored copy sends no Raft messages, which would get it this answer
+      if (this.#there().isOut(from)) this.#links.send(from, REMOVED, []);
+      return toJson(this.#there().report());
+    });
     this.#links.serve(TRANSFER, async (to) => {
       await this.#there().resign(JSON.parse(Buffer.from(to).toString())[0]);
       return [];
@@ -136,7 +166,7 @@ export class MemberHost {
 
   /** @throws CORRUPT, DIRECTORY_LOCKED, FORMAT_TOO_NEW, PORT_IN_USE, BIND_FAILED, ... */
   static async open(options: HostOptions): Promise<MemberHost> {
-    const { directory, listen } = options;
+    const { directory, listen, restoreCheck = 'copies', clock } = options;
     const identity = await directory.identity();
     if (identity.hasOlderLog === true) throw olderLog();
     if (identity.hasForkedLog === true) throw forkedLog();
@@ -145,6 +175,7 @@ export class MemberHost {
       await host.#links.listen({ ...listen, setting: 'meta' });
       await host.#refuseTwin();
       host.#peers = await directory.lastPeers();
+      host.#marker = await directory.openMarker(restoreCheck, clock);
       await checkRows(directory.rows)
         .then(() => host.#open())
         .catch((error: unknown) => {
@@ -176,6 +207,7 @@ export class MemberHost {
   }
 
   useTls(tls: SecureContextOptions): void {
+    if (this.#tls !== undefined) this.#tls = tls;
     this.#links.useTls(tls);
   }
 
@@ -189,6 +221,7 @@ export class MemberHost {
     await this.#opening?.catch(() => {}); // told before
     await this.#member?.resign();
     await this.#member?.close();
+    await this.#marker?.close();
     this.#grpc.close();
     await this.#links.close();
   }
@@ -201,10 +234,12 @@ export class MemberHost {
       const member = await Member.open({
         ...{ id: this.#identity.id, session, log, clock, random, logger },
         directory: directory.rows,
+        marker: this.#marker,
         peers: {
           send: (to, kind, bytes) => this.#links.send(to, kind === 'raft' ? RAFT : PROPOSE, bytes),
           copy: (to, part) => this.#links.call(to, COPY, part, { bulk: true, timeoutMs: COPY_MS }),
           transfer: (leader, to) => this.#links.call(leader, TRANSFER, Buffer.from(JSON.stringify([to]))),
+          report: (to) => askForReport(this.#links, to, () => this.#channelTo(to)),
         },
         committed: (commits) => {
           this.#feed.committed(commits);
@@ -224,6 +259,12 @@ export class MemberHost {
       log.close();
       throw error;
     }
+  }
+
+  #channelTo(id: number): Channel {
+    const { clock, random } = this.#options;
+    const options = { token: this.#token, node: this.#identity.id, tls: this.#tls, clock, random };
+    return new Channel(this.#addresses.addressOf(id) ?? '', options);
   }
 
   async #fetchRows(log: MemberLog): Promise<void> {
@@ -279,7 +320,9 @@ export class MemberHost {
   }
 
   #retryIn(delayMs: number): void {
-    if (this.#isClosed || (!this.#hasDamagedRows && isStorageError(this.#failure, 'CORRUPT', 'FORMAT_TOO_NEW'))) return;
+    const isFinal =
+      lastingFailure(this.#failure) !== undefined || isStorageError(this.#failure, 'CORRUPT', 'FORMAT_TOO_NEW');
+    if (this.#isClosed || (!this.#hasDamagedRows && isFinal)) return;
     this.#options.clock.timer(delayMs, () => {
       if (this.#isClosed) return;
       this.#opening = (this.#opening ?? Promise.resolve())
@@ -294,6 +337,12 @@ export class MemberHost {
   #there(): Member {
     if (this.#member !== undefined) return this.#member;
     throw new StorageError('META_UNAVAILABLE', 'this member of Meta is not open', { outcome: 'none' });
+  }
+
+  /** For nodes without the role meta, which move on to another member when this one refuses. */
+  #serving(): Member {
+    if (!this.#there().isStalled) return this.#there();
+    throw new StorageError('META_UNAVAILABLE', 'the disk of this member of Meta hangs', { outcome: 'unknown' });
   }
 
   #take(from: number, kind: 'raft' | 'propose', bytes: Uint8Array): void {
@@ -311,7 +360,16 @@ export class MemberHost {
     this.#noting ??= this.#notePeers().finally(() => {
       this.#noting = undefined;
     });
+    this.#search();
     void this.#announce();
+  }
+
+  #search(): void {
+    if (this.#marker === undefined || this.#isRemoved) return; // not checked for a twin yet, or not wanted any more
+    const others = [...new Set([...this.#others().map(({ id }) => id), ...Object.keys(this.#peers).map(Number)])];
+    const hasLeader = (this.#member?.status().leader ?? 0) !== 0;
+    if (!hasLeader || others.some((id) => this.#links.troubleWith(id) !== undefined))
+      this.#addresses.search(others, hasLeader);
   }
 
   #others(): MemberStatus['members'] {
@@ -374,8 +432,15 @@ export class MemberHost {
     if (this.#isRemoved) return messageWithHint(removed(this.#identity.id));
     if (this.#member === undefined) return this.#failure === undefined ? 'opening' : describeError(this.#failure);
     const { silentMs } = this.#member.status();
+    if (this.#member.isStalled)
+      return 'the disk has not completed a write of the metadata for seconds: check the disk and its mount';
     if (silentMs < SILENT_MS) return '';
-    const others = this.#others().map(({ id, address }) => `${id} at ${address} (${this.#troubleWith(id)})`);
-    return `there is no leader among the members of the cluster: are most of them reached? The others are ${others.join(', ')}. Start more than half of them, all with one cluster.tls authority; if they are lost for good, see \`robust-server cluster recover --help\``;
+    const describe = (id: number): string =>
+      `${id} at ${this.#addresses.addressOf(id) ?? 'an unknown address'} (${this.#troubleWith(id)})`;
+    const { waitingFor } = this.#member;
+    if (waitingFor !== undefined)
+      return `the metadata of this node may be restored from a backup, so it does not vote until it has compared logs and caught up. It is waiting for ${waitingFor.map((id) => `node ${describe(id)}`).join(', ') || 'the other members'}. Start them. If they are lost for good, start this node once with \`--set node.restoreCheck=off\`: what was acknowledged after the backup may then be lost`;
+    const others = this.#others().map(({ id }) => describe(id));
+    return `there is no leader among the members of the cluster: are most of them reached? The others are ${others.join(', ')}. Start more than half of them, all with one cluster.tls authority; if their addresses have changed, list the new ones in meta.seeds; if they are lost for good, see \`robust-server cluster recover --help\``;
   }
 }

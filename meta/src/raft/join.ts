@@ -130,11 +130,22 @@ export function removed(id: number): ToldError {
   };
 }
 
+/** @param id of the node that this machine was, if it is known */
+export function clusterExists(evidence: string, id?: number): RobustError {
+  return new RobustError('CLUSTER_EXISTS', `this node must not start a second cluster: ${evidence}`, {
+    hint: `If this node has lost its disk: ${replacement(id)}. To start a new cluster instead, first stop all nodes of the old one`,
+  });
+}
+
+function replacement(id: number | undefined): string {
+  return `run \`robust-server cluster remove ${id ?? 'ID'} --machine-is-off\` on a running node, then start this one with \`robust-server cluster join HOST:PORT --token-file FILE\`, an empty data directory and no node.id. It gets a new id`;
+}
+
 function taken(id: number, address: string): ToldError {
   return {
     code: 'JOIN_REFUSED',
     message: `the cluster has a node ${id} already${address === '' ? '' : `, at ${address}`}`,
-    hint: 'Leave out node.id, and the cluster chooses one that is free',
+    hint: `If this machine was node ${id} and has lost its disk: ${replacement(id)}. If it is an additional node, leave out node.id or choose an unused one`,
   };
 }
 

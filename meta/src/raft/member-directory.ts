@@ -6,6 +6,7 @@
  *     raft/TOKEN    by which members know each other, and new ones are let in
  *     raft/ADDRESS  where the others reached it last
  *     raft/PEERS    where it reached the others last, for when its rows cannot say
+ *     raft/MARKER   tells the directory from a copy of it
  *     raft/log/     the Raft log
  *     raft/rows/    the database; of a node that was alone it was `meta/` before
  *
@@ -16,7 +17,15 @@
 import { createHash } from 'node:crypto';
 import { open, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { nodeFileSystem, type Random, RobustError } from '@robustmq/core';
+import {
+  type Clock,
+  type DirectoryMarker,
+  nodeFileSystem,
+  openDirectoryMarker,
+  type Random,
+  type RestoreCheck,
+  RobustError,
+} from '@robustmq/core';
 import { corrupt } from '../level-errors.ts';
 import { RowsDirectory } from './copy.ts';
 import { RaftLog } from './log/raft-log.ts';
@@ -119,6 +128,10 @@ export class MemberDirectory {
     return readToken(this.tokenFile);
   }
 
+  openMarker(check: RestoreCheck, clock: Clock): Promise<DirectoryMarker> {
+    return openDirectoryMarker(this.#dir, { check, clock });
+  }
+
   openLog(): Promise<RaftLog> {
     return RaftLog.open({ dir: join(this.#dir, 'log'), fs: nodeFileSystem });
   }
@@ -163,9 +176,14 @@ export class MemberDirectory {
     await this.#finish(rows);
   }
 
+  /** The node has run alone before. */
+  async hasOwnData(): Promise<boolean> {
+    return (await readdir(this.#alone)).length > 0;
+  }
+
   /** @throws DATA_FOREIGN: the node has metadata of its own */
   async refuseOwnData(): Promise<void> {
-    if ((await readdir(this.#alone)).length === 0) return;
+    if (!(await this.hasOwnData())) return;
     throw new RobustError('DATA_FOREIGN', `${dirname(this.#alone)} holds a node with metadata of its own`, {
       hint: 'Only a node with an empty data directory can join. Name a new one, or let the others join this node',
     });
@@ -203,6 +221,10 @@ export async function readToken(file: string): Promise<string> {
 /** What members call their cluster when they greet each other: who does not have the token cannot know it. */
 export function nameOfCluster(token: string): string {
   return `meta-${createHash('sha256').update(`robustmq meta ${token}`).digest('hex').slice(0, 32)}`;
+}
+
+export function isNameOfCluster(name: string): boolean {
+  return /^meta-[0-9a-f]{32}$/.test(name);
 }
 
 async function placeRows(path: string, place: Place): Promise<void> {

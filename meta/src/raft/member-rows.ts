@@ -35,12 +35,14 @@ const MAX_VOTERS = 5;
 
 /**
  * The next change of Raft's members, one at a time. A new member has no vote before it has the log; and since two voters survive no more failures than
- * one, the second one is let in when the third is ready, too.
+ * one, the second one is let in when the third is ready, too. For the same reason, one of four voters becomes a learner again.
+ * @param spare the voter to demote, if one has to be
  */
 export function nextChange(
   rows: ReadonlyMap<number, MemberRow>,
   { voters, learners }: Members,
   hasCaughtUp: (id: number) => boolean,
+  spare?: number,
 ): MemberChange | undefined {
   const known = new Set([...voters, ...learners]);
   for (const id of known)
@@ -49,6 +51,7 @@ export function nextChange(
   const ready = learners.filter(hasCaughtUp);
   const [first] = ready;
   const isOdd = voters.length % 2 === 1;
+  if (first === undefined && !isOdd && voters.length > 2 && spare !== undefined) return ['learner', spare];
   if (first === undefined || voters.length >= MAX_VOTERS || (isOdd && ready.length < 2)) return undefined;
   return ['add', first];
 }

@@ -4,6 +4,7 @@
  */
 import {
   type Clock,
+  type DirectoryMarker,
   type Logger,
   type Meta,
   type MetaEntry,
@@ -28,13 +29,18 @@ import { corrupt } from '../level-errors.ts';
 import { ByteReader, ByteWriter } from './bytes.ts';
 import { type RowsDirectory, sendCopy } from './copy.ts';
 import { isDamageOf } from './damaged-rows.ts';
+import { DiskWatch } from './disk-watch.ts';
 import { encodeEntry, type ToldCommit } from './entries.ts';
 import { contradicts, forkedLog } from './forked-log.ts';
+import { clusterExists } from './join.ts';
 import { agree, framesOf, type MemberLog } from './member-log.ts';
 import { MemberRows, nextChange } from './member-rows.ts';
 import { OfferedCopies } from './offered-copies.ts';
 import { explainOlderLog } from './older-log.ts';
+import { type LogEnd, PeerReports, type Report } from './peer-reports.ts';
 import { Proposals, unanswered } from './proposals.ts';
+import { type Comparison, Quarantine } from './quarantine.ts';
+import { decodeMessage, enterTerm, isVoteRequest } from './raft-message.ts';
 import { Reads } from './reads.ts';
 import { Replica } from './replica.ts';
 
@@ -48,6 +54,11 @@ const CAUGHT_UP = 1000;
 const RESEND_MS = 2000;
 /** Ticks until who was not elected tries again, and by chance as many more: two who asked at once must not do so for ever. */
 const RETRY_TICKS = 3;
+const REPORT_MS = 1000;
+/** Between two attempts to hand over leadership because of the disk. */
+const HANDOVER_MS = 5000;
+/** An even number of voters is normal for a moment, while two learners are promoted one after the other. */
+const DEMOTE_MS = 3000;
 
 /** The other members, as this one sees them. */
 export interface Peers {
@@ -57,6 +68,8 @@ export interface Peers {
   copy(to: number, part: Uint8Array): Promise<unknown>;
   /** Asks the leader for `transfer`. */
   transfer(leader: number, to: number | undefined): Promise<unknown>;
+  /** Asks for `report`. It must settle within seconds. */
+  report(to: number): Promise<Report>;
 }
 
 export interface MemberOptions {
@@ -66,6 +79,8 @@ export interface MemberOptions {
   readonly directory: RowsDirectory;
   readonly log: MemberLog;
   readonly peers: Peers;
+  /** Tells whether log and rows were restored from a backup. */
+  readonly marker?: Pick<DirectoryMarker, 'isCopy' | 'trust'> | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -81,6 +96,10 @@ export interface MemberStatus extends Omit<Status, 'progress'> {
   readonly id: number;
   /** How long there has been no leader. */
   readonly silentMs: number;
+  /** Voters that have answered in the last seconds, the reporting member included. */
+  readonly votersUp?: number;
+  /** Entries that are known to be committed, and that this member has not applied. Absent on a node without the role meta. */
+  readonly lagEntries?: number;
   readonly members: readonly {
     readonly id: number;
     readonly address: string | undefined;
@@ -112,6 +131,12 @@ export class Member {
   /** Members to whom a message was lost. */
   readonly #lost = new Set<number>();
   #askedChange = { members: undefined as Members | undefined, at: 0 };
+  #changedAt: number;
+  readonly #reports: PeerReports;
+  readonly #disk: DiskWatch;
+  #handoverAt = Number.NEGATIVE_INFINITY;
+  #quarantine: Quarantine | undefined;
+  #isChangingTerm = false;
   #resigned: (() => void) | undefined;
   /** Ticks until this candidate tries again. */
   #retryIn = 0;
@@ -132,6 +157,10 @@ export class Member {
     this.#proposals = new Proposals(session, { clock, hasBegun: [...replica.sessions()].includes(session) });
     this.#reads = new Reads(`${session}/${random.uuid()}`, clock, index);
     this.#copies = new OfferedCopies(clock);
+    this.#reports = new PeerReports((to) => options.peers.report(to), clock);
+    this.#disk = new DiskWatch(clock);
+    if (options.marker?.isCopy === true) this.#quarantine = new Quarantine(id, this.#reports.latest);
+    this.#changedAt = clock.monotonic();
     this.#members = members;
     this.#lastChange = 0;
     this.#committed = index;
@@ -156,7 +185,7 @@ export class Member {
 
   /** @throws as `Replica.open`; CORRUPT: the log lacks what the rows have */
   static async open(options: MemberOptions): Promise<Member> {
-    const { directory, log, id } = options;
+    const { directory, log } = options;
     let member: Member | undefined;
     const replica = await Replica.open(directory.path, {
       written: () => {
@@ -171,9 +200,9 @@ export class Member {
       agree(log, replica.place, directory.path);
       member = new Member(options, replica);
       await member.#rows.read(replica);
-      const { voters } = replica.place.members;
+      if (member.#quarantine !== undefined) member.#announceCopy();
       // nobody else can lead
-      if (voters.length === 1 && voters[0] === id) member.#core.campaign();
+      if (member.#isSoleVoter && member.#quarantine === undefined) member.#core.campaign();
       member.#wake();
       return member;
     } catch (error) {
@@ -185,6 +214,16 @@ export class Member {
   /** Of what this member's rows have now. */
   get revision(): number {
     return this.#replica.revision;
+  }
+
+  /** Its database has stopped storing committed entries. */
+  get isStalled(): boolean {
+    return this.#disk.isStalled;
+  }
+
+  /** The members that a restored copy is waiting for. `undefined`: this member is trusted. */
+  get waitingFor(): readonly number[] | undefined {
+    return this.#quarantine?.waitingFor(this.report());
   }
 
   // ---- the client
@@ -252,6 +291,19 @@ export class Member {
     await sendCopy(await this.#replica.nextCopy(), new Uint8Array(), (part) => this.#options.peers.copy(to, part));
   }
 
+  report(): Report {
+    return {
+      term: this.#status.term,
+      commit: this.#committed,
+      members: this.#members,
+      isLeader: this.#status.role === 'leader',
+      logEnd: this.#logEnd,
+      isCopy: this.#quarantine !== undefined,
+      syncMs: this.#disk.syncMs,
+      isStalled: this.#disk.isStalled,
+    };
+  }
+
   /** The connection to another member has ended. */
   hungUp(id: number): void {
     this.#hungUp.add(id);
@@ -271,9 +323,12 @@ export class Member {
   status(): MemberStatus {
     const { progress, ...status } = this.#status;
     const { voters, learners } = this.#members;
+    const commit = Math.max(status.commit, ...voters.map((id) => this.#reports.fresh(id)?.commit ?? 0));
     return {
       id: this.#options.id,
       ...status,
+      votersUp: voters.filter((id) => this.#isUp(id)).length,
+      lagEntries: Math.max(0, commit - this.#replica.index),
       silentMs: this.#options.clock.monotonic() - this.#heardAt,
       members: [...voters, ...learners]
         .sort((a, b) => a - b)
@@ -338,8 +393,15 @@ export class Member {
       // A leader that hung up has had its time. If it lives, its next heartbeat undoes this, and pre-vote keeps it in office
       const ticks = this.#hungUp.has(this.#status.leader) ? ELECTION_TICKS : 1;
       this.#hungUp.clear();
-      for (let tick = 0; tick < ticks; tick++) this.#core.tick();
-      this.#tryAgain();
+      // a sole voter would elect itself without a message that the quarantine could hold back
+      const isHeld = this.#quarantine !== undefined && (this.#quarantine.isComparing || this.#isSoleVoter);
+      if (!isHeld) {
+        for (let tick = 0; tick < ticks; tick++) this.#core.tick();
+        this.#tryAgain();
+      }
+      if (this.#quarantine?.isComparing === true) this.#compare(this.#quarantine);
+      else this.#reports.poll(this.#others, REPORT_MS);
+      this.#watchDisk();
       this.#proposals.look(this.#leader);
       this.#reads.look();
       this.#copies.look();
@@ -354,6 +416,24 @@ export class Member {
       this.#retryIn = RETRY_TICKS + this.#options.random.next() * RETRY_TICKS;
       this.#core.campaign();
     }
+  }
+
+  get #isSoleVoter(): boolean {
+    const { voters } = this.#members;
+    return voters.length === 1 && voters[0] === this.#options.id;
+  }
+
+  get #others(): number[] {
+    return this.#members.voters.filter((id) => id !== this.#options.id);
+  }
+
+  #isUp(id: number): boolean {
+    return id === this.#options.id || this.#reports.fresh(id) !== undefined;
+  }
+
+  get #logEnd(): LogEnd {
+    const index = this.#log.last();
+    return { index, term: Number(this.#log.term(index)) };
   }
 
   get #isIdle(): boolean {
@@ -395,12 +475,25 @@ export class Member {
 
   #step(from: number, message: Uint8Array): void {
     try {
-      if (contradicts(this.#log, message)) this.#fail(forkedLog());
+      const decoded = decodeMessage(message);
+      if (this.#quarantine?.admits(from, decoded) === false || this.#refusesStranger(from)) return;
+      if (contradicts(this.#log, decoded)) this.#fail(forkedLog());
       else this.#core.step(message);
     } catch (error) {
       if (error instanceof CoreFailed) throw explainOlderLog(error);
       this.#options.logger.warn({ err: error, from }, 'another member sent what cannot be read');
     }
+  }
+
+  /** A sole voter has admitted every member itself. Any other sender with the token belongs to a cluster that this node has forgotten. */
+  #refusesStranger(from: number): boolean {
+    const { id } = this.#options;
+    if (!this.#isSoleVoter || this.#quarantine !== undefined) return false;
+    if (this.#members.learners.includes(from) || this.#rows.get(from) !== undefined) return false;
+    // until the whole log is applied, the sender's row may still turn up
+    if (this.#status.role === 'leader' && this.#replica.index === this.#log.last())
+      this.#fail(clusterExists(`node ${from} of another cluster with the same token expects node ${id} here`, id));
+    return true;
   }
 
   get #leader(): string {
@@ -441,7 +534,9 @@ export class Member {
         return;
       }
       this.#noteChanges(todo.entries);
+      const startedAt = this.#options.clock.monotonic();
       this.#log.append(todo.entries, todo.hardState, todo.mustSync);
+      if (todo.mustSync) this.#disk.logSynced(this.#options.clock.monotonic() - startedAt);
       for (const message of todo.messages) if (!message.early) this.#send(message);
       if (todo.committed !== undefined) this.#commit(todo.committed);
       for (const { index, context } of todo.reads) this.#reads.answered(context, index);
@@ -449,6 +544,7 @@ export class Member {
     }
     for (const id of this.#lost) this.#core.unreachable(id);
     this.#lost.clear();
+    if (this.#quarantine?.hasCaughtUp(this.#logEnd) === true) this.#endQuarantine();
     this.#status = this.#core.status();
     const { leader, role } = this.#status;
     if (leader !== 0) this.#heardAt = this.#options.clock.monotonic();
@@ -464,6 +560,7 @@ export class Member {
 
   #send({ to, bytes, isSnapshot }: Message): void {
     const { peers, logger } = this.#options;
+    if (this.#quarantine !== undefined && isVoteRequest(decodeMessage(bytes))) return;
     if (!isSnapshot) {
       if (!peers.send(to, 'raft', bytes)) this.#lost.add(to);
       return;
@@ -499,6 +596,7 @@ export class Member {
       this.#changes.set(index, members);
       this.#members = members;
       this.#lastChange = index;
+      this.#changedAt = this.#options.clock.monotonic();
     }
     this.#committed = last;
     this.#applying ??= this.#apply().finally(() => {
@@ -601,6 +699,70 @@ export class Member {
     this.#proposals.look('');
   }
 
+  // ---- a restored copy
+
+  #announceCopy(): void {
+    const { logger } = this.#options;
+    if (this.#isSoleVoter && this.#members.learners.length === 0) {
+      logger.warn({}, 'the metadata may be restored from a backup, and there is no other member to compare it with');
+      this.#endQuarantine();
+    } else logger.warn({}, 'the metadata may be restored from a backup: comparing it with the other members');
+  }
+
+  #compare(quarantine: Quarantine): void {
+    const own = this.report();
+    this.#reports.poll(quarantine.peers(own), 2 * this.#tickMs);
+    const comparison = this.#isChangingTerm ? undefined : quarantine.compare(own);
+    if (comparison !== undefined) void this.#changeTerm(quarantine, comparison);
+  }
+
+  /** The new term deposes the leader. A handover gets there without an election timeout, so it is tried first. */
+  async #changeTerm(quarantine: Quarantine, comparison: Comparison): Promise<void> {
+    this.#isChangingTerm = true;
+    const reports = [...this.#reports.latest];
+    const [leader, led] = reports.find(([, { isLeader, term }]) => isLeader && term + 1 === comparison.term) ?? [];
+    const successor = led?.members.voters.find(
+      (id) => id !== leader && this.#reports.fresh(id)?.isCopy !== true && this.#reports.latest.has(id),
+    );
+    if (leader !== undefined && successor !== undefined)
+      await this.#options.peers.transfer(leader, successor).catch(() => {}); // then there is an election
+    this.#do(() => {
+      this.#core.step(enterTerm(comparison.term));
+      quarantine.startCatchingUp(comparison);
+    });
+    this.#isChangingTerm = false;
+  }
+
+  #endQuarantine(): void {
+    this.#quarantine = undefined;
+    this.#options.logger.info(this.#logEnd, 'the metadata of this node is trusted again');
+    void this.#options.marker?.trust();
+  }
+
+  // ---- the leader's duties
+
+  /** Every commit waits for the leader's disk, so a leader hands over to a voter with a clearly better one. */
+  #watchDisk(): void {
+    const { clock, logger } = this.#options;
+    this.#disk.check(this.#replica.place.index, this.#committed);
+    if (this.#status.role !== 'leader' || clock.monotonic() - this.#handoverAt < HANDOVER_MS) return;
+    const to = this.#byHealth().find((id) => {
+      const report = this.#reports.fresh(id);
+      return report !== undefined && this.#disk.isWorseThan(report);
+    });
+    if (to === undefined) return;
+    this.#handoverAt = clock.monotonic();
+    const { syncMs, isStalled } = this.#disk;
+    logger.warn({ to, syncMs, isStalled }, 'the disk of this node is slow or hangs: handing over leadership of Meta');
+    void this.resign(to);
+  }
+
+  /** The other voters: those that are up first, then by the length of their logs. */
+  #byHealth(): number[] {
+    const matchOf = (id: number): number => this.#status.progress.find((one) => one.id === id)?.match ?? 0;
+    return this.#others.sort((a, b) => Number(this.#isUp(b)) - Number(this.#isUp(a)) || matchOf(b) - matchOf(a));
+  }
+
   /** The leader makes Raft's members those of the rows, step by step. */
   #changeMembers(): void {
     const { role, progress, commit } = this.#status;
@@ -610,7 +772,8 @@ export class Member {
     if (asked.members === this.#members && now - asked.at < RESEND_MS) return;
     const hasCaughtUp = (id: number): boolean =>
       progress.some((one) => one.id === id && one.isActive && one.match > 0 && one.match + CAUGHT_UP >= commit);
-    const change = nextChange(this.#rows.all, this.#members, hasCaughtUp);
+    const spare = now - this.#changedAt < DEMOTE_MS ? undefined : this.#byHealth().at(-1);
+    const change = nextChange(this.#rows.all, this.#members, hasCaughtUp, spare);
     if (change === undefined) {
       this.#endSessions((_, node) => this.isOut(node));
       return;

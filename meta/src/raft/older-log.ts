@@ -1,4 +1,4 @@
-import { isStorageError, StorageError, type ToldError } from '@robustmq/core';
+import { isStorageError, RobustError, StorageError, type ToldError, toldError } from '@robustmq/core';
 import type { CoreFailed } from '@robustmq/raft-core';
 import { isForkedLog } from './forked-log.ts';
 import { REPLACE } from './log/raft-log.ts';
@@ -22,6 +22,7 @@ export function isOlderLog(failure: unknown): boolean {
 
 /** What to tell the node of a failure that no waiting mends. */
 export function lastingFailure(failure: unknown): ToldError | undefined {
+  if (failure instanceof RobustError && failure.code === 'CLUSTER_EXISTS') return toldError(failure);
   if (!isStorageError(failure, 'CORRUPT') || failure.hint === undefined) return undefined;
   const { code, message, hint } = failure;
   return hint === REPLACE || isForkedLog(failure) ? { code, message, hint } : undefined;

@@ -5,6 +5,7 @@ import {
   type Logger,
   type NodeRole,
   type Random,
+  type RestoreCheck,
   RobustError,
   StorageError,
   systemClock,
@@ -12,8 +13,9 @@ import {
   unpackError,
 } from '@robustmq/core';
 import type { LevelMeta } from '../level-meta.ts';
-import { joinWith, refuseOtherId, untilReady } from './begin.ts';
+import { joinWith, refuseOtherId, seedsOf, untilReady } from './begin.ts';
 import { RaftClient } from './client.ts';
+import { refuseFormerCluster } from './former-cluster.ts';
 import { admit, admitted, removeMember } from './join.ts';
 import type { MemberStatus } from './member.ts';
 import { MemberDirectory, readToken } from './member-directory.ts';
@@ -38,6 +40,10 @@ export interface RaftMetaOptions {
   readonly port: number;
   /** `host:port` where the other members reach this one, if not that. */
   readonly advertised?: string | undefined;
+  /** `host:port` of members, tried when the stored addresses do not answer. */
+  readonly seeds?: readonly string[] | undefined;
+  /** When `dir` is suspected of being restored from a backup; `copies` by default. */
+  readonly restoreCheck?: RestoreCheck | undefined;
   /** Both ends show a certificate; the authorities sign nodes of the cluster and nothing else. */
   readonly tls?: SecureContextOptions | undefined;
   /** Only where somebody has chosen it. */
@@ -92,12 +98,24 @@ export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & 
   const session = `${id}-${random.uuid()}`;
   const { port1, port2 } = new MessageChannel();
   const client = new RaftClient(port1, session, logger);
-  const thread = new MemberThread({ dir, alone, listen: { host, port }, address, tls, session, port: port2 });
+  const thread = new MemberThread({
+    dir,
+    alone,
+    listen: { host, port },
+    address,
+    tls,
+    seeds: seedsOf(options),
+    restoreCheck: options.restoreCheck,
+    session,
+    port: port2,
+  });
   thread.ended = (error) => client.end(error);
   const close = async (): Promise<void> => {
     client.close();
     await thread.stop(clock);
   };
+  const interrupt = (): void => client.end(new StorageError('ABORTED', 'the node is stopping'));
+  options.signal?.addEventListener('abort', interrupt);
   try {
     await thread.opened;
     options.renewable?.((now) => thread.useTls(now));
@@ -108,6 +126,8 @@ export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & 
   } catch (error) {
     await close();
     throw error;
+  } finally {
+    options.signal?.removeEventListener('abort', interrupt);
   }
   return {
     member: {
@@ -143,7 +163,7 @@ async function refuseOther(directory: MemberDirectory, begin: Beginning | undefi
 }
 
 async function begin(directory: MemberDirectory, address: string, options: RaftMetaOptions): Promise<void> {
-  const { begin: how, nodeId, random = systemRandom, logger } = options;
+  const { begin: how, nodeId, clock = systemClock, random = systemRandom, logger } = options;
   if ((await directory.client()) !== undefined)
     throw new RobustError('ROLES_INVALID', 'this node has joined without the role meta, and roles has it now', {
       hint: 'Take meta out of roles. To add a member of Meta, let a node join with an empty data directory',
@@ -154,6 +174,7 @@ async function begin(directory: MemberDirectory, address: string, options: RaftM
     });
   if (how.kind === 'init') {
     const token = how.tokenFile === undefined ? `${random.uuid()}${random.uuid()}` : await readToken(how.tokenFile);
+    if (!(await directory.hasOwnData())) await refuseFormerCluster({ ...options, clock, random }, token);
     await directory.found({ id: nodeId ?? 1, disk: await directory.disk(random), seeds: {} }, token);
     logger.info({ tokenFile: directory.tokenFile }, 'this node has founded a cluster: others join with this token');
     return;

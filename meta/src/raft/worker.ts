@@ -6,7 +6,8 @@ import { type HostOptions, MemberHost } from './host.ts';
 import { MemberDirectory } from './member-directory.ts';
 import { type FromMember, packFailure } from './service.ts';
 
-export interface WorkerStart extends Pick<HostOptions, 'listen' | 'address' | 'tls' | 'session' | 'port'> {
+export interface WorkerStart
+  extends Pick<HostOptions, 'listen' | 'address' | 'tls' | 'seeds' | 'restoreCheck' | 'session' | 'port'> {
   readonly dir: string;
   readonly alone: string;
 }

@@ -45,6 +45,10 @@ export class LocalMembers {
         setImmediate(() => this.members.get(to)?.member?.take(id, kind, copy));
         return true;
       },
+      report: async (to) => {
+        if (this.lose(id, to) || this.lose(to, id)) throw new Error('lost');
+        return this.members.get(to).member.report();
+      },
       copy: async (to, part) => {
         if (this.lose(id, to)) throw new Error('lost');
         await this.members.get(to).member.takeCopy(id, Uint8Array.from(part));

@@ -8,9 +8,12 @@ import { realNodes } from './real-nodes.ts';
 
 const { node, open, found } = realNodes();
 
-it('a member whose directory comes from a backup does not start, and says what to do', async () => {
+/** As with a block-level snapshot, nothing shows that the directory was restored. */
+const restoreCheck = 'off';
+
+it('a member whose directory comes from an undetected backup does not start, and says what to do', async () => {
   const { first, one, begin } = await found();
-  const second = await node({ begin });
+  const second = await node({ begin, restoreCheck });
   const backup = `${second.dir}-backup`;
   await (await open(second)).close();
   await cp(second.dir, backup, { recursive: true });
@@ -31,9 +34,9 @@ it('a member whose directory comes from a backup does not start, and says what t
   expect((await open({ ...second, begin: undefined })).member.isRecovered).toBe(true);
 }, 120_000);
 
-it('a member that has what a majority with a backup in it has lost does not start, and can go on alone', async () => {
+it('a member that has what a majority with an undetected backup in it has lost does not start, and can go on alone', async () => {
   const { first, one, begin } = await found();
-  const [second, third] = [await node({ begin }), await node({ begin })];
+  const [second, third] = [await node({ begin }), await node({ begin, restoreCheck })];
   const [two, three] = [await open(second), await open(third)];
   const voters = async () => (await one.member.status()).members.filter(({ isVoter }) => isVoter);
   await expect.poll(voters, { timeout: 60_000 }).toHaveLength(3);

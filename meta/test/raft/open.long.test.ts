@@ -2,7 +2,6 @@ import { cp, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { systemRandom } from '@robustmq/core';
 import { expect, it } from 'vitest';
-import { freePort } from '../../../test/support/free-port.ts';
 import { openLevelMeta, openRaftMeta, recoverRaftMember } from '../../src/index.ts';
 import { put } from '../port-suite.ts';
 import { realNodes, tlsOf } from './real-nodes.ts';
@@ -73,11 +72,12 @@ it('says what to do to who cannot join', async () => {
   );
   expect(await refused({ tokenFile: await token('short') })).toMatch(/^TOKEN_INVALID: .* 5 letters/);
   expect(await refused({ tokenFile: 'nowhere' })).toMatch(/^TOKEN_INVALID: .*cannot be read/);
-  expect(await refused({ at: `127.0.0.1:${await freePort()}` })).toMatch(/^JOIN_REFUSED: no member answers/);
   expect(await refused({ at: 'here' })).toMatch(/^JOIN_REFUSED: "here" is no address/);
   expect(await refused({}, { port: first.port })).toMatch(/^PORT_IN_USE: /);
   expect((await one.member.status()).members).toHaveLength(1);
-  expect(await refused({}, { nodeId: 1 })).toMatch(/^JOIN_REFUSED: the cluster has a node 1 already.*node\.id/);
+  expect(await refused({}, { nodeId: 1 })).toMatch(
+    /^JOIN_REFUSED: the cluster has a node 1 already.*cluster remove 1 --machine-is-off.*node\.id/,
+  );
   const own = await node({ begin: { kind: 'join', at, tokenFile } });
   await (await openLevelMeta({ dir: own.alone })).close();
   await expect(openRaftMeta(own)).rejects.toMatchObject({ code: 'DATA_FOREIGN' });

@@ -3,7 +3,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
-import { afterEach } from 'vitest';
+import { afterEach, expect } from 'vitest';
 import { freePort } from '../../../test/support/free-port.ts';
 import { openRaftMeta } from '../../src/index.ts';
 
@@ -48,7 +48,37 @@ export function realNodes() {
     return { first, one, begin: { kind: 'join', at: first.advertised ?? `127.0.0.1:${first.port}`, tokenFile } };
   }
 
-  return { node, open, token, found };
+  /** Three voters. `nodes` are their options, and `metas` what these have opened. */
+  async function three(options = {}) {
+    const { first, one, begin } = await found(options);
+    const others = [await node({ begin, nodeId: 2, ...options }), await node({ begin, nodeId: 3, ...options })];
+    const metas = [one, ...(await Promise.all(others.map(open)))];
+    for (const meta of metas) await expect.poll(() => votersOf(meta)).toEqual([1, 2, 3]);
+    return { nodes: [first, ...others], metas, begin };
+  }
+
+  /** Starts to open a node that has to wait. `detail` is what /readyz would say, `stop` is its SIGTERM. */
+  function opening(options) {
+    const abort = new AbortController();
+    let waiting: { health(): { detail: string } } | undefined;
+    const opened = open({ ...options, signal: abort.signal, opening: (meta) => (waiting = meta) });
+    const ended = opened.then(
+      () => 'opened',
+      () => 'interrupted',
+    );
+    const stop = () => {
+      abort.abort();
+      return ended;
+    };
+    cleanups.push(stop);
+    return { opened, stop, detail: () => waiting?.health().detail ?? '' };
+  }
+
+  return { node, open, opening, token, found, three };
+}
+
+export async function votersOf(meta) {
+  return (await meta.member.status()).members.filter(({ isVoter }) => isVoter).map(({ id }) => id);
 }
 
 export const TOKEN = 'a secret that somebody chose';

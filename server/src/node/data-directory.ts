@@ -72,6 +72,9 @@ async function refuseForeign(path: string): Promise<void> {
   if (names.includes(FORMAT_FILE)) return;
   const foreign = names.filter((name) => !HARMLESS.has(name));
   if (foreign.length === 0) return;
+  // a journal on a volume of its own has outlived the disk with the rest
+  const leftover = foreign.join() === 'engines' ? await clusterDataIn(path) : undefined;
+  if (leftover !== undefined) throw leftover;
   throw new RobustError(
     'DATA_FOREIGN',
     `${path} is not empty and is no data directory of RobustMQ: it has ${foreign.slice(0, 3).join(', ')}`,
@@ -115,6 +118,25 @@ export async function refuseOtherCluster(path: string, clusterId: string): Promi
     `${path} holds data of the cluster ${text.trim()}, and the metadata is that of ${clusterId}`,
     { hint: 'Check meta in the config, or use an empty data directory' },
   );
+}
+
+/** For a directory without metadata: the error to refuse it with, if it shows that the node was part of a cluster. */
+export async function clusterDataIn(path: string): Promise<RobustError | undefined> {
+  const clusterId = (await readIfThere(join(path, 'CLUSTER')))?.trim() ?? '';
+  if (clusterId === '' && !(await hasFiles(join(path, 'engines', 'journal')))) return undefined;
+  const what = clusterId === '' ? 'the journal of a cluster' : `data of the cluster ${clusterId}`;
+  return new RobustError('DATA_FOREIGN', `${path} holds ${what}, but no metadata`, {
+    hint: 'Mount or restore the rest of the data directory. If it is lost and other nodes remain: run `robust-server cluster remove ID --machine-is-off` on one of them, then start this one with `robust-server cluster join HOST:PORT --token-file FILE`, an empty data directory and no node.id',
+  });
+}
+
+export async function hasFiles(dir: string): Promise<boolean> {
+  try {
+    return (await readdir(dir)).some((name) => name !== 'lost+found');
+  } catch (error) {
+    if (['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) return false;
+    throw error;
+  }
 }
 
 /** Whole or not at all, whatever moment the power fails. */

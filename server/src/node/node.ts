@@ -40,6 +40,7 @@ import { OwnReports } from '../admin/own-reports.ts';
 import { AdminServer } from '../admin/server.ts';
 import { addGroupLag } from '../metrics/group-lag.ts';
 import { History } from '../metrics/history.ts';
+import { addMetaMetrics } from '../metrics/meta-metrics.ts';
 import { PrometheusMetrics } from '../metrics/prometheus.ts';
 import { NodeSnapshots } from '../snapshot/node-snapshots.ts';
 import { VERSION } from '../version.ts';
@@ -47,6 +48,7 @@ import { brokerMeta } from './broker-meta.ts';
 import { clusterIdOf, clusterSecretOf } from './cluster-id.ts';
 import { type DataDirectory, openDataDirectory, refuseOtherCluster } from './data-directory.ts';
 import { DeletionWatch } from './deletion-watch.ts';
+import { refuseSecondCluster } from './empty-disk.ts';
 import { addDiskFill, type NodeEngine } from './engine-facts.ts';
 import { journalOf, withJournal } from './journal.ts';
 import { listenError } from './listen-error.ts';
@@ -171,6 +173,7 @@ export async function startNode(
     shutdown.add('history', async () => history.close());
     addDiskFill(metrics, nodeEngines);
     addGroupLag(metrics, { groups, reports, storage: () => readiness.storage, clock, logger });
+    addMetaMetrics(metrics, { member: () => member, clock: machineClock });
     admin = await openAdmin(config, {
       readiness,
       metrics,
@@ -194,6 +197,9 @@ export async function startNode(
     const server = admin;
     shutdown.add('admin', () => server.close());
 
+    await steps.take('meta', () =>
+      refuseSecondCluster(config, { data, clock, random, logger, signal, begin: world.begin }),
+    );
     const opened = await steps.take('meta', () =>
       openMeta(config, {
         ...{ data, clock, random, logger, signal: expedite.signal, begin: world.begin },

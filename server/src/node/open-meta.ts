@@ -43,15 +43,25 @@ export async function openMeta(config: Config, world: MetaWorld): Promise<LevelM
     });
   }
   const isChosen = draft.exactOrigin(['node', 'id']).kind !== 'default';
-  const { host, port, advertised } = meta;
+  const { host, port, advertised, seeds } = meta;
   const { tls } = cluster;
   let unwatch = (): void => {};
   const renewable = (changed: (now: SecureContextOptions) => void): void => {
     if (tls !== undefined) unwatch = watchTlsFiles(tls, { setting: TLS, changed, ...rest });
   };
   const opened = await openRaftMeta({
-    ...{ ...rest, host, port, advertised, begin, roles, renewable },
-    ...{ dir: data.raftDir, alone: data.metaDir, nodeId: isChosen ? node.id : undefined },
+    ...rest,
+    host,
+    port,
+    advertised,
+    seeds,
+    begin,
+    roles,
+    renewable,
+    dir: data.raftDir,
+    alone: data.metaDir,
+    nodeId: isChosen ? node.id : undefined,
+    restoreCheck: node.restoreCheck,
     ...(tls && { tls: readTlsFiles(tls, TLS) }),
   }).catch((error: unknown) => {
     unwatch();

@@ -132,6 +132,7 @@ export class Node {
         });
       },
       transfer: async () => {},
+      report: async (to) => world.nodes.get(to).member.report(),
     };
   }
 

@@ -8,7 +8,11 @@ export const clusterInit: Verb = {
   name: 'cluster init',
   summary: 'Start a node that founds a cluster, with all that it has',
   flags: FLAGS,
-  notes: ['The same as `start --cluster init`.', LATER],
+  notes: [
+    'The same as `start --cluster init`.',
+    'With an empty data directory it refuses to start while members of an existing cluster call its address or answer at meta.seeds.',
+    LATER,
+  ],
   run: (call) => startWith(call, 'cluster', ['init']),
 };
 
@@ -18,7 +22,11 @@ export const clusterJoin: Verb = {
   operands: 'HOST:PORT',
   minOperands: 1,
   flags: FLAGS,
-  notes: ['The same as `start --join HOST:PORT`. It needs --token-file and an empty data directory.', LATER],
+  notes: [
+    'The same as `start --join HOST:PORT`. It needs --token-file and an empty data directory, and waits until that member is up.',
+    'On a node that is a member already, the address tells it where to find the others after they have moved.',
+    LATER,
+  ],
   run: (call) => startWith(call, 'join', call.operands),
 };
 

@@ -1,0 +1,82 @@
+import type { Clock } from '@robustmq/core';
+
+/** Between two searches while there is a leader, and only some member is missing. */
+const SEARCH_MS = 5000;
+const MAX_HINTS = 64;
+
+/** What two members tell each other when one of them is looking for the others. */
+export interface Greeting {
+  readonly id: number;
+  readonly address: string;
+  /** Where the sender has found other members. */
+  readonly others: readonly string[];
+}
+
+export interface AddressBookOptions {
+  readonly id: number;
+  readonly address: string;
+  /** From the configuration and the command line. */
+  readonly seeds: readonly string[];
+  /** A member's address according to Meta. */
+  stored(id: number): string | undefined;
+  /** Exchanges greetings with whichever member listens at `address`. */
+  greet(address: string, greeting: Greeting): Promise<Greeting>;
+  readonly clock: Clock;
+}
+
+/**
+ * Where the other members are. Meta stores their addresses, but changing one takes a leader, and there is none when most members have moved. So members also
+ * greet each other directly. Only what a member says about itself overrides Meta; what it says about others is a hint where to look.
+ */
+export class AddressBook {
+  readonly #options: AddressBookOptions;
+  readonly #moved = new Map<number, string>();
+  readonly #hints = new Set<string>();
+  readonly #greeting = new Set<string>();
+  #searchedAt = Number.NEGATIVE_INFINITY;
+
+  constructor(options: AddressBookOptions) {
+    this.#options = options;
+  }
+
+  addressOf(id: number): string | undefined {
+    const stored = this.#options.stored(id);
+    if (this.#moved.get(id) === stored) this.#moved.delete(id);
+    return this.#moved.get(id) ?? stored;
+  }
+
+  /** Takes another member's greeting, and returns the answer. */
+  answer(greeting: Greeting): Greeting {
+    this.#note(greeting);
+    return this.#own();
+  }
+
+  /** Greets every address at which one of `members` may be. Call it regularly while one of them is not reached. */
+  search(members: readonly number[], hasLeader: boolean): void {
+    const { address: own, seeds, stored, greet, clock } = this.#options;
+    if (hasLeader && clock.monotonic() - this.#searchedAt < SEARCH_MS) return;
+    this.#searchedAt = clock.monotonic();
+    const known = members.flatMap((id) => stored(id) ?? []);
+    const addresses = new Set([...seeds, ...known, ...this.#moved.values(), ...this.#hints]);
+    this.#hints.clear();
+    for (const address of addresses) {
+      if (address === own || this.#greeting.has(address)) continue;
+      this.#greeting.add(address);
+      greet(address, this.#own())
+        .then((answer) => this.#note(answer))
+        .catch(() => {}) // the next search tries again
+        .finally(() => this.#greeting.delete(address));
+    }
+  }
+
+  #own(): Greeting {
+    const { id, address } = this.#options;
+    return { id, address, others: [...this.#moved.values()] };
+  }
+
+  #note({ id, address, others }: Greeting): void {
+    if (id === this.#options.id) return;
+    this.#moved.set(id, address);
+    for (const hint of others) if (this.#hints.size < MAX_HINTS) this.#hints.add(hint);
+  }
+}

@@ -1,0 +1,56 @@
+import type { Clock } from '@robustmq/core';
+import type { Report } from './peer-reports.ts';
+
+const SAMPLES = 9;
+/** A leader with faster log writes is not worth replacing, however fast the others are. */
+const SLOW_SYNC_MS = 50;
+const SLOW_FACTOR = 10;
+const STALL_MS = 3000;
+/** A process that was paused has seen time pass, but has not watched its disk. */
+const STALL_CHECKS = 20;
+
+/**
+ * Notices a disk that is slow, or on which the database hangs. A hanging log needs no watch: its writes block the member's thread, heartbeats stop, and the
+ * followers elect another leader.
+ */
+export class DiskWatch {
+  readonly #clock: Clock;
+  readonly #syncsMs: number[] = [];
+  #waiting: { readonly written: number; readonly since: number; checks: number } | undefined;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Median duration of the recent log writes. */
+  get syncMs(): number | undefined {
+    return this.#syncsMs.length < SAMPLES ? undefined : this.#syncsMs.toSorted((a, b) => a - b)[(SAMPLES - 1) / 2];
+  }
+
+  /** Committed entries are waiting, and the database has stored none of them for seconds. */
+  get isStalled(): boolean {
+    const waiting = this.#waiting;
+    return (
+      waiting !== undefined && waiting.checks >= STALL_CHECKS && this.#clock.monotonic() - waiting.since >= STALL_MS
+    );
+  }
+
+  logSynced(durationMs: number): void {
+    this.#syncsMs.push(durationMs);
+    if (this.#syncsMs.length > SAMPLES) this.#syncsMs.shift();
+  }
+
+  /** @param written index of the last entry in the database */
+  check(written: number, committed: number): void {
+    if (written >= committed) this.#waiting = undefined;
+    else if (this.#waiting?.written === written) this.#waiting.checks++;
+    else this.#waiting = { written, since: this.#clock.monotonic(), checks: 0 };
+  }
+
+  /** Whether that member would make a clearly better leader. Disks that are all slow, as under overload, are no reason to change. */
+  isWorseThan({ isStalled, isCopy, syncMs }: Report): boolean {
+    if (isStalled === true || isCopy === true) return false;
+    const own = this.syncMs ?? 0;
+    return this.isStalled || (syncMs !== undefined && own >= SLOW_SYNC_MS && own >= SLOW_FACTOR * syncMs);
+  }
+}

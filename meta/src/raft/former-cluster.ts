@@ -1,0 +1,61 @@
+/** Keeps a node that has lost its disk from founding a second cluster beside the one it belonged to. */
+import { type Clock, type Random, RobustError, silentLogger, sleep } from '@robustmq/core';
+import { NodeLinks } from '@robustmq/proto';
+import type { Greeting } from './address-book.ts';
+import { clusterExists } from './join.ts';
+import { isNameOfCluster, nameOfCluster } from './member-directory.ts';
+import { addressOf } from './member-rows.ts';
+import type { RaftMetaOptions } from './open.ts';
+import { fromJson, GREET, WHO } from './peer-calls.ts';
+
+/** Members redial a missing member at least twice a second. A caller that comes later is noticed by the member itself. */
+const LISTEN_MS = 600;
+const SEED_TIMEOUT_MS = 2000;
+
+export interface FormerClusterOptions extends Pick<RaftMetaOptions, 'host' | 'port' | 'tls' | 'seeds' | 'signal'> {
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+/** Listens briefly for members that call this address, and asks the seeds. @throws CLUSTER_EXISTS, PORT_IN_USE, BIND_FAILED */
+export async function refuseFormerCluster(options: FormerClusterOptions, token?: string): Promise<void> {
+  const { host, port, tls, seeds = [], signal, clock, random } = options;
+  const secret = token ?? random.uuid();
+  const self = { cluster: nameOfCluster(secret), node: 0, session: random.uuid(), secret };
+  let found: RobustError | undefined;
+  const links = new NodeLinks({
+    self,
+    clock,
+    random,
+    ...(tls && { tls }),
+    logger: silentLogger,
+    address: () => undefined,
+    // a node that is waiting to join asks for no particular node
+    called: ({ cluster, node, to }) => {
+      if (to !== undefined && isNameOfCluster(cluster))
+        found = clusterExists(`node ${node} of a running cluster expects node ${to} at this address`, to);
+    },
+  });
+  links.serve(GREET, async (request) => {
+    const { id, address } = fromJson<Greeting>(request);
+    found ??= clusterExists(`node ${id} at ${address} is looking for its cluster at this address`);
+    throw found;
+  });
+  const ask = async (seed: string): Promise<void> => {
+    const at = addressOf(seed);
+    if (at === undefined) return;
+    const isMember = await links.callAt(at, WHO, [], { timeoutMs: SEED_TIMEOUT_MS }).then(() => true, hasOtherToken);
+    if (isMember) found ??= clusterExists(`a member of a cluster answers at ${seed}, which is in meta.seeds`);
+  };
+  try {
+    await links.listen({ host, port, setting: 'meta' });
+    await Promise.all([sleep({ clock, ...(signal && { signal }) }, LISTEN_MS), ...seeds.map(ask)]);
+  } finally {
+    await links.close();
+  }
+  if (found !== undefined) throw found;
+}
+
+function hasOtherToken(error: unknown): boolean {
+  return error instanceof RobustError && error.message.includes('is of cluster');
+}

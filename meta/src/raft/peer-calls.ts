@@ -1,0 +1,51 @@
+/** Calls between members that release 015ad3f6 lacks, each with the nearest thing that it does answer. */
+import { isStorageError, StorageError } from '@robustmq/core';
+import type { NodeLinks } from '@robustmq/proto';
+import type { Channel } from '../grpc/channel.ts';
+import type { Greeting } from './address-book.ts';
+import { addressOf } from './member-rows.ts';
+import type { Report } from './peer-reports.ts';
+
+export const WHO = 'meta.who';
+export const GREET = 'meta.greet';
+export const REPORT = 'meta.report';
+
+const TIMEOUT_MS = 2000;
+
+export async function greet(links: NodeLinks, address: string, greeting: Greeting): Promise<Greeting> {
+  const at = addressOf(address);
+  if (at === undefined) throw new StorageError('INVALID_ARGUMENT', `${address} is not an address`);
+  try {
+    return fromJson(await links.callAt(at, GREET, toJson(greeting), { timeoutMs: TIMEOUT_MS }));
+  } catch (error) {
+    if (!isStorageError(error, 'NOT_SUPPORTED')) throw error;
+    return { id: fromJson(await links.callAt(at, WHO, [], { timeoutMs: TIMEOUT_MS })), address, others: [] };
+  }
+}
+
+/** @param connect opens a gRPC channel to the same member */
+export async function askForReport(links: NodeLinks, id: number, connect: () => Channel): Promise<Report> {
+  try {
+    return fromJson(await links.call(id, REPORT, [], { timeoutMs: TIMEOUT_MS }));
+  } catch (error) {
+    if (!isStorageError(error, 'NOT_SUPPORTED')) throw error;
+  }
+  const channel = connect();
+  try {
+    const { id: answering, term, commit, role, members } = await channel.call('Members', {}, TIMEOUT_MS);
+    if (answering !== id) throw new StorageError('NODE_DOWN', `node ${answering} answers at the address of node ${id}`);
+    const ids = (isVoter: boolean): number[] => members.filter((one) => one.isVoter === isVoter).map((one) => one.id);
+    return { term, commit, isLeader: role === 'leader', members: { voters: ids(true), learners: ids(false) } };
+  } finally {
+    channel.close();
+  }
+}
+
+export function toJson(value: unknown): Uint8Array {
+  return Buffer.from(JSON.stringify(value));
+}
+
+/** For what an authenticated member has written with {@link toJson}. */
+export function fromJson<T>(bytes: Uint8Array): T {
+  return JSON.parse(Buffer.from(bytes).toString());
+}

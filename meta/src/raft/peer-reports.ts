@@ -1,0 +1,67 @@
+import type { Clock } from '@robustmq/core';
+import type { Members } from './replica.ts';
+
+/** A member whose last report is older counts as down. */
+const FRESH_MS = 3000;
+
+export interface LogEnd {
+  readonly term: number;
+  readonly index: number;
+}
+
+/** What a member tells the others about itself. Release 015ad3f6 supplies only the required fields. */
+export interface Report {
+  readonly term: number;
+  readonly commit: number;
+  /** As of `commit`. */
+  readonly members: Members;
+  readonly isLeader: boolean;
+  readonly logEnd?: LogEnd;
+  /** It was restored from a backup, and has not caught up yet. */
+  readonly isCopy?: boolean;
+  /** Median duration of its recent log writes. */
+  readonly syncMs?: number | undefined;
+  readonly isStalled?: boolean;
+}
+
+/** Polls the other members. Raft itself tells only the leader who is up, and tells nobody about logs and disks. */
+export class PeerReports {
+  readonly #ask: (id: number) => Promise<Report>;
+  readonly #clock: Clock;
+  readonly #latest = new Map<number, Report>();
+  readonly #answeredAt = new Map<number, number>();
+  /** Infinite while a request is in flight. */
+  readonly #askedAt = new Map<number, number>();
+
+  constructor(ask: (id: number) => Promise<Report>, clock: Clock) {
+    this.#ask = ask;
+    this.#clock = clock;
+  }
+
+  /** The last report of every member that has ever answered. */
+  get latest(): ReadonlyMap<number, Report> {
+    return this.#latest;
+  }
+
+  /** `undefined`: the member has not answered recently. */
+  fresh(id: number): Report | undefined {
+    const answeredAt = this.#answeredAt.get(id) ?? Number.NEGATIVE_INFINITY;
+    return this.#clock.monotonic() - answeredAt < FRESH_MS ? this.#latest.get(id) : undefined;
+  }
+
+  /** Asks each of them that was not asked within `intervalMs`. */
+  poll(ids: Iterable<number>, intervalMs: number): void {
+    const now = this.#clock.monotonic();
+    for (const id of ids) {
+      if (now - (this.#askedAt.get(id) ?? Number.NEGATIVE_INFINITY) < intervalMs) continue;
+      this.#askedAt.set(id, Number.POSITIVE_INFINITY);
+      this.#ask(id)
+        .then((report) => {
+          this.#latest.set(id, report);
+          this.#answeredAt.set(id, this.#clock.monotonic());
+        })
+        .catch(() => {}) // its report becomes stale
+        .finally(() => this.#askedAt.set(id, now));
+    }
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * The rules for a member whose directory is a copy. It may have forgotten terms, votes and entries that the others count on, so it goes through two phases:
+ *
+ * 1. Comparing. It takes no part in Raft until it has reports from all voters, or from a majority of voters that are not copies.
+ * 2. Catching up. It moves to a term above all reported ones, which rejects deposed leaders and makes the next leader forget what this member once
+ *    acknowledged. It follows that leader, does not campaign, and votes only for a log that reaches the target. Once its own log does, it is trusted again.
+ */
+import type { LogEnd, Report } from './peer-reports.ts';
+import { isVoteRequest, MESSAGE_TYPES, type RaftMessage } from './raft-message.ts';
+
+export interface Comparison {
+  /** The term that the copy must move to. */
+  readonly term: number;
+  /** A log that reaches this far has every committed entry. */
+  readonly target: LogEnd;
+  /** The members that can supply these entries. */
+  readonly sources: readonly number[];
+}
+
+export class Quarantine {
+  readonly #id: number;
+  readonly #reports: ReadonlyMap<number, Report>;
+  /** Members that have sent Raft messages. The copy's own list of members may be out of date. */
+  readonly #senders = new Set<number>();
+  /** Release 015ad3f6 does not report where its log ends, but its vote requests do. */
+  readonly #candidates = new Map<number, LogEnd>();
+  #comparison: Comparison | undefined;
+
+  /** @param reports of the other members, all received since this one was opened */
+  constructor(id: number, reports: ReadonlyMap<number, Report>) {
+    this.#id = id;
+    this.#reports = reports;
+  }
+
+  get isComparing(): boolean {
+    return this.#comparison === undefined;
+  }
+
+  /** The members to request reports from. */
+  peers(own: Report): number[] {
+    return [...new Set([...this.#witnesses(own), ...this.#senders])].filter((id) => id !== this.#id);
+  }
+
+  /** The members without which the current phase cannot end. */
+  waitingFor(own: Report): readonly number[] {
+    return this.#comparison?.sources ?? this.#witnesses(own).filter((id) => this.#logEndOf(id, own) === undefined);
+  }
+
+  /** `undefined`: too few members have reported. */
+  compare(own: Report): Comparison | undefined {
+    const witnesses = this.#witnesses(own);
+    if (witnesses.length === 0) return undefined;
+    const term = 1 + Math.max(own.term, ...[...this.#reports.values()].map((report) => report.term));
+    const ends = witnesses.flatMap((id) => this.#logEndOf(id, own) ?? []);
+    if (ends.length === witnesses.length) {
+      const target = ends.reduce((best, end) => (reaches(best, end) ? best : end));
+      return { term, target, sources: witnesses.filter((_, at) => reaches(ends[at] ?? EMPTY, target)) };
+    }
+    // Such a majority overlaps every quorum that the copy was part of, and can elect a leader without it.
+    const { voters } = this.#newest(own).members;
+    const intact = voters.filter((id) => this.#reports.has(id) && this.#reports.get(id)?.isCopy !== true);
+    return 2 * intact.length > voters.length ? { term, target: { term, index: 0 }, sources: intact } : undefined;
+  }
+
+  /** Call it once the core is in the comparison's term. */
+  startCatchingUp(comparison: Comparison): void {
+    this.#comparison = comparison;
+  }
+
+  hasCaughtUp(logEnd: LogEnd): boolean {
+    return this.#comparison !== undefined && reaches(logEnd, this.#comparison.target);
+  }
+
+  /** Whether the core may see this message. */
+  admits(from: number, message: RaftMessage): boolean {
+    const candidate = isVoteRequest(message) ? { term: message.logTerm, index: message.index } : undefined;
+    if (this.#comparison === undefined) {
+      this.#senders.add(from);
+      if (candidate !== undefined) this.#candidates.set(from, candidate);
+      return false;
+    }
+    if (candidate !== undefined) return reaches(candidate, this.#comparison.target);
+    return message.type !== MESSAGE_TYPES.timeoutNow;
+  }
+
+  /** A sole voter has nobody but its learners to compare with, and they may have been promoted since the backup. */
+  #witnesses(own: Report): readonly number[] {
+    const { voters, learners } = this.#newest(own).members;
+    return voters.length === 1 && voters[0] === this.#id ? [...voters, ...learners] : voters;
+  }
+
+  #newest(own: Report): Report {
+    return [...this.#reports.values()].reduce(
+      (newest, report) => (report.commit > newest.commit ? report : newest),
+      own,
+    );
+  }
+
+  #logEndOf(id: number, own: Report): LogEnd | undefined {
+    const report = id === this.#id ? own : this.#reports.get(id);
+    return report && (report.logEnd ?? this.#candidates.get(id));
+  }
+}
+
+const EMPTY: LogEnd = { term: 0, index: 0 };
+
+/** Raft's "at least as up to date". */
+function reaches(end: LogEnd, target: LogEnd): boolean {
+  return end.term > target.term || (end.term === target.term && end.index >= target.index);
+}

@@ -1,0 +1,70 @@
+import { cp, rename, rm } from 'node:fs/promises';
+import { silentLogger } from '@robustmq/core';
+import { expect, it } from 'vitest';
+import { put } from '../port-suite.ts';
+import { realNodes } from './real-nodes.ts';
+
+const { open, opening, found, three } = realNodes();
+
+const backUp = ({ dir }) => cp(dir, `${dir}-backup`, { recursive: true });
+const closeAll = (metas) => Promise.all(metas.map((meta) => meta.close()));
+
+async function restore({ dir }) {
+  await rm(dir, { recursive: true });
+  await rename(`${dir}-backup`, dir);
+}
+
+it('a restored member catches up with a leader that remembers its longer log, and then votes again', async () => {
+  const { nodes, metas } = await three();
+  await metas[2].close();
+  await backUp(nodes[2]);
+  const later = await open(nodes[2]);
+  await later.commit(put('a', 'late', 'v'));
+  await later.close();
+  await restore(nodes[2]);
+  const restored = await open(nodes[2]);
+  expect(await restored.get('late')).toBeDefined();
+
+  // it is trusted from now on, so it restarts without the first node
+  await closeAll([restored, metas[0]]);
+  expect(await (await open(nodes[2])).commit(put('b', 'next', 'v'))).toMatchObject({ ok: true });
+});
+
+it('a restored member and one that was away wait for the member that has the acknowledged commits', async () => {
+  const { nodes, metas } = await three();
+  await metas[1].close();
+  await backUp(nodes[1]);
+  const later = await open(nodes[1]);
+  await metas[2].close();
+  await later.commit(put('a', 'late', 'v'));
+  await closeAll([metas[0], later]);
+  await restore(nodes[1]);
+
+  const [restored, away] = [opening(nodes[1]), opening(nodes[2])];
+  await expect.poll(restored.detail).toMatch(/backup.*waiting for node 1 at [^,]*\. Start.*node\.restoreCheck=off/);
+  await open(nodes[0]);
+  for (const { opened } of [restored, away]) expect(await (await opened).get('late')).toBeDefined();
+});
+
+it('three copies start together, and a copy that waits for a lost member can be overridden', async () => {
+  const { nodes, metas } = await three();
+  await metas[0].commit(put('a', 'kept', 'v'));
+  await closeAll(metas);
+  for (const each of nodes) await backUp(each).then(() => restore(each));
+  const copies = await Promise.all(nodes.map(open));
+  for (const meta of copies) expect(await meta.get('kept')).toBeDefined();
+
+  await closeAll(copies);
+  await backUp(nodes[1]).then(() => restore(nodes[1]));
+  const [overridden] = await Promise.all([open({ ...nodes[1], restoreCheck: 'off' }), open(nodes[2])]);
+  expect(await overridden.get('kept')).toBeDefined();
+});
+
+it('the copy of a cluster of one starts with a warning', async () => {
+  const { first, one } = await found();
+  await one.close();
+  await backUp(first).then(() => restore(first));
+  const warnings = [];
+  await open({ ...first, logger: { ...silentLogger, warn: (_, text) => warnings.push(text) } });
+  expect(warnings).toEqual([expect.stringContaining('restored from a backup')]);
+});

@@ -1,0 +1,62 @@
+import type { Clock } from '@robustmq/core';
+import type { MetaMember } from '@robustmq/meta';
+import type { PrometheusMetrics } from './prometheus.ts';
+
+/** A member whose disk hangs does not answer, and the scrape must not hang with it. */
+const TIMEOUT_MS = 1000;
+
+type Status = Awaited<ReturnType<MetaMember['status']>>;
+
+/** Raft as this node sees it. A node that is not in a Raft cluster has no series. */
+export function addMetaMetrics(
+  metrics: PrometheusMetrics,
+  { member, clock }: { readonly member: () => Pick<MetaMember, 'status'> | undefined; readonly clock: Clock },
+): void {
+  let last: Status | undefined;
+  let reading: Promise<Status | undefined> | undefined;
+
+  /** All series of a scrape share one request, and so do all scrapes while it is unanswered. */
+  const read = (): Promise<Status | undefined> | undefined => {
+    const asked = member();
+    if (asked === undefined) return undefined;
+    reading ??= new Promise((resolve) => {
+      const giveUp = (): void => resolve(last && { ...last, leader: 0, votersUp: 0 });
+      const timer = clock.timer(TIMEOUT_MS, giveUp);
+      asked
+        .status()
+        .then((status) => {
+          last = status;
+          resolve(status);
+        }, giveUp)
+        .finally(() => {
+          timer.cancel();
+          reading = undefined;
+        });
+    });
+    return reading;
+  };
+  const gauge = (name: string, help: string, pick: (status: Status) => number | undefined): void =>
+    metrics.gauges(name, help, async () => {
+      const status = await read();
+      const value = status && pick(status);
+      return value === undefined ? [] : [{ value, labels: {} }];
+    });
+
+  gauge('robust_meta_leader', 'Id of the node that leads Meta; 0 when this node knows of none', ({ leader }) => leader);
+  gauge('robust_meta_term', "Meta's Raft term; it rises with every election", ({ term }) => term);
+  gauge(
+    'robust_meta_lag_entries',
+    'Committed entries of Meta that this member has not applied; 0 on a node without the role meta',
+    ({ lagEntries = 0 }) => lagEntries,
+  );
+  gauge(
+    'robust_meta_voters',
+    'Members of Meta that vote',
+    ({ members }) => members.filter(({ isVoter }) => isVoter).length,
+  );
+  gauge(
+    'robust_meta_voters_up',
+    'Voters that have answered this node in the last 3 s; Meta needs more than half of them',
+    ({ votersUp }) => votersUp,
+  );
+}

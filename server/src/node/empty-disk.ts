@@ -1,0 +1,33 @@
+import { readTlsFiles } from '@robustmq/broker-common';
+import { RobustError } from '@robustmq/core';
+import type { Config } from '@robustmq/core/config';
+import { isRaftMember, refuseFormerCluster } from '@robustmq/meta';
+import { clusterDataIn, hasFiles } from './data-directory.ts';
+import type { MetaWorld } from './open-meta.ts';
+
+/**
+ * A node without metadata may be a member that has lost its disk. Founding a cluster, or running alone, it would acknowledge records that its cluster never
+ * sees. `cluster init` also looks for running members, in `openRaftMeta`.
+ * @throws CLUSTER_EXISTS, DATA_FOREIGN, NOT_A_MEMBER
+ */
+export async function refuseSecondCluster(config: Config, world: MetaWorld): Promise<void> {
+  const { meta, cluster, draft } = config;
+  const { data, begin, clock, random, signal } = world;
+  if (meta.use === 'etcd' || begin?.kind === 'join') return;
+  if ((await hasFiles(data.metaDir)) || (await isRaftMember(data.raftDir))) return;
+  const leftover = await clusterDataIn(config.data);
+  if (leftover !== undefined) throw leftover;
+  if (begin !== undefined) return;
+  if (meta.seeds !== undefined && meta.seeds.length > 0)
+    throw new RobustError('NOT_A_MEMBER', 'meta.seeds names a cluster, and this node is not a member of it yet', {
+      hint: 'Start it once with `cluster join HOST:PORT --token-file FILE`, or with `cluster init` if it is the first node. If it has lost its disk, first run `cluster remove ID --machine-is-off` on a running node',
+    });
+  if (['host', 'port', 'advertised'].every((name) => draft.exactOrigin(['meta', name]).kind === 'default')) return;
+  const tls = cluster.tls && readTlsFiles(cluster.tls, 'cluster.tls');
+  try {
+    await refuseFormerCluster({ host: meta.host, port: meta.port, tls, clock, random, ...(signal && { signal }) });
+  } catch (error) {
+    // a node that runs alone does not need this port
+    if (!(error instanceof RobustError) || !['PORT_IN_USE', 'BIND_FAILED'].includes(error.code)) throw error;
+  }
+}
