@@ -23,7 +23,7 @@ export class MetaWeather {
       await process.pass();
       await this.#delay(process);
       await process.pass();
-      if (this.isAway && !this.calm) throw away('none');
+      if ((this.isAway && !this.calm) || !process.hasMeta()) throw away('none');
       const result = await run();
       await this.#delay(process);
       await process.pass();
@@ -40,6 +40,7 @@ export class MetaWeather {
         for await (const events of meta.watch(options)) {
           await self.#delay(process);
           await process.pass();
+          if (!process.hasMeta()) throw away('none');
           // what happened until it is begun anew is listed, not told one by one
           if (!self.calm && self.random.next() < 0.01) throw away('none');
           yield events;

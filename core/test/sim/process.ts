@@ -3,6 +3,8 @@ export class Process {
   #state = 'running';
   /** What its calls to Meta take more than others'. */
   metaMs = 0;
+  /** Whether it reaches a Meta that has a majority. */
+  hasMeta = () => true;
   #waiting = [];
 
   get isRunning() {

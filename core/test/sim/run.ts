@@ -3,7 +3,7 @@
 //   --from N      the first of them
 //   --seed N      one, and all that happened in it
 //   --mutants     each rule broken, until a seed shows it
-//   --only NAME   `nodes`, `members`, `meta` or `journal`
+//   --only NAME   `nodes`, `operators`, `half-dead`, `members`, `meta` or `journal`
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { MUTANTS as JOURNAL_MUTANTS } from '../../../engines/journal/test/sim/mutants.ts';
@@ -13,6 +13,9 @@ import { LOG_MUTANTS, META_MUTANTS } from '../../../meta/test/raft/sim/mutants.t
 import { World as Members } from '../../../meta/test/raft/sim/world.ts';
 import { withBrokenCopy } from '../../../test/support/broken-copy.ts';
 import { seed as defaultSeed } from '../../../test/support/seeds.ts';
+import { HalfDeadWorld } from './cluster/half-dead-world.ts';
+import { HALF_DEAD_MUTANTS, OPERATOR_MUTANTS } from './cluster/mutants.ts';
+import { OperatorWorld } from './cluster/operator-world.ts';
 import { MUTANTS } from './mutants.ts';
 import { World as Nodes } from './world.ts';
 
@@ -23,6 +26,18 @@ const WORLDS = [
     what: 'five nodes over one Meta',
     run: async (seed, core) => outcome(new Nodes(seed, core)),
     mutants: { folder: join(ROOT, 'core'), entry: 'index.ts', all: MUTANTS },
+  },
+  {
+    name: 'operators',
+    what: 'an operator who joins, drains, stops and removes nodes',
+    run: async (seed, core) => outcome(new OperatorWorld(seed, core)),
+    mutants: { folder: join(ROOT, 'core'), entry: 'index.ts', all: OPERATOR_MUTANTS },
+  },
+  {
+    name: 'half-dead',
+    what: 'nodes with a bad disk, a broken link or too much load',
+    run: async (seed, core) => outcome(new HalfDeadWorld(seed, core)),
+    mutants: { folder: join(ROOT, 'core'), entry: 'index.ts', all: HALF_DEAD_MUTANTS },
   },
   {
     name: 'members',

@@ -1,6 +1,6 @@
 import type { Clock } from '../../world.ts';
 
-/** A disk is slow when every probe in this period was slow. */
+/** A disk is slow when most probes in this period were slow. */
 const WINDOW_MS = 3000;
 /** A probe is slow when it takes this many times as long as on the other nodes, */
 const PEER_FACTOR = 30;
@@ -46,7 +46,7 @@ export class DiskWatch {
 
   /** The median of the recent probes, or the age of one that hangs. */
   get typicalMs(): number {
-    return Math.ceil(Math.max(lowerMedian(this.#finished.map(({ ms }) => ms)) ?? 0, this.#runningMs));
+    return Math.ceil(Math.max(this.#medianMs ?? 0, this.#runningMs));
   }
 
   /** @param peersMs {@link typicalMs} of the other nodes. Without any, only a disk that hangs counts as slow. */
@@ -56,8 +56,11 @@ export class DiskWatch {
       peerMs === undefined ? WINDOW_MS : Math.max(MIN_SLOW_MS, PEER_FACTOR * peerMs),
       ...this.#lateness.map(({ ms }) => LATENESS_FACTOR * ms),
     );
-    if (this.#finished.length === 0) return this.#runningMs >= limitMs;
-    return this.#finished.every(({ ms }) => ms >= limitMs);
+    return (this.#medianMs ?? this.#runningMs) >= limitMs;
+  }
+
+  get #medianMs(): number | undefined {
+    return lowerMedian(this.#finished.map(({ ms }) => ms));
   }
 
   get #runningMs(): number {

@@ -8,6 +8,14 @@ export class SimDisk {
   /** A crash makes it forget which terms are over. */
   forgetsFences = false;
   calm = false;
+  /** Added to each sync. `Infinity`: it hangs until this is lowered. */
+  delayMs = 0;
+  readonly marker = {
+    isCopy: false,
+    trust: async () => {
+      this.marker.isCopy = false;
+    },
+  };
   readonly #clock;
   readonly #random;
   #written = [];
@@ -30,6 +38,21 @@ export class SimDisk {
   wipe() {
     this.copies = new Map();
     this.storage = this.#random.uuid();
+  }
+
+  backup() {
+    return new Map([...this.copies].map(([id, copy]) => [id, { ...copy, batches: [...copy.batches] }]));
+  }
+
+  restore(backup) {
+    this.copies = backup;
+    this.marker.isCopy = true;
+  }
+
+  /** What `openOn` takes. */
+  forJournal(process) {
+    const store = this.open(process);
+    return { store, marker: this.marker, probe: store.probe, close: store.close };
   }
 
   /** As one process has it. */
@@ -112,6 +135,7 @@ export class SimDisk {
           .sort()
           .slice(0, limit),
       close: async () => {},
+      probe: () => passing(() => write(() => {})),
       copies: {
         synced: () => passing(() => {}),
         fence: (id, { epoch }) =>
@@ -173,10 +197,14 @@ export class SimDisk {
     if (this.#isSyncing) return;
     this.#isSyncing = true;
     const isSlow = !this.calm && this.#random.next() < 0.003;
-    this.#clock.timer(this.#random.next() * (isSlow ? 2500 : 3), () => {
+    const isHung = this.delayMs === Number.POSITIVE_INFINITY;
+    // on a slow disk, what is written during a sync waits for the next one
+    const count = this.delayMs > 0 ? this.#written.length : Number.POSITIVE_INFINITY;
+    this.#clock.timer((isHung ? 100 : this.delayMs) + this.#random.next() * (isSlow ? 2500 : 3), () => {
       this.#isSyncing = false;
-      const group = this.#written;
-      this.#written = [];
+      if (isHung) return this.#sync();
+      const group = this.#written.splice(0, count);
+      if (this.#written.length > 0) this.#sync();
       if (!this.calm && this.#random.next() < 0.0003)
         for (const { reject } of group) reject(new StorageError('IO_ERROR', 'the disk says no'));
       else for (const { apply, done } of group) void done(apply());

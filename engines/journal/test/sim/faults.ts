@@ -8,11 +8,13 @@ export async function fault(world) {
   const later = (run) => void world.pause(ms).then(() => world.isOver || run());
   const kind = world.random.next();
   if (world.random.next() < 0.2) operate(world, machine);
+  if (world.random.next() < 0.5) machine.backup = { storage: disk.storage, copies: disk.backup() };
   if (world.random.next() < 0.3) await scheme(world);
   else if (kind < 0.2) {
     if (process.isDead) return;
     world.kill(machine);
     if (world.random.next() < 0.3) await wipe(world, machine);
+    else if (machine.backup?.storage === disk.storage) restore(world, machine);
     later(() => world.start(node));
   } else if (kind < 0.35) {
     if (process.isDead) return;
@@ -125,7 +127,8 @@ async function scheme(world) {
 /** How many disks of a row are left without one, whether their nodes run or not, beyond those that it takes. */
 function left(world, { state, replicas, quorum, copy }, without) {
   const others = world.machines.filter(({ disk }) => disk !== without);
-  const isThere = ({ storage }) => others.some(({ disk }) => disk.storage === storage && !disk.copies.get(copy)?.isBad);
+  const isThere = ({ storage }) =>
+    others.some(({ disk }) => disk.storage === storage && !disk.marker.isCopy && !disk.copies.get(copy)?.isBad);
   return replicas.filter(isThere).length - (state === 'SEALED' ? 1 : replicas.length - quorum + 1);
 }
 
@@ -135,6 +138,14 @@ async function wipe(world, { node, disk }) {
   world.say(`the disk of node ${node} is wiped`);
   world.losses++;
   disk.wipe();
+}
+
+/** Only as the first loss of a run, which must never be too many. */
+function restore(world, { node, disk, backup }) {
+  if (world.losses > 0) return;
+  world.say(`the disk of node ${node} is restored from a backup`);
+  world.losses++;
+  disk.restore(backup.copies);
 }
 
 /** A bit of a sealed copy turns. */

@@ -21,6 +21,10 @@ export const MUTANTS = [
     ],
   },
   { name: 'a replica forgets its fences when it starts again', changes: [], world: { forgetsFences: true } },
+  {
+    name: 'a disk that was restored from a backup vouches for the end of a segment',
+    changes: [{ file: 'takeover.ts', from: 'isRestored === true ? isCompared', to: 'isRestored === true ? true' }],
+  },
   { name: 'only the newest segment is fenced', changes: [], world: { fencesNewestOnly: true } },
   {
     name: 'a disk that was wiped says that there never was such a segment',

@@ -8,6 +8,8 @@ export class SimNetwork {
   /** `from>to`: nothing gets through. */
   readonly cuts = new Set();
   calm = false;
+  /** Apart from the cuts, a few messages are lost or late. */
+  losesAtRandom = true;
   readonly #clock;
   readonly #random;
   readonly #services = new Map();
@@ -17,10 +19,10 @@ export class SimNetwork {
     this.#random = random;
   }
 
-  /** As a process of a node has it. */
-  of(node, process) {
+  /** As a process of a node has it. Each `lane` has services of its own. */
+  of(node, process, lane = '') {
     const services = new Map();
-    this.#services.set(node, { services, process });
+    this.#services.set(`${node}${lane}`, { services, process });
     return {
       serve: (service, handler) => {
         services.set(service, handler);
@@ -39,7 +41,7 @@ export class SimNetwork {
               reject(new StorageError('TIMEOUT', `node ${to} has not answered`)),
             );
           this.#carry(node, to, async () => {
-            const target = this.#services.get(to);
+            const target = this.#services.get(`${to}${lane}`);
             const handler = target?.services.get(service);
             if (handler === undefined || target.process.isDead)
               return this.#carry(to, node, () => settle(() => reject(new StorageError('NODE_DOWN', `node ${to}`))));
@@ -56,9 +58,10 @@ export class SimNetwork {
   }
 
   #carry(from, to, run) {
-    const isLost = !this.calm && (this.cuts.has(`${from}>${to}`) || this.#random.next() < 0.003);
+    const isLost =
+      !this.calm && (this.cuts.has(`${from}>${to}`) || (this.losesAtRandom && this.#random.next() < 0.003));
     if (isLost) return;
-    const isLate = !this.calm && this.#random.next() < 0.01;
+    const isLate = !this.calm && this.losesAtRandom && this.#random.next() < 0.01;
     this.#clock.timer(this.#random.next() * (isLate ? 3000 : 3), () => void run());
   }
 }

@@ -126,7 +126,7 @@ export class World {
         nodes: this.network.of(node, process),
         meta: this.weather.of(this.#meta, process),
       },
-      { store: machine.disk.open(process), probe: async () => {}, close: async () => {} },
+      machine.disk.forJournal(process),
     );
     if (machine.process === process) machine.engine = engine;
   }
@@ -168,7 +168,7 @@ export class World {
       const { disk, traits } = this.machines[node - 1];
       if (!hasRole(traits, 'journal')) this.violation(`${id} is on node ${node}, which is no journal`);
       const end = disk.copies.get(row.copy)?.end;
-      if (disk.storage === storage && !(end >= row.end))
+      if (disk.storage === storage && !disk.marker.isCopy && !(end >= row.end))
         this.violation(`${id} ends at ${row.end}, and at ${end} on node ${node}`);
     }
   }

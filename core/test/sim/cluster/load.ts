@@ -1,0 +1,111 @@
+import { batch, readAll } from '../../storage/harness.ts';
+
+const PAUSE_MS = 400;
+/** After the last fault, everything must be served again within this time. */
+const RECOVERY_MS = 60_000;
+
+/** An idempotent producer for each shard. Like a Kafka client, it asks the same node for the owner until that node fails or names none. */
+export class Load {
+  readonly #cluster;
+  readonly #writers = [];
+  #isStopping = false;
+
+  constructor(cluster) {
+    this.#cluster = cluster;
+  }
+
+  async add(name, overrides) {
+    const cluster = this.#cluster;
+    await cluster.ask(cluster.running[0], (storage) => storage.createTopic(name, { overrides }));
+    await cluster.pause(100);
+    for (let index = 0; index < overrides.shards; index++) {
+      const writer = {
+        name,
+        index,
+        id: 1e9 + this.#writers.length,
+        acknowledged: [],
+        outageMs: 0,
+        servedAt: cluster.clock.monotonic(),
+      };
+      this.#writers.push(writer);
+      writer.done = this.#write(writer).catch((error) => cluster.violation(error.stack));
+    }
+  }
+
+  /** The longest time that a shard of these topics has gone without an acknowledgement since the last call. */
+  takeOutage(names) {
+    const now = this.#cluster.clock.monotonic();
+    let longest = { ms: 0, what: '' };
+    for (const writer of this.#writers) {
+      const ms = Math.round(Math.max(writer.outageMs, now - writer.servedAt));
+      if (names.includes(writer.name) && ms > longest.ms)
+        longest = { ms, what: `${writer.name}/${writer.index} (${writer.refusal})` };
+      writer.outageMs = 0;
+    }
+    return longest;
+  }
+
+  /** Stops the producers, and checks that every shard has exactly the acknowledged records. */
+  async finish() {
+    const cluster = this.#cluster;
+    this.#isStopping = true;
+    await Promise.race([Promise.all(this.#writers.map(({ done }) => done)), cluster.pause(RECOVERY_MS)]);
+    for (const writer of this.#writers) {
+      const { name, index, acknowledged } = writer;
+      let found: string[] = [];
+      const isRead = await cluster.within(RECOVERY_MS, async () => {
+        found = await this.#atOwner(cluster.pick(cluster.running), writer, readConfirmed).catch((error) => {
+          writer.refusal = error.message;
+          throw error;
+        });
+        return true;
+      });
+      if (!isRead || writer.isWaiting) cluster.violation(`${name}/${index} is not served: ${writer.refusal}`);
+      else if (found.join() !== acknowledged.join())
+        cluster.violation(`${name}/${index} has ${found.length} records, not the ${acknowledged.length} acknowledged`);
+      if (cluster.violations.length > 0) return;
+    }
+  }
+
+  async #write(writer) {
+    const cluster = this.#cluster;
+    for (let via = cluster.pick(cluster.running); !this.#isStopping || writer.isWaiting; ) {
+      const sequence = writer.acknowledged.length;
+      const batches = [batch([`r${sequence}`], { id: writer.id, sequence })];
+      writer.isWaiting = true;
+      try {
+        const { base } = await this.#atOwner(via, writer, (shard) => shard.append(batches));
+        const now = cluster.clock.monotonic();
+        writer.acknowledged.push(`${base}:r${sequence}`);
+        writer.outageMs = Math.max(writer.outageMs, now - writer.servedAt);
+        writer.servedAt = now;
+        writer.isWaiting = false;
+      } catch (error) {
+        writer.refusal = error.message;
+        if (error.isFromBootstrap) via = cluster.pick(cluster.ids);
+      }
+      await cluster.pause(cluster.random.next() * PAUSE_MS);
+    }
+  }
+
+  async #atOwner(via, { name, index }, run) {
+    const cluster = this.#cluster;
+    const node = await cluster
+      .ask(via, (storage) => {
+        const owner = storage.ownerOf(storage.topic(name), index);
+        if (owner.unavailable !== undefined) throw owner.unavailable;
+        return owner.node;
+      })
+      .catch((error) => {
+        throw Object.assign(new Error(error.message), { isFromBootstrap: true });
+      });
+    return await cluster.ask(node, (storage) => run(storage.ownShard(storage.topic(name), index)));
+  }
+}
+
+/** A former owner that has not heard of its successor would show an old end. */
+async function readConfirmed(shard) {
+  const records = await readAll(shard);
+  await shard.confirm();
+  return records;
+}

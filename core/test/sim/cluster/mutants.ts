@@ -1,0 +1,44 @@
+/** Each rule, broken: some seed must show it. */
+const mutant = (name, file, from, to) => ({ name, changes: [{ file: `cluster/${file}`, from, to }] });
+
+export const OPERATOR_MUTANTS = [
+  mutant(
+    'remove ignores the replicas of the journal',
+    'departure.ts',
+    'verifiedOn(segment, up) < segment.minimum',
+    'false',
+  ),
+  mutant("remove ignores the node's own disk", 'departure.ts', 'if (isDurable) lost.add(id);', ';'),
+  mutant('drain ignores quorums', 'departure.ts', 'spareOf(quorum, staying) < 0', 'false'),
+  mutant(
+    'a decommission does not wait for copies',
+    'departure.ts',
+    'canStop && toRemove === 0 && ownDisk.length === 0',
+    'shardsLeft === 0',
+  ),
+];
+
+export const HALF_DEAD_MUTANTS = [
+  mutant('a slow disk goes unnoticed', 'health/node-health.ts', 'this.#disk?.isSlow(peersMs) === true', 'false'),
+  mutant(
+    'a broken link goes unnoticed',
+    'health/node-health.ts',
+    'cutOffNodes(connectivity).includes(cluster.node)',
+    'false',
+  ),
+  mutant(
+    'an impaired node is asked to hand its shards over',
+    'controller.ts',
+    '(node) => cluster.canServe(node)',
+    '() => true',
+  ),
+  mutant(
+    'an isolated node names the owners that it knew',
+    'member.ts',
+    'isStale = this.health.isStale',
+    'isStale = false',
+  ),
+  mutant('earlier failures do not count', 'cluster.ts', '?.failures ?? 0', '?.none ?? 0'),
+  mutant('late heartbeats do not raise the timeout', 'health/failure-timeout.ts', 'Math.ceil(2 * longest)', '0'),
+  mutant('a starting node gets no more time', 'health/failure-timeout.ts', 'Number.POSITIVE_INFINITY', '0'),
+];

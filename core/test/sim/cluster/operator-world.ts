@@ -1,0 +1,188 @@
+import { Load } from './load.ts';
+import { SimCluster } from './sim-cluster.ts';
+
+const STEPS = 16;
+const MAX_NODES = 6;
+const MAX_OUTAGE_MS = 10_000;
+/** While all nodes run, a drain that was accepted finishes within this time. */
+const DRAIN_MS = 90_000;
+const REPLICATIONS = [{ replicas: 1 }, { replicas: 2 }, { replicas: 3 }, { replicas: 3, quorum: 3 }, { replicas: 5 }];
+
+/**
+ * An operator runs random commands under load, never with a flag that accepts a loss, and no record may be lost. A removed node's disks are destroyed. With an
+ * even seed the operator stops a node only when `drain` says so, and then the topics on the journal must also stay available.
+ */
+export class OperatorWorld {
+  readonly #cluster;
+  readonly #load;
+  readonly #isCareful;
+
+  constructor(seed, core) {
+    this.#cluster = new SimCluster(seed, core);
+    this.#load = new Load(this.#cluster);
+    this.#isCareful = seed % 2 === 0;
+  }
+
+  get trace() {
+    return this.#cluster.trace;
+  }
+
+  run() {
+    return this.#cluster.run(() => this.#scenario());
+  }
+
+  async #scenario() {
+    const cluster = this.#cluster;
+    await cluster.found(3);
+    await this.#load.add('usual', { shards: 3 });
+    await this.#load.add('altered', { shards: 2, engineSettings: cluster.pick(REPLICATIONS) });
+    await this.#load.add('local', { shards: 2, engine: cluster.pick(['disk', 'journal', 'journal']) });
+    const common = [
+      this.#join,
+      this.#join,
+      this.#restart,
+      this.#retire,
+      this.#retire,
+      this.#retire,
+      this.#move,
+      this.#alter,
+      this.#toJournal,
+      this.#toJournal,
+    ];
+    const steps = this.#isCareful
+      ? [...common, this.#leaveStopped]
+      : [...common, this.#stopAny, this.#stopAny, this.#removeAny, this.#removeAny];
+    await cluster.pause(5000);
+    for (let step = 0; step < STEPS && cluster.violations.length === 0; step++) {
+      if (cluster.running.length < 2 || cluster.random.next() < 0.25) await this.#startStopped();
+      await cluster.pick(steps).call(this);
+      await cluster.pause(cluster.random.next() * 2000);
+      const { ms, what } = this.#load.takeOutage(['usual', 'altered']);
+      if (this.#isCareful && ms > MAX_OUTAGE_MS) cluster.violation(`${what} took no records for ${ms} ms`);
+    }
+    await this.#startStopped();
+    // a topic that asks for three disks needs three nodes
+    while (cluster.ids.length < 3) await cluster.join();
+    await this.#load.finish();
+  }
+
+  /** @returns whether it was accepted */
+  async #command(what, run) {
+    const cluster = this.#cluster;
+    try {
+      await cluster.ask(cluster.pick(cluster.running), run);
+      cluster.say(what);
+      return true;
+    } catch (error) {
+      if (error.code === undefined) throw error;
+      cluster.say(`${what}: ${error.code} ${error.message}`);
+      return false;
+    }
+  }
+
+  #stopped() {
+    const { ids, running } = this.#cluster;
+    return ids.filter((node) => !running.includes(node));
+  }
+
+  async #startStopped() {
+    await Promise.all(this.#stopped().map((node) => this.#cluster.start(node)));
+  }
+
+  async #join() {
+    if (this.#cluster.ids.length >= MAX_NODES) return;
+    await this.#startStopped();
+    await this.#cluster.join();
+  }
+
+  /** @returns whether the node is stopped */
+  async #drainAndStop(node, decommission) {
+    const cluster = this.#cluster;
+    const what = `${decommission ? 'decommission' : 'drain'} ${node}`;
+    if (!(await this.#command(what, (storage) => storage.cluster.drain(node, { decommission })))) return false;
+    // a hasty operator takes "can be stopped" for "can be removed", or does not wait at all
+    const goal = decommission && this.#isCareful ? 'canRemove' : 'canStop';
+    const mustFinish = this.#stopped().length === 0;
+    const waitMs = this.#isCareful || cluster.random.next() < 0.5 ? (mustFinish ? DRAIN_MS : 15_000) : 0;
+    let drain: object | undefined;
+    const isDone = await cluster.within(waitMs, async () => {
+      ({ drain } = await cluster.nodeStatus(node));
+      return drain[goal];
+    });
+    if (!isDone && waitMs === DRAIN_MS && drain?.risks.length === 0)
+      cluster.violation(`${what} does not finish: ${JSON.stringify(drain)}`);
+    if (!isDone && this.#isCareful) {
+      await this.#command(`undo ${what}`, (storage) => storage.cluster.undrain(node));
+      return false;
+    }
+    await cluster.stop(node);
+    return true;
+  }
+
+  async #restart() {
+    const node = this.#cluster.pick(this.#cluster.running);
+    if (!(await this.#drainAndStop(node, false))) return;
+    // without the others, a hasty operator's node may find no majority
+    await (this.#isCareful ? this.#cluster.start(node) : this.#startStopped());
+  }
+
+  async #leaveStopped() {
+    await this.#drainAndStop(this.#cluster.pick(this.#cluster.running), false);
+  }
+
+  async #retire() {
+    const cluster = this.#cluster;
+    const node = cluster.pick(cluster.running.slice(0, 3));
+    const mustSucceed = this.#isCareful;
+    if (!(await this.#drainAndStop(node, this.#isCareful || cluster.random.next() < 0.5))) return;
+    if (!(await this.#remove(node)) && mustSucceed)
+      cluster.violation(`node ${node} was decommissioned, and cannot be removed`);
+  }
+
+  async #stopAny() {
+    const cluster = this.#cluster;
+    const node = cluster.pick(cluster.running);
+    if (cluster.random.next() < 0.5) await cluster.stop(node);
+    else cluster.kill(node);
+    await cluster.pause(3000);
+  }
+
+  async #removeAny() {
+    const node = this.#cluster.pick(this.#stopped());
+    if (node !== undefined) await this.#remove(node);
+  }
+
+  async #remove(node) {
+    const isRemoved = await this.#command(`remove ${node}`, (storage) => storage.cluster.remove(node));
+    if (isRemoved) this.#cluster.machines.delete(node);
+    return isRemoved;
+  }
+
+  async #move() {
+    const cluster = this.#cluster;
+    const [name, index, to] = [
+      cluster.pick(['usual', 'altered', 'local']),
+      cluster.pick([0, 1]),
+      cluster.pick(cluster.ids),
+    ];
+    await this.#command(`move ${name}/${index} to ${to}`, (storage) =>
+      storage.moveShard(storage.topic(name), index, to),
+    );
+  }
+
+  async #alter() {
+    const cluster = this.#cluster;
+    const { replicas, quorum = null } = cluster.pick(REPLICATIONS);
+    // asking for more disks than run is an outage of the operator's own making
+    if (this.#isCareful && (quorum ?? Math.floor(replicas / 2) + 1) > cluster.running.length) return;
+    const engineSettings = { replicas, ...(quorum !== null && { quorum }) };
+    await this.#command(`alter to ${JSON.stringify(engineSettings)}`, (storage) =>
+      storage.alterTopic('altered', { engineSettings }),
+    );
+  }
+
+  async #toJournal() {
+    const engine = this.#cluster.pick(['journal', 'journal', 'journal', 'disk']);
+    await this.#command(`alter local to ${engine}`, (storage) => storage.alterTopic('local', { engine }));
+  }
+}

@@ -1,0 +1,234 @@
+import * as coreSource from '@robustmq/core';
+import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import journal from '@robustmq/engine-journal';
+import memoryEngine from '@robustmq/engine-memory';
+import { openOn } from '../../../../engines/journal/src/open.ts';
+import { SimDisk } from '../../../../engines/journal/test/sim/disk.ts';
+import { SimNetwork } from '../../../../engines/journal/test/sim/network.ts';
+import { DEFAULTS } from '../../storage/harness.ts';
+import { lastingEngine } from '../disks.ts';
+import { MetaWeather } from '../faulty-meta.ts';
+import { Process } from '../process.ts';
+
+const { silentLogger, sleep, StorageError, unreadMetrics } = coreSource;
+const REQUEST_TIMEOUT_MS = 3000;
+
+/** Nodes with the real storage layer and the real journal, on simulated disks and a simulated network. Meta works while most of its voters run. */
+export class SimCluster {
+  readonly clock = new VirtualClock();
+  readonly random;
+  readonly network;
+  readonly trace = [];
+  readonly violations = [];
+  /** By node id, without those that were removed. */
+  readonly machines = new Map();
+  readonly #meta = new MemoryMeta();
+  readonly #weather;
+  readonly #core;
+  #lastId = 0;
+
+  /** `core`: the storage layer that runs, or one that is broken on purpose. */
+  constructor(seed, core = coreSource) {
+    this.#core = core;
+    this.random = new SeededRandom(seed);
+    this.#weather = new MetaWeather(this.random, this.clock);
+    this.#weather.calm = true;
+    this.network = new SimNetwork(this);
+    this.network.losesAtRandom = false;
+  }
+
+  /** @returns the violations */
+  async run(scenario) {
+    let isDone = false;
+    void scenario()
+      .catch((error) => this.violation(`the run failed: ${error?.stack ?? error}`))
+      .then(() => {
+        isDone = true;
+      });
+    while (!isDone) await this.clock.advance(50);
+    for (const { process } of this.machines.values()) process.kill();
+    return this.violations;
+  }
+
+  say(what) {
+    this.trace.push(`${String(Math.round(this.clock.monotonic())).padStart(6)} ${what}`);
+  }
+
+  violation(what) {
+    this.say(`VIOLATION ${what}`);
+    this.violations.push(what);
+  }
+
+  pause(ms) {
+    return sleep(this, ms);
+  }
+
+  pick(items) {
+    return items[Math.floor(this.random.next() * items.length)];
+  }
+
+  /** @returns whether `isDone` became true in time */
+  async within(ms, isDone) {
+    for (const end = this.clock.monotonic() + ms; this.clock.monotonic() < end; await this.pause(250))
+      if (await isDone().catch(() => false)) return true;
+    return false;
+  }
+
+  get ids() {
+    return [...this.machines.keys()];
+  }
+
+  get running() {
+    return this.ids.filter((node) => this.machines.get(node).storage !== undefined);
+  }
+
+  /** The oldest one, three or five nodes. */
+  get voters() {
+    const { ids } = this;
+    return ids.slice(0, Math.min(5, ids.length - ((ids.length + 1) % 2)));
+  }
+
+  async found(size) {
+    await this.#core.foundCluster(this.#meta, { id: 'sim', founder: 1, random: this.random });
+    for (let count = 0; count < size; count++) await this.join();
+    await this.pause(1000);
+  }
+
+  /** @returns its id */
+  async join() {
+    const node = ++this.#lastId;
+    const context = { config: { limitBytes: 2 ** 29 }, instance: 'x', random: this.random, metrics: unreadMetrics };
+    const ownDisk = await memoryEngine.open({ ...context, health: () => {} });
+    const disk = Object.assign(new SimDisk(this), { calm: true });
+    this.machines.set(node, { node, disk, ownDisk, isCutOffFromMeta: false, isStarting: false });
+    await this.start(node);
+    return node;
+  }
+
+  async start(node) {
+    const machine = this.machines.get(node);
+    const process = new Process();
+    machine.process = process;
+    process.hasMeta = () => !machine.isCutOffFromMeta && this.#hasMajority();
+    this.say(`node ${node} starts`);
+    const { random } = this;
+    const clock = process.clock(this.clock, 0);
+    const nodes = this.network.of(node, process);
+    const world = {
+      clock,
+      random,
+      logger: silentLogger,
+      metrics: readableMetrics(machine),
+      meta: this.#weather.of(this.#meta, process),
+    };
+    const definitions = [
+      { ...journal, open: (ctx) => openOn({ ...ctx, nodes }, machine.disk.forJournal(process)) },
+      lastingEngine('disk', 'node', { engine: machine.ownDisk, clock, random, process }),
+    ];
+    const engines = new Map();
+    for (const definition of definitions) {
+      const options = {
+        ...world,
+        instance: definition.name,
+        node,
+        dir: '/nowhere',
+        config: {},
+        signal: new AbortController().signal,
+      };
+      engines.set(definition.name, await this.#onceMetaAnswers(() => this.#core.openInstance(definition, options)));
+    }
+    const defaults = { ...DEFAULTS, engine: 'journal', segment: { bytes: 1500, ms: 3_600_000 } };
+    const storage = await this.#onceMetaAnswers(() =>
+      this.#core.openStorage({
+        ...world,
+        nodeId: node,
+        engines,
+        busy: () => 0,
+        peers: (other) => this.machines.get(other)?.storage,
+        pings: this.network.of(node, process, 'pings'),
+        isStarting: () => machine.isStarting,
+        voters: async () => this.voters,
+        policy: { rules: [], defaults, autoCreate: true },
+        tuning: { deleteGraceMs: 1000 },
+      }),
+    );
+    await this.#onceMetaAnswers(() => storage.announce([{ setting: 'cluster.port', host: 'sim', port: node }]));
+    machine.storage = storage;
+  }
+
+  /** As after SIGTERM. */
+  async stop(node) {
+    const machine = this.machines.get(node);
+    const { storage } = machine;
+    this.say(`node ${node} is stopped`);
+    await Promise.race([storage.drain().catch(() => {}), this.pause(10_000)]);
+    machine.storage = undefined;
+    await storage.close();
+    machine.process.kill();
+    machine.disk.crash();
+  }
+
+  kill(node) {
+    const machine = this.machines.get(node);
+    this.say(`node ${node} is killed`);
+    machine.process.kill();
+    machine.storage = undefined;
+    machine.disk.crash();
+  }
+
+  /** A client's request. Clients reach every node that runs. */
+  async ask(node, run) {
+    const { process, storage } = this.machines.get(node) ?? {};
+    if (storage === undefined) throw new StorageError('NODE_DOWN', 'connection refused');
+    const answer = (async () => {
+      await process.pass();
+      const result = await run(storage);
+      await process.pass();
+      return result;
+    })();
+    let timer: coreSource.Timer | undefined;
+    const late = new Promise((_, reject) => {
+      timer = this.clock.timer(REQUEST_TIMEOUT_MS, () => reject(new StorageError('TIMEOUT', 'no answer')));
+    });
+    return await Promise.race([answer, late]).finally(() => timer?.cancel());
+  }
+
+  /** `cluster status`, asked of this node or any. */
+  status(node = this.pick(this.running)) {
+    return this.ask(node, (storage) => storage.cluster.status());
+  }
+
+  async nodeStatus(id, via) {
+    return (await this.status(via)).nodes.find((node) => node.id === id);
+  }
+
+  #hasMajority() {
+    const { voters } = this;
+    return 2 * voters.filter((node) => this.machines.get(node).process?.isDead === false).length > voters.length;
+  }
+
+  async #onceMetaAnswers(open) {
+    for (;;)
+      try {
+        return await open();
+      } catch (error) {
+        if (error.code !== 'META_UNAVAILABLE') throw error;
+        await this.pause(200);
+      }
+  }
+}
+
+/** `machine.metric(name)` reads a gauge or a counter. */
+function readableMetrics(machine) {
+  const readers = new Map();
+  machine.metric = (name) => readers.get(name)();
+  return {
+    ...unreadMetrics,
+    gauge: (name, _help, read) => readers.set(name, read),
+    counter: (name) => {
+      const counter = { value: 0 };
+      readers.set(name, () => counter.value);
+      return counter;
+    },
+  };
+}

@@ -1,0 +1,23 @@
+import { expect, it } from 'vitest';
+import { cases } from '../../../../test/support/seeds.ts';
+import { HalfDeadWorld, SCENARIOS } from './half-dead-world.ts';
+import { OperatorWorld } from './operator-world.ts';
+
+it('an operator who never forces a command loses no record', async () => {
+  for (let seed = 1; seed <= cases(10); seed++)
+    expect(await new OperatorWorld(seed).run(), `npm run sim -- --only operators --seed ${seed}`).toEqual([]);
+});
+
+it.each(Object.keys(SCENARIOS).map((name, seed) => [name, seed]))(
+  'nothing is lost, and the cluster serves, when %s',
+  async (_name, seed) => {
+    expect(await new HalfDeadWorld(seed).run(), `npm run sim -- --only half-dead --seed ${seed}`).toEqual([]);
+  },
+);
+
+it('the same seed gives the same run', async () => {
+  const [one, two] = [new OperatorWorld(7), new OperatorWorld(7)];
+  await one.run();
+  await two.run();
+  expect(one.trace).toEqual(two.trace);
+});

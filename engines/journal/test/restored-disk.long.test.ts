@@ -1,0 +1,118 @@
+import { cp, rm } from 'node:fs/promises';
+import { expect, test } from 'vitest';
+import { RemoteReplica } from '../src/replica/remote-replica.ts';
+import { append, begin, Nodes, read, until } from './nodes.ts';
+
+const CONFIGS = { revision: 0, of: () => undefined };
+
+/** @returns what stops the node and puts its directory back as it is now */
+async function backUp(nodes, node) {
+  const dir = nodes.dirOf(node);
+  await nodes.stop(node);
+  await cp(dir, `${dir}.backup`, { recursive: true });
+  await nodes.start(node);
+  return async () => {
+    await nodes.stop(node);
+    await rm(dir, { recursive: true });
+    await cp(`${dir}.backup`, dir, { recursive: true });
+  };
+}
+
+/** Until every replica has the segment up to `end`: one that lags when its node stops is left out of the row. */
+async function replicated(nodes, id, end) {
+  const { copy, replicas } = await nodes.row(id);
+  for (const { node, storage } of replicas) {
+    const signal = new AbortController().signal;
+    const replica = new RemoteReplica({ nodes: nodes.network.of(1), node, service: 'journal.journal', signal });
+    await until(() => replica.verify({ copy, storage }, { base: 0, end }));
+  }
+}
+
+async function unverifiedOf(engine) {
+  const found = [];
+  for await (const { unverified } of engine.replication.segments(CONFIGS)) found.push(...unverified);
+  return found;
+}
+
+test('an older disk does not decide where a segment ends, also after another restart', async () => {
+  const nodes = await Nodes.start(1, 2, 3);
+  const writer = await begin(nodes.engines.get(1), 's');
+  await append(writer, 0, 10);
+  await replicated(nodes, 's', 10);
+  const restore = await backUp(nodes, 2);
+  await append(writer, 10, 11);
+  await nodes.stop(3);
+  await append(writer, 11, 20);
+  await nodes.stop(1);
+  await restore();
+  await nodes.start(2);
+  await nodes.stop(2);
+  await nodes.start(2);
+  const third = await nodes.start(3);
+  await expect(third.recover('s', { epoch: 2 })).rejects.toMatchObject({
+    code: 'TIMEOUT',
+    message: expect.stringContaining('node 2 was restored from a backup'),
+  });
+  expect(await unverifiedOf(third)).toEqual([2]);
+
+  await nodes.start(1);
+  expect(await third.recover('s', { epoch: 3 })).toMatchObject({ end: 20 });
+  await nodes.settle('s', [1, 2, 3]);
+  await until(async () => {
+    await nodes.maintain();
+    expect(await unverifiedOf(third)).toEqual([]);
+  });
+  for (const node of [1, 3]) await nodes.stop(node);
+  expect(await read(nodes.engines.get(2), 's')).toBe(20);
+});
+
+test('an older disk beside a wiped one needs an operator to accept the loss', async () => {
+  const nodes = await Nodes.start(1, 2, 3);
+  const writer = await begin(nodes.engines.get(1), 's');
+  await append(writer, 0, 10);
+  await replicated(nodes, 's', 10);
+  const restore = await backUp(nodes, 2);
+  await restore();
+  await nodes.start(2);
+  await nodes.wipe(1);
+  const third = nodes.engines.get(3);
+  await expect(third.recover('s', { epoch: 2 })).rejects.toMatchObject({ code: 'SEGMENT_LOST' });
+  expect(await third.recover('s', { epoch: 3, acceptLoss: true })).toMatchObject({ end: 10, mayBeShort: true });
+});
+
+test('an older disk gets the segments again that it lacks, also one that is open and idle', async () => {
+  const nodes = await Nodes.start(1, 2, 3);
+  const restore = await backUp(nodes, 2);
+  const sealed = await begin(nodes.engines.get(1), 'sealed');
+  await append(sealed, 0, 10);
+  await sealed.seal();
+  await append(await begin(nodes.engines.get(1), 'open'), 0, 5);
+  await replicated(nodes, 'open', 5);
+  await restore();
+  const restored = await nodes.start(2);
+  await until(async () => {
+    await nodes.maintain();
+    expect(await unverifiedOf(restored)).toEqual([]);
+  });
+  for (const id of ['sealed', 'open']) await nodes.settle(id, [1, 2, 3]);
+  for (const node of [1, 3]) await nodes.stop(node);
+  expect([await read(restored, 'sealed'), await read(restored, 'open')]).toEqual([10, 5]);
+});
+
+test('three copies that start together need no operator', async () => {
+  const nodes = await Nodes.start(1, 2, 3);
+  await append(await begin(nodes.engines.get(1), 's'), 0, 10);
+  await replicated(nodes, 's', 10);
+  for (const node of [1, 2, 3]) await (await backUp(nodes, node))();
+  for (const node of [1, 2, 3]) await nodes.start(node);
+  expect(await nodes.engines.get(2).recover('s', { epoch: 2 })).toEqual({ end: 10 });
+});
+
+test('a single node only warns', async () => {
+  const nodes = await Nodes.start();
+  await append(await begin(await nodes.start(1, { isAlone: true }), 's'), 0, 10);
+  await (await backUp(nodes, 1))();
+  const engine = await nodes.start(1, { isAlone: true });
+  expect(nodes.logged).toContainEqual(expect.stringContaining('directory is a copy'));
+  expect(await engine.recover('s', { epoch: 2 })).toEqual({ end: 10 });
+});

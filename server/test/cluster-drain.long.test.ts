@@ -1,0 +1,65 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { encodeBatch, foundCluster, silentLogger, systemRandom } from '@robustmq/core';
+import { MemoryMeta } from '@robustmq/core/testing';
+import { startNode } from '@robustmq/server';
+import { expect, onTestFinished, test } from 'vitest';
+import { SMALL } from '../../engines/journal/test/ensemble.ts';
+import { command, configIn, urlOf } from './node-fixture.ts';
+
+/** Nodes with a journal over one Meta, and a topic `single` with one replica and a record in each shard. */
+async function startCluster(size) {
+  const folder = await mkdtemp(join(tmpdir(), 'cluster-drain-'));
+  const meta = new MemoryMeta();
+  const nodes = [];
+  onTestFinished(async () => {
+    await Promise.all(nodes.map((node) => node.stop()));
+    await rm(folder, { recursive: true, force: true });
+  });
+  await foundCluster(meta, { id: 'test', founder: 1, random: systemRandom });
+  const sets = [
+    `engines.journal=${JSON.stringify({ use: 'journal', ...SMALL })}`,
+    'storage.maintenanceIntervalMs=200',
+    'node.failureTimeoutMs=1m',
+  ];
+  for (let id = 1; id <= size; id++) {
+    const config = await configIn(folder, [`node.id=${id}`, `data=./${id}`, 'defaults.engine=journal', ...sets]);
+    nodes.push(await startNode(config, { logger: silentLogger, wrapMeta: () => meta }));
+  }
+  const [node] = nodes;
+  await node.storage.createTopic('usual');
+  const topic = await node.storage.createTopic('single', {
+    overrides: { shards: 4 * size, engineSettings: { replicas: 1 } },
+  });
+  const shards = node.storage.shards(topic);
+  for (const shard of shards) await shard.append([encodeBatch([{ key: null, value: Buffer.from('x'), timestamp: 1 }])]);
+  return { nodes, shards, run: (...words) => command(['cluster', ...words], { node }) };
+}
+
+test('drain --decommission returns when the node can be removed without a loss', async () => {
+  const { nodes, shards, run } = await startCluster(3);
+  expect((await run('drain', '3', '--decommission')).out).toBe(
+    'Node 3 can be stopped and removed: robust-server cluster remove 3 --machine-is-off\n',
+  );
+  expect((await run('status')).out).toContain('Node 3 is being decommissioned: it can be stopped and removed.');
+  expect((await run('drain', '2')).error).toMatch(/^QUORUM_AT_RISK: .*node 3 is draining/);
+  expect((await run('drain', '2', '--force')).error).toMatch(/^QUORUM_AT_RISK: node 2 is drained, but stopping it/m);
+  await run('drain', '2', '--undo');
+  await nodes[2].stop();
+  expect((await run('remove', '3', '--machine-is-off')).out).toBe('Node 3 is removed.\n');
+  for (const shard of shards) expect((await shard.read(0, { maxBytes: 1000 })).next).toBe(1);
+});
+
+test('remove refuses a node with last copies, and status and /readyz show what a forced one has lost', async () => {
+  const { nodes, run } = await startCluster(3);
+  await nodes[2].stop();
+  expect((await run('remove', '3', '--machine-is-off')).error).toMatch(
+    /^DATA_AT_RISK: removing node 3 would lose \d+ segments.*single \(shards \d.*--accept-data-loss/,
+  );
+  expect((await run('status')).out).toMatch(/too few replicas on running nodes to be read:\n.*\nsingle .* \d+$/m);
+  expect((await run('remove', '3', '--machine-is-off', '--accept-data-loss')).code).toBe(0);
+  expect((await run('status')).out).toMatch(/These are LOST.*\n.*\nsingle .* \d+$/m);
+  const readyz = async () => (await fetch(`${urlOf(nodes[1])}/readyz`)).text();
+  await expect.poll(readyz).toMatch(/warning: SEGMENT_LOST cluster: \d+ segments of single/);
+});
