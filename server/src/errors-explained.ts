@@ -455,7 +455,7 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
   },
   DISK_FULL: {
     means: `The disk is full: the append was refused before it began, or the node could not start. ${NONE}.`,
-    todo: 'Free space or lower the retention: the node goes on by itself as soon as there is space. Clients may try again.',
+    todo: "Free space until the disk has the engine's reserveBytes (64 MiB by default) and 1 MiB more; /readyz says how much is missing. Freeing less changes nothing. Delete other files or grow the disk, or lower the retention of large topics. Appends resume without a restart, and clients may retry.",
   },
   BACKPRESSURE: {
     means: `Too much is in flight to this shard. ${NONE}.`,
@@ -520,7 +520,7 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
     todo: '`robust-server cluster rules` shows both. Correct the file, or make its rules those of all nodes with --apply.',
   },
   ONLY_COPY: {
-    means: 'A node is to be drained that has records which no other node can read.',
+    means: 'A node is to be drained, or a shard is to be moved, and no other node can read the records.',
     todo: 'Let it be away for a moment with `robust-server cluster drain NODE --force`, or bring these topics to an engine that all nodes reach first.',
   },
   ARCHIVE_EMPTY: {
@@ -573,6 +573,11 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
   ENGINE_UNKNOWN: {
     means: 'No engine instance of this name is configured.',
     todo: '`robust-server engines ls` lists those that are.',
+  },
+  RULES_RISK_DATA: {
+    means:
+      'New rules or defaults would put an existing topic on a weaker engine, or delete its records because the rule that kept them no longer applies. The former rules stay in force.',
+    todo: 'Correct the rules, or change the named topics first with `robust-server topic alter`. In a cluster, `cluster rules --apply --accept-data-loss` applies the rules as they are.',
   },
   WEAKER_DURABILITY: {
     means: 'The topic would move to an engine that promises less than the one it has.',

@@ -12,13 +12,14 @@ export interface DiskSpaceOptions {
   onRoom(): void;
 }
 
+const MiB = 1024 * 1024;
 const CHECK_MS = 1000;
 /** With less than this the disk is asked more often: what was written may have been counted twice. */
 const LOW_BYTES = 2 ** 31;
 const LOW_CHECK_MS = 20;
 const RETRY_MS = 500;
 /** So that one that is just full does not come and go. */
-const HEAL_BYTES = 1024 * 1024;
+const HEAL_BYTES = MiB;
 
 /** Knows whether the disk has room for what an append needs, before the append is taken. Looks only while somebody writes. */
 export class DiskSpace {
@@ -44,7 +45,7 @@ export class DiskSpace {
     if (this.#full && !mayUseReserve) return false;
     const needed = 2 * bytes + 8192;
     if (needed > (mayUseReserve ? this.#room + this.#options.reserveBytes / 2 : this.#room)) {
-      this.#becomeFull('the reserve is all that is left');
+      this.#becomeFull('no space is left outside the reserve', needed);
       void this.check();
       return false;
     }
@@ -89,7 +90,7 @@ export class DiskSpace {
     }
     this.#checkedAt = clock.monotonic();
     this.#room = free - reserveBytes;
-    if (!this.#full && this.#room <= 0) this.#becomeFull(`${free} bytes are free, ${reserveBytes} are kept in reserve`);
+    if (!this.#full && this.#room <= 0) this.#becomeFull(`${free} bytes are free`);
     if (!this.#full || this.#room < HEAL_BYTES) return;
     this.#full = false;
     this.#timer?.cancel();
@@ -97,13 +98,20 @@ export class DiskSpace {
     this.#options.onRoom();
   }
 
-  #becomeFull(detail: string): void {
+  #becomeFull(reason: string, neededBytes = 0): void {
     if (this.#closed) return;
     if (!this.#full) {
       this.#full = true;
-      this.#options.onFull(detail);
+      this.#options.onFull(`${reason}. ${this.#advice(neededBytes)}`);
     }
     this.#timer ??= this.#options.clock.timer(RETRY_MS, () => this.#retry());
+  }
+
+  #advice(neededBytes: number): string {
+    const { reserveBytes } = this.#options;
+    const wanted = Math.max(HEAL_BYTES, neededBytes);
+    const mib = (bytes: number): string => `${Math.ceil(bytes / MiB)} MiB`;
+    return `Free at least ${mib(Math.max(MiB, wanted - this.#room))}: appends resume without a restart once ${mib(reserveBytes + wanted)} are free, of which reserveBytes is ${mib(reserveBytes)}`;
   }
 
   #retry(): void {

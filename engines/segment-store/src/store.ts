@@ -177,7 +177,7 @@ export class SegmentStoreEngine implements SegmentStore {
   diskFull(detail: string): void {
     this.report({
       status: 'full',
-      detail: `The disk of ${this.#parts.dir} is full (${detail}): appends are refused until there is space`,
+      detail: `The disk of ${this.#parts.dir} is full, and appends are refused: ${detail}`,
     });
   }
 

@@ -50,10 +50,19 @@ describe('room on the disk', () => {
     expect(space.admit(MIB)).toBe(true);
   });
 
+  test('that is missing is named with the reserve counted in, and freeing that much is enough', async () => {
+    const { space, told, disk, clock } = await begin(16 * MIB, 64 * MIB);
+    expect(told).toEqual([expect.stringContaining('Free at least 49 MiB')]);
+    disk.free += 49 * MIB;
+    await clock.advance(500);
+    await later();
+    expect(space.full).toBe(false);
+  });
+
   test('that is not there is told of once, looked for in turns, and comes back when there is enough', async () => {
     const { space, told, disk, clock } = await begin(2 * MIB, 2 * MIB);
     expect([space.full, told.length]).toEqual([true, 1]);
-    expect(told[0]).toContain(`${2 * MIB} are kept`);
+    expect(told[0]).toContain('Free at least 1 MiB: appends resume without a restart once 3 MiB are free');
     expect(clock.pending).toBe(1);
     disk.free = 3 * MIB - 1;
     await clock.advance(500);
@@ -82,7 +91,11 @@ describe('room on the disk', () => {
     expect(space.admit(1024 * MIB)).toBe(true);
     space.reportFull('it said ENOSPC');
     space.reportFull('again');
-    expect([space.full, told, space.admit(0)]).toEqual([true, ['it said ENOSPC'], false]);
+    expect([space.full, told, space.admit(0)]).toEqual([
+      true,
+      [expect.stringMatching(/^it said ENOSPC\. Free/)],
+      false,
+    ]);
     await clock.advance(500);
     expect(space.full).toBe(false);
   });
