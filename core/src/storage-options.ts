@@ -72,6 +72,16 @@ export interface EngineInstance {
 }
 
 /** The storage layer of one node: what brokers see, and what the node itself needs. */
+export interface MoveOptions {
+  /** Throws ONLY_COPY if the shard has segments on its owner's own disk. Otherwise the owner drops such a request without a word. */
+  readonly refusePinned?: boolean;
+}
+
+export interface PolicyOptions {
+  /** Throws RULES_RISK_DATA if an existing topic would get a weaker engine, or would lose records because its rule no longer applies. */
+  readonly protectData?: boolean;
+}
+
 export interface Storage extends StorageAdapter, Peer {
   status(): StorageStatus;
   /** Of this node's shards: those of one topic, which are opened for that, or all in memory. @throws TOPIC_UNKNOWN */
@@ -93,15 +103,15 @@ export interface Storage extends StorageAdapter, Peer {
   /** `undefined`: there is one node. */
   readonly cluster: ClusterOperator | undefined;
   /** Asks the shard's owner to hand it over; done when `ownerOf` says so. @throws INVALID_ARGUMENT: there is no such node, or no cluster */
-  moveShard(topic: Topic, index: number, to: number): Promise<void>;
+  moveShard(topic: Topic, index: number, to: number, options?: MoveOptions): Promise<void>;
   /** Offsets of a shard that is in memory, else undefined: opens nothing, for what looks at many. */
   offsetsInMemory(topic: Topic, index: number): ShardOffsets | undefined;
   /** What the shards of a topic have taken on this node since they were opened. */
   appended(topic: Topic): Appended;
   /** Other rules and defaults for topics, from now on; in a cluster it only says whether they are the cluster's. @throws TOPIC_INVALID, ENGINE_UNKNOWN, NOT_SUPPORTED, and nothing has changed */
-  setPolicy(policy: TopicPolicy): void;
+  setPolicy(policy: TopicPolicy, options?: PolicyOptions): void;
   /** The same for all nodes of a cluster, which follow one policy whatever their configurations say. */
-  sharePolicy(policy: TopicPolicy): Promise<void>;
+  sharePolicy(policy: TopicPolicy, options?: PolicyOptions): Promise<void>;
   /** This node's part in a snapshot that it, or another node, takes. */
   pauseForSnapshot?(request: PauseRequest): PauseAnswer;
   /** The node is about to stop: reads that wait for their turn go on at once. */

@@ -23,7 +23,7 @@ import { checkEnginesEverywhere } from './cluster/engines-everywhere.ts';
 import { notOwner } from './cluster/errors.ts';
 import { Member } from './cluster/member.ts';
 import { ClusterMonitor } from './cluster/monitor.ts';
-import { refuseStrandedRecords } from './cluster/only-copies.ts';
+import { refusePinnedShard, refuseStrandedRecords } from './cluster/only-copies.ts';
 import { type ClusterOperator, clusterOperator } from './cluster/operator.ts';
 import { SharedPolicy } from './cluster/shared-policy.ts';
 import { clusterWarnings, ownProblems } from './cluster/warnings.ts';
@@ -41,15 +41,24 @@ import { LogShard } from './shard/shard.ts';
 import { Shards } from './shard/shards.ts';
 import { sleep } from './sleep.ts';
 import { type PauseAnswer, type PauseRequest, SnapshotPause } from './snapshot/pause.ts';
-import type { Appended, Storage, StorageOptions, StorageProblem, StorageStatus } from './storage-options.ts';
+import type {
+  Appended,
+  MoveOptions,
+  PolicyOptions,
+  Storage,
+  StorageOptions,
+  StorageProblem,
+  StorageStatus,
+} from './storage-options.ts';
 import { storageStatus } from './storage-status.ts';
 import { loopUtilization } from './system.ts';
 import { TopicChanges, unknownTopic } from './topics/changes.ts';
 import { checkPolicy } from './topics/check-policy.ts';
 import { policyFor, type TopicPolicy } from './topics/policy.ts';
+import { refuseRiskyPolicy } from './topics/policy-risks.ts';
 import { ProducerIds } from './topics/producer-ids.ts';
 import { storedOnInstances } from './topics/stored.ts';
-import { TopicTable } from './topics/table.ts';
+import { type TopicRow, TopicTable } from './topics/table.ts';
 import { Deadlines } from './wait/deadlines.ts';
 import { type Position, type WaitOptions, waitForAny } from './wait/wait-for-any.ts';
 import type { Clock, Timer } from './world.ts';
@@ -276,18 +285,24 @@ class NodeStorage implements Storage {
     }
   }
 
-  setPolicy(policy: TopicPolicy): void {
+  setPolicy(policy: TopicPolicy, { protectData = false }: PolicyOptions = {}): void {
     checkPolicy(policy, this.#environment.engines);
+    if (protectData && this.#sharedPolicy === undefined) this.#refuseRisks(this.#table.rows(), policy);
     if (this.#sharedPolicy === undefined) this.#follow(policy);
     else this.#sharedPolicy.compare(policy);
   }
 
-  async sharePolicy(policy: TopicPolicy): Promise<void> {
+  async sharePolicy(policy: TopicPolicy, { protectData = false }: PolicyOptions = {}): Promise<void> {
     checkPolicy(policy, this.#environment.engines);
     for (const settings of [policy.defaults, ...policy.rules.map(({ overrides }) => overrides)])
       checkEnginesEverywhere(settings, this.#environment.cluster);
+    if (protectData) this.#refuseRisks(await this.#table.currentRows(), policy);
     if (this.#sharedPolicy === undefined) this.#follow(policy);
     else await this.#sharedPolicy.set(policy);
+  }
+
+  #refuseRisks(rows: Iterable<TopicRow>, to: TopicPolicy): void {
+    refuseRiskyPolicy(rows, { from: this.#table.policy, to }, this.#environment.engines);
   }
 
   #follow(policy: TopicPolicy): void {
@@ -398,6 +413,8 @@ class NodeStorage implements Storage {
     for (const shard of this.shards(topic))
       for (const gap of (await shard.acceptLosses?.()) ?? []) given.push({ shard: shard.index, ...gap });
     this.#monitor?.refresh();
+    // an engine that is not configured may be needed no longer
+    if (this.#background.absent.size > 0) this.#background.run('scan');
     return given;
   }
 
@@ -418,13 +435,14 @@ class NodeStorage implements Storage {
     );
   }
 
-  async moveShard(topic: Topic, index: number, to: number): Promise<void> {
+  async moveShard(topic: Topic, index: number, to: number, { refusePinned = false }: MoveOptions = {}): Promise<void> {
     const { cluster } = this.#environment;
     if (cluster?.takesShards(to) !== true)
       throw new StorageError('INVALID_ARGUMENT', `no node ${to} is up in this cluster as a broker`, {
         hint: 'Name one that `robust-server cluster status` shows as up, with the role broker',
       });
     this.ownerOf(topic, index);
+    if (refusePinned) await refusePinnedShard({ ...this.#environment, cluster }, { topic, index, to });
     await cluster.move(topic.id, index, to);
   }
 

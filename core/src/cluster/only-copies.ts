@@ -4,7 +4,7 @@ import { RobustError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import { Pace } from '../pace.ts';
-import { type SegmentRow, segmentCodec } from '../shard/chain.ts';
+import { chainPrefix, type SegmentRow, segmentCodec } from '../shard/chain.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import type { Clock } from '../world.ts';
 import type { Cluster } from './cluster.ts';
@@ -69,6 +69,23 @@ export async function refuseStrandedRecords(options: ScanOptions, traits: NodeTr
     throw new RobustError('ROLES_INVALID', `roles lacks broker, and this node alone has records of ${namesOf(only)}`, {
       hint: 'Start it with the role broker, and move them first: robust-server topic alter TOPIC --engine journal',
     });
+}
+
+/** An owner does not hand over a shard that has segments on its own disk. @throws ONLY_COPY */
+export async function refusePinnedShard(
+  { cluster, engines, meta }: Pick<ScanOptions, 'cluster' | 'engines' | 'meta'>,
+  { topic, index, to }: { readonly topic: Topic; readonly index: number; readonly to: number },
+): Promise<void> {
+  const owner = cluster.ownerOf(topic.id, index)?.node;
+  if (owner === undefined || owner === to) return;
+  for await (const { key, value } of rowsOf(meta, chainPrefix(topic.id, index))) {
+    const row = segmentCodec.decode(value, key);
+    const isHeld = row.state !== 'LOST' && row.state !== 'DELETING';
+    if (isHeld && cluster.diskOf(row, engines.get(row.instance)?.capabilities.placement) === owner)
+      throw new RobustError('ONLY_COPY', `${topic.name}/${index} cannot move: node ${owner} alone has its records`, {
+        hint: `Move the topic to an engine that all nodes reach first: robust-server topic alter ${topic.name} --engine journal --wait`,
+      });
+  }
 }
 
 export function namesOf(found: readonly { readonly topic: string }[]): string {

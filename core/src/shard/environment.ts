@@ -102,3 +102,11 @@ export async function openSealed(environment: ShardEnvironment, row: SegmentRow)
   }
   return instanceOf(environment, row.instance).engine.openReader(row.id);
 }
+
+/** The instance is in the configuration of no node. A node that is down may still have it, so then the answer is no. */
+export function isUnconfigured({ engines, cluster }: ShardEnvironment, instance: string): boolean {
+  if (engines.has(instance)) return false;
+  return [...(cluster?.nodes() ?? [])].every(
+    ([, { state, instances }]) => state === 'removed' || (state === 'up' && instances?.includes(instance) === false),
+  );
+}

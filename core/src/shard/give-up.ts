@@ -1,6 +1,7 @@
 /** What an operator gives up by name: sealed segments that can no longer be read become offset gaps. */
 import { isStorageError } from '../errors.ts';
 import type { SegmentRow } from './chain.ts';
+import { isUnconfigured } from './environment.ts';
 import type { ShardLog } from './log.ts';
 import { leaveOffsetGap } from './offset-gap.ts';
 import { readRows } from './rewrite.ts';
@@ -31,6 +32,7 @@ async function giveUpUnreadable(log: ShardLog): Promise<void> {
 }
 
 async function isReadable(log: ShardLog, row: SegmentRow): Promise<boolean> {
+  if (isUnconfigured(log.environment, row.instance)) return false;
   try {
     for await (const _chunk of readRows(log, [row], {})); // each read checks what it gives
     return true;

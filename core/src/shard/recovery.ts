@@ -12,7 +12,7 @@ import { ShardState } from '../fold/shard-state.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { MAX_ABORTED } from '../transactions/aborted.ts';
 import { type HeadRow, isUnsealed, type SegmentRow, SegmentStats } from './chain.ts';
-import { elsewhere, instanceOf, openSealed, type ShardEnvironment } from './environment.ts';
+import { elsewhere, instanceOf, isUnconfigured, openSealed, type ShardEnvironment } from './environment.ts';
 import { decodeSegmentCheckpoint, type FoldedTo } from './segment-checkpoint.ts';
 
 /** States up to this many bytes (encoded) are kept in the chain row as well, so that going on needs no read. */
@@ -133,6 +133,8 @@ async function settle(
     if (isUnsealed(row)) throw nodeDown(row.id, node);
     return row;
   }
+  if (options.acceptLoss && isUnconfigured(environment, row.instance))
+    return { ...row, state: 'LOST', end: isUnsealed(row) ? -1 : row.end };
   const instance = instanceOf(environment, row.instance);
   const mediumGone = isGivenUp || instance.engine.incarnation !== row.incarnation;
   const mayLose = isGivenUp || instance.capabilities.durability === 'none' || options.acceptLoss;

@@ -1,11 +1,4 @@
-import {
-  type AlterTopicOptions,
-  type CreateTopicOptions,
-  type InternalTopic,
-  NO_ARCHIVE,
-  type Topic,
-  type TopicOverrides,
-} from '../adapter.ts';
+import type { AlterTopicOptions, CreateTopicOptions, InternalTopic, Topic, TopicOverrides } from '../adapter.ts';
 import { checkEnginesEverywhere } from '../cluster/engines-everywhere.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import { liveKey } from '../shard/chain.ts';
@@ -13,7 +6,7 @@ import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
 import { internalEngine, internalSettings, isInternal } from './internal.ts';
 import { mergeOverrides, resolveSettings } from './settings.ts';
 import { deletingKey, type TopicRow, type TopicTable, topicCodec, topicKey, topicOf } from './table.ts';
-import { checkDurability, checkSettings, checkShards, checkTopicName } from './validate.ts';
+import { checkInternalCleanup, checkSettings, checkShards, checkTopicName, weakerStorage } from './validate.ts';
 
 /** Creates, alters and deletes topics: each is one commit to Meta, and then in the table. */
 export class TopicChanges {
@@ -115,18 +108,10 @@ export class TopicChanges {
     const { settings } = changed;
     checkSettings(settings, this.#environment.engines);
     if (!isInternal(name)) checkEnginesEverywhere(changes, this.#environment.cluster);
-    const before = this.#environment.engines.get(known.topic.settings.engine);
-    const allowed = options.allowWeakerDurability ?? false;
-    checkDurability(before, instanceOf(this.#environment, settings.engine), allowed);
-    const { to } = settings.archive;
-    const { to: toBefore } = known.topic.settings.archive;
-    if (to !== NO_ARCHIVE && to !== toBefore)
-      checkDurability(instanceOf(this.#environment, settings.engine), instanceOf(this.#environment, to), allowed);
-    // what is in the archive comes out of it: to the next one, or back to the engine
-    if (toBefore !== NO_ARCHIVE && to !== toBefore) {
-      const home = instanceOf(this.#environment, to === NO_ARCHIVE ? settings.engine : to);
-      checkDurability(this.#environment.engines.get(toBefore), home, allowed);
-    }
+    checkInternalCleanup(known.topic, settings);
+    const weaker = weakerStorage(known.topic.settings, settings, this.#environment.engines);
+    if (weaker !== undefined && options.allowWeakerDurability !== true)
+      throw new StorageError('WEAKER_DURABILITY', weaker, { hint: 'Say --allow-weaker-durability if you mean it' });
     if (options.validateOnly) return changed;
     const result = await this.#environment.meta.commit({
       id: this.#environment.random.uuid(),

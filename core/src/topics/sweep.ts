@@ -199,7 +199,7 @@ async function* unopenedBelow(
       const topic = table.byId(topicId)?.topic;
       if (topic === undefined || environment.cluster?.owns(topicId, shard) === false) continue;
       const row = segmentCodec.decode(entry.value, entry.key);
-      if (!environment.engines.has(row.instance)) options.absent(row.instance, topic.name);
+      if (row.state !== 'LOST' && !environment.engines.has(row.instance)) options.absent(row.instance, topic.name);
       if (name === offered || options.isOpen(topicId, shard)) continue;
       size = sizeWith(row, name, size);
       if (!needsCare(environment, row, topic.settings) && !isTooLarge(size, topic.settings)) continue;

@@ -9,6 +9,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { flatName, type Topic, type TopicEvent, type TopicOverrides } from '../adapter.ts';
 import { type FollowedRow, FollowedRows, type FollowedRowsOptions } from '../meta/followed-rows.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
+import { rowsOf } from '../meta/rows-of.ts';
 import { isInternal } from './internal.ts';
 import type { TopicPolicy } from './policy.ts';
 import { resolveSettings } from './settings.ts';
@@ -98,6 +99,17 @@ export class TopicTable {
 
   *all(): Iterable<Topic> {
     for (const known of this.#byName.values()) yield known.topic;
+  }
+
+  *rows(): Iterable<TopicRow> {
+    for (const known of this.#byName.values()) yield known.row;
+  }
+
+  /** Read from Meta now, so it includes what the watch has not delivered yet. */
+  async currentRows(): Promise<TopicRow[]> {
+    const rows: TopicRow[] = [];
+    for await (const { key, value } of rowsOf(this.#options.meta, TOPICS)) rows.push(topicCodec.decode(value, key));
+    return rows;
   }
 
   listen(listener: (event: TopicEvent) => void): () => void {

@@ -113,14 +113,33 @@ export function isWeaker(to: EngineInstance, than: EngineInstance): boolean {
   return RANK[to.capabilities.durability] < RANK[than.capabilities.durability];
 }
 
-/** @throws WEAKER_DURABILITY */
-export function checkDurability(from: EngineInstance | undefined, to: EngineInstance, allowed: boolean): void {
-  if (from === undefined || allowed || !isWeaker(to, from)) return;
-  throw new StorageError(
-    'WEAKER_DURABILITY',
-    `engine ${to.name} promises ${to.capabilities.durability}, ${from.name} promises ${from.capabilities.durability}`,
-    { hint: 'Say --allow-weaker-durability if you mean it' },
-  );
+/** Says why, if the new settings put records on an engine that promises less than the one they would be on now. */
+export function weakerStorage(
+  before: TopicSettings,
+  after: TopicSettings,
+  engines: ReadonlyMap<string, EngineInstance>,
+): string | undefined {
+  const moves: [from: string, to: string][] = [[before.engine, after.engine]];
+  const [archiveBefore, archive] = [before.archive.to, after.archive.to];
+  if (archive !== archiveBefore) {
+    if (archive !== NO_ARCHIVE) moves.push([after.engine, archive]);
+    // what is in the archive comes out of it: to the next one, or back to the engine
+    if (archiveBefore !== NO_ARCHIVE) moves.push([archiveBefore, archive === NO_ARCHIVE ? after.engine : archive]);
+  }
+  for (const names of moves) {
+    const [from, to] = names.map((name) => engines.get(name));
+    if (from !== undefined && to !== undefined && isWeaker(to, from))
+      return `engine ${to.name} promises ${to.capabilities.durability}, ${from.name} promises ${from.capabilities.durability}`;
+  }
+  return undefined;
+}
+
+/** Brokers rebuild their state from the whole log of an internal topic, so nothing but compaction may remove its records. @throws TOPIC_INVALID */
+export function checkInternalCleanup(before: Topic, { cleanup }: TopicSettings): void {
+  if (before.internal && cleanup !== 'compact' && cleanup !== before.settings.cleanup)
+    throw new StorageError('TOPIC_INVALID', `brokers keep their state in ${before.name}: its cleanup must be compact`, {
+      hint: 'Retention would delete live groups, sessions or messages',
+    });
 }
 
 function checkEngineSettings(settings: TopicSettings, engine: Holder): void {

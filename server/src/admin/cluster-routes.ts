@@ -41,6 +41,12 @@ export const MOVE_SHARD: JsonSchema = {
   },
 };
 
+export const APPLY_RULES: JsonSchema = {
+  type: 'object',
+  additionalProperties: false,
+  properties: { acceptDataLoss: { type: 'boolean' } },
+};
+
 export const LEAD_META: JsonSchema = {
   type: 'object',
   additionalProperties: false,
@@ -103,7 +109,7 @@ export function clusterRoutes(app: FastifyInstance, context: AdminContext): void
     allow(request, 'alter');
     const { topic, shard, to } = checkBody<{ topic: string; shard: number; to: number }>(request.body, MOVE_SHARD);
     operator();
-    await context.storage().moveShard(findTopic(context, topic), shard, to);
+    await context.storage().moveShard(findTopic(context, topic), shard, to, { refusePinned: true });
     return reply.code(204).send();
   });
 
@@ -119,7 +125,8 @@ export function clusterRoutes(app: FastifyInstance, context: AdminContext): void
 
   app.post(`${CLUSTER}/rules/apply`, async (request) => {
     allow(request, 'alter');
-    await operator().applyRules();
+    const { acceptDataLoss } = checkBody<{ acceptDataLoss?: boolean }>(request.body ?? {}, APPLY_RULES);
+    await context.storage().sharePolicy(operator().rules().own, { protectData: acceptDataLoss !== true });
     return operator().rules();
   });
 

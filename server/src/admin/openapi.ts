@@ -3,7 +3,7 @@ import { QUOTAS, RULES, SET_QUOTA, SET_USER, USERS } from './access-json.ts';
 import { ARCHIVE } from './archive-routes.ts';
 import { CLIENTS, SESSIONS } from './client-routes.ts';
 import { CLOCK } from './clock-routes.ts';
-import { CLUSTER, DRAIN_NODE, LEAD_META, MOVE_SHARD, REMOVE_NODE } from './cluster-routes.ts';
+import { APPLY_RULES, CLUSTER, DRAIN_NODE, LEAD_META, MOVE_SHARD, REMOVE_NODE } from './cluster-routes.ts';
 import { DEAD_LETTERS, LETTER_IDS } from './dead-letter-routes.ts';
 import { EVENTS } from './event-routes.ts';
 import { GROUPS, RESET_GROUP } from './group-routes.ts';
@@ -298,7 +298,10 @@ export function openApi(version: string, ofBrokers: object = {}): object {
         get: operation('Rules and defaults of topics: of the cluster, and of this node', { 200: 'both' }),
       },
       [`${CLUSTER}/rules/apply`]: {
-        post: operation("Those of this node's configuration hold for all nodes", { 200: 'both' }),
+        post: {
+          ...operation("Those of this node's configuration hold for all nodes", { 200: 'both', 409: 'error' }),
+          requestBody: { ...body(APPLY_RULES), required: false },
+        },
       },
       [`${CLUSTER}/leader`]: {
         post: {

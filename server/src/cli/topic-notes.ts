@@ -12,6 +12,11 @@ export async function topicNotes(call: Call, topic: string): Promise<string> {
     notes.push(`Records expire after ${ttl} ms. Give a unit, such as 5m, or switch expiry off with never.`);
   if (flags.get('dead-letter-topic') === topic)
     notes.push('A topic that names itself as its dead-letter topic has none.');
+  const engineSettings = flags.get('engine-settings') ?? '';
+  if (/"replicas"\s*:\s*1\b/.test(engineSettings))
+    notes.push('With one replica, the loss of one disk loses records. Stored segments drop their other replicas, too.');
+  else if (/"quorum"\s*:\s*1\b/.test(engineSettings))
+    notes.push('With a quorum of one, the loss of one disk can lose the newest acknowledged records.');
   for (const flag of ['key-schema', 'value-schema']) {
     const subject = flags.get(flag)?.replaceAll('%t', topic) ?? 'none';
     if (subject !== 'none' && (await isUnknown(call, subject)))

@@ -21,9 +21,9 @@ const FIXED = [
 
 /**
  * Topic rules and defaults are in force when it returns. @returns the settings that have changed and need a restart
- * @throws TOPIC_INVALID, ENGINE_UNKNOWN, NOT_SUPPORTED, and nothing has changed
+ * @throws TOPIC_INVALID, ENGINE_UNKNOWN, NOT_SUPPORTED, RULES_RISK_DATA, and nothing has changed
  */
 export function reload(before: Config, now: Config, storage: Storage): readonly string[] {
-  storage.setPolicy(now.policy);
+  storage.setPolicy(now.policy, { protectData: true });
   return FIXED.filter((name) => !isDeepStrictEqual(before.draft.get([name]), now.draft.get([name])));
 }

@@ -70,13 +70,16 @@ export const clusterRules: Verb = {
   flags: {
     ...ADMIN_FLAG,
     apply: { help: 'Those in the configuration of the node that answers hold for all from now on' },
+    'accept-data-loss': { help: 'Apply them even if existing topics get a weaker engine or lose records' },
     json: JSON_FLAG,
   },
   notes: ['Change the configuration of a node, send it SIGHUP, then --apply.'],
   async run(call) {
     const admin = new AdminClient(call);
     const rules = call.flags.has('apply')
-      ? await admin.json<Rules>('POST', `${CLUSTER}/rules/apply`)
+      ? await admin.json<Rules>('POST', `${CLUSTER}/rules/apply`, {
+          acceptDataLoss: call.flags.has('accept-data-loss'),
+        })
       : await admin.json<Rules>('GET', `${CLUSTER}/rules`);
     return answer(call, rules, () => {
       const told = rules.areSame ? '' : `\n# This node's configuration says:\n${yaml(rules.own)}`;
