@@ -62,3 +62,60 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations: { summary: 'The event loop of {{ $labels.instance }} is late' }
+  # Every node exports the gauges of the whole cluster, so these rules aggregate by job. With several clusters in one job, add the label that tells them apart.
+  - name: robustmq-cluster
+    rules:
+      - alert: RobustClusterNodeMissing
+        expr: max by (job) (robust_cluster_nodes_expected - robust_cluster_nodes_up) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: 'Nodes of the cluster that are down: {{ $value }}' }
+      - alert: RobustNodeImpaired
+        expr: max by (job) (robust_cluster_nodes_impaired) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations: { summary: 'Nodes that run but cannot serve: {{ $value }}' }
+      - alert: RobustNoFailureTolerated
+        expr: min by (job) (robust_cluster_tolerated_failures) < 1 and max by (job) (robust_cluster_nodes_expected) >= 3
+        for: 5m
+        labels: { severity: critical }
+        annotations: { summary: 'The next node failure stops the cluster' }
+      - alert: RobustShardsWithoutOwner
+        expr: max by (job) (robust_cluster_ownerless_shards) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: 'Shards that no node serves: {{ $value }}' }
+      - alert: RobustSegmentsUnavailable
+        expr: max by (job) (robust_cluster_unavailable_segments) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: 'Segments without a reachable replica: {{ $value }}' }
+      - alert: RobustSegmentsUnderReplicated
+        expr: max by (job) (robust_cluster_under_replicated_segments) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations: { summary: 'Segments with too few reachable replicas: {{ $value }}' }
+      # The counter counts shards, so one failover adds many, within one or two scrapes.
+      - alert: RobustFrequentFailovers
+        expr: sum by (job) (changes(robust_cluster_failovers_total[30m])) > 4
+        labels: { severity: warning }
+        annotations: { summary: 'Shards have failed over repeatedly in the last 30 minutes' }
+      - alert: RobustMetaNoLeader
+        expr: robust_meta_leader == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: '{{ $labels.instance }} sees no leader of Meta' }
+      - alert: RobustMetaVoterDown
+        expr: max by (job) (robust_meta_voters - robust_meta_voters_up) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: 'Voters of Meta that do not answer: {{ $value }}' }
+      - alert: RobustMetaLagging
+        expr: robust_meta_lag_entries > 1000
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: '{{ $labels.instance }} is {{ $value }} entries behind in Meta' }
+      - alert: RobustMetaFrequentElections
+        expr: max by (job) (changes(robust_meta_term[15m])) > 5
+        labels: { severity: warning }
+        annotations: { summary: 'Meta has had more than five elections in 15 minutes' }

@@ -6,14 +6,16 @@ import { expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
 import { inFolder } from '../../server/test/node-fixture.ts';
 import { metricNamesInSource, ROOT } from '../../tools/docs.ts';
+import { ClusterNodes } from '../support/cluster-nodes.ts';
 import { freePort } from '../support/free-port.ts';
 import { startBusyNode } from './busy-node.ts';
 
 const BIN = join(ROOT, '.cache/prometheus/usr/bin');
 const rule_files = [join(ROOT, 'docker/alerts.yml')];
 const read = (path) => readFileSync(join(ROOT, path), 'utf8');
-const { rules } = parse(read('docker/alerts.yml')).groups[0];
-const queries = JSON.parse(read('docker/grafana/robustmq.json')).panels.flatMap(({ targets }) => targets);
+const [{ rules }, { rules: clusterRules }] = parse(read('docker/alerts.yml')).groups;
+const queries = JSON.parse(read('docker/grafana/robustmq.json')).panels.flatMap(({ targets = [] }) => targets);
+const isOfCluster = ({ expr }) => /robust_(cluster|meta)_/.test(expr);
 
 /** A metric for an hour, well and in trouble. */
 const CASES = {
@@ -31,11 +33,44 @@ const CASES = {
   RobustOverloaded: ['nodejs_eventloop_lag_p99_seconds', '0.02+0', '0.3+0'],
 };
 
+/** What each node of a healthy cluster of three exports. */
+const HEALTHY = {
+  robust_cluster_nodes_up: '3+0',
+  robust_cluster_nodes_expected: '3+0',
+  robust_cluster_nodes_impaired: '0+0',
+  robust_cluster_tolerated_failures: '1+0',
+  robust_cluster_ownerless_shards: '0+0',
+  robust_cluster_unavailable_segments: '0+0',
+  robust_cluster_under_replicated_segments: '0+0',
+  robust_cluster_failovers_total: '0+0x45 200+0', // one failover of many shards
+  robust_meta_leader: '2+0',
+  robust_meta_term: '9+0',
+  robust_meta_lag_entries: '3+0',
+  robust_meta_voters: '3+0',
+  robust_meta_voters_up: '3+0',
+};
+
+const CLUSTER_CASES = {
+  RobustClusterNodeMissing: { robust_cluster_nodes_up: '2+0' },
+  RobustNodeImpaired: { robust_cluster_nodes_impaired: '1+0' },
+  RobustNoFailureTolerated: { robust_cluster_tolerated_failures: '0+0' },
+  RobustShardsWithoutOwner: { robust_cluster_ownerless_shards: '4+0' },
+  RobustSegmentsUnavailable: { robust_cluster_unavailable_segments: '1+0' },
+  RobustSegmentsUnderReplicated: { robust_cluster_under_replicated_segments: '5+0' },
+  RobustFrequentFailovers: { robust_cluster_failovers_total: '0+1' },
+  RobustMetaNoLeader: { robust_meta_leader: '0+0' },
+  RobustMetaVoterDown: { robust_meta_voters_up: '2+0' },
+  RobustMetaLagging: { robust_meta_lag_entries: '0+100' },
+  RobustMetaFrequentElections: { robust_meta_term: '1+1' },
+};
+
 test('alerts and panels name metrics that exist, and the manual has each alert', () => {
   const known = [...metricNamesInSource()];
-  for (const { expr } of [...rules, ...queries])
+  for (const { expr } of [...rules, ...clusterRules, ...queries])
     for (const [name] of expr.matchAll(/robust_\w+/g)) expect(known).toContain(name.replace(/_bucket$/, ''));
-  expect(read('docs/monitoring.md').match(/(?<=^\| `)Robust\w+/gm)).toEqual(rules.map(({ alert }) => alert));
+  expect(read('docs/monitoring.md').match(/(?<=^\| `)Robust\w+/gm)).toEqual(
+    [...rules, ...clusterRules].map(({ alert }) => alert),
+  );
 });
 
 test('each alert fires for the node in trouble, and for no other', () =>
@@ -51,11 +86,40 @@ test('each alert fires for the node in trouble, and for no other', () =>
         promql_expr_test: [{ expr, eval_time: '1h', exp_samples }],
       };
     });
-    writeFileSync(join(folder, 'tests.yml'), JSON.stringify({ rule_files, tests }));
-    expect(`${execFileSync(join(BIN, 'promtool'), ['test', 'rules', 'tests.yml'], { cwd: folder })}`).toMatch(
-      'SUCCESS',
-    );
+    expectToPass(folder, tests);
   }));
+
+test('each cluster alert fires alone, and none fires for a healthy cluster of three or of one', () =>
+  inFolder(async (folder) => {
+    const check = (changes, alerts) => ({
+      interval: '1m',
+      input_series: Object.entries({ ...HEALTHY, ...changes }).flatMap(([metric, values]) =>
+        [1, 2].map((node) => ({ series: `${metric}{job="robustmq",instance="${node}"}`, values: `${values}x60` })),
+      ),
+      promql_expr_test: [
+        {
+          expr: 'group by (alertname) (ALERTS{alertstate="firing"})',
+          eval_time: '1h',
+          exp_samples: alerts.map((alert) => ({ labels: `{alertname="${alert}"}`, value: 1 })),
+        },
+      ],
+    });
+    const ofOne = {
+      robust_cluster_nodes_up: '1+0',
+      robust_cluster_nodes_expected: '1+0',
+      robust_cluster_tolerated_failures: '0+0',
+    };
+    expectToPass(folder, [
+      check({}, []),
+      check(ofOne, []),
+      ...clusterRules.map(({ alert }) => check(CLUSTER_CASES[alert], [alert])),
+    ]);
+  }));
+
+function expectToPass(cwd, tests) {
+  writeFileSync(join(cwd, 'tests.yml'), JSON.stringify({ rule_files, tests }));
+  expect(`${execFileSync(join(BIN, 'promtool'), ['test', 'rules', 'tests.yml'], { cwd })}`).toMatch('SUCCESS');
+}
 
 test('the query of each panel finds data of a real node', () =>
   inFolder(async (cwd) => {
@@ -64,24 +128,43 @@ test('the query of each panel finds data of a real node', () =>
     const consumer = node.kafka.consumer({ groupId: 'billing', maxWaitTimeInMs: 100 });
     await consumer.subscribe({ topic: 'orders' });
     await consumer.run({ eachMessage: async () => {} });
-    const scrape_configs = [{ job_name: 'robustmq', static_configs: [{ targets: [new URL(node.url).host] }] }];
-    writeFileSync(join(cwd, 'config.yml'), JSON.stringify({ global: { scrape_interval: '1s' }, scrape_configs }));
-    const address = `127.0.0.1:${await freePort()}`;
-    const flags = ['--config.file=config.yml', '--storage.tsdb.path=data', `--web.listen-address=${address}`];
-    const prometheus = spawn(join(BIN, 'prometheus'), flags, { cwd, stdio: 'ignore' });
-    const ended = once(prometheus, 'exit');
+    await expectData(
+      cwd,
+      new URL(node.url).host,
+      queries.filter((query) => !isOfCluster(query)),
+    ).finally(() => consumer.disconnect());
+  }));
+
+test('the query of each cluster panel finds data of a real cluster', () =>
+  inFolder(async (folder) => {
+    const nodes = new ClusterNodes({ folder, sets: [] });
     try {
-      for (const { expr } of queries) {
-        const query = new URLSearchParams({ query: expr.replaceAll('$node', '.+').replace('$__rate_interval', '1m') });
-        const found = async () =>
-          (await (await fetch(`http://${address}/api/v1/query?${query}`)).json()).data.result.length;
-        // this node has no object store
-        await expect
-          .poll(found, { timeout: 60_000, interval: 250, message: expr })
-          .toBeGreaterThanOrEqual(/objects/.test(expr) ? 0 : 1);
-      }
+      await nodes.begin();
+      await expectData(folder, `127.0.0.1:${nodes.portsOf(1).admin}`, queries.filter(isOfCluster));
     } finally {
-      prometheus.kill('SIGKILL');
-      await Promise.all([ended, consumer.disconnect()]);
+      await nodes.kill();
     }
   }));
+
+async function expectData(cwd, target, queries) {
+  const scrape_configs = [{ job_name: 'robustmq', static_configs: [{ targets: [target] }] }];
+  writeFileSync(join(cwd, 'config.yml'), JSON.stringify({ global: { scrape_interval: '1s' }, scrape_configs }));
+  const address = `127.0.0.1:${await freePort()}`;
+  const flags = ['--config.file=config.yml', '--storage.tsdb.path=data', `--web.listen-address=${address}`];
+  const prometheus = spawn(join(BIN, 'prometheus'), flags, { cwd, stdio: 'ignore' });
+  const ended = once(prometheus, 'exit');
+  try {
+    for (const { expr } of queries) {
+      const query = new URLSearchParams({ query: expr.replaceAll('$node', '.+').replace('$__rate_interval', '1m') });
+      const found = async () =>
+        (await (await fetch(`http://${address}/api/v1/query?${query}`)).json()).data.result.length;
+      // this node has no object store
+      await expect
+        .poll(found, { timeout: 60_000, interval: 250, message: expr })
+        .toBeGreaterThanOrEqual(/objects/.test(expr) ? 0 : 1);
+    }
+  } finally {
+    prometheus.kill('SIGKILL');
+    await ended;
+  }
+}
