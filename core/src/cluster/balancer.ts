@@ -49,7 +49,7 @@ export class Balancer {
   /** Since when a node's session is there, in monotonic ms. */
   readonly #seen = new Map<number, { readonly session: string; readonly since: number }>();
   /** When a shard was asked to move last, the oldest first. */
-  readonly #asked = new Map<string, number>();
+  readonly #asked = new Map<string, { readonly at: number; readonly from: number | undefined }>();
 
   constructor(options: BalancerOptions) {
     this.#options = options;
@@ -63,9 +63,10 @@ export class Balancer {
     for (const { node, session } of nodes)
       if (this.#seen.get(node)?.session !== session) this.#seen.set(node, { session, since: now });
     const moves = [...cluster.moves()];
-    for (const [name] of moves) if (!this.#asked.has(name)) this.#asked.set(name, now);
+    const ask = (name: string): void => void this.#asked.set(name, { at: now, from: cluster.ownerNamed(name)?.node });
+    for (const [name] of moves) if (!this.#asked.has(name)) ask(name);
     const overdue = new Set<string>();
-    for (const [name, at] of this.#asked) {
+    for (const [name, { at }] of this.#asked) {
       if (now - at < REST_MS) break;
       overdue.add(name);
       this.#asked.delete(name);
@@ -77,14 +78,20 @@ export class Balancer {
     const room = AT_ONCE - (moves.length - vain.length);
     if (room <= 0) return;
     const isSettled = (node: number): boolean => this.#isSettled(node);
-    const isResting = (name: string, isDraining: boolean): boolean =>
-      now - (this.#asked.get(name) ?? Number.NEGATIVE_INFINITY) < (isDraining ? SHORT_REST_MS : REST_MS);
+    const isResting = (name: string, isDraining: boolean): boolean => {
+      const asked = this.#asked.get(name);
+      if (asked === undefined) return false;
+      // one that has just arrived on a draining node leaves again at once
+      return isDraining
+        ? asked.from === cluster.ownerNamed(name)?.node && now - asked.at < SHORT_REST_MS
+        : now - asked.at < REST_MS;
+    };
     const planned = this.#plan({ room, isSettled, isResting });
     const free = await this.#withoutData(planned);
     if (free.length > 0 && !(await cluster.ask(free, [guard]))) return;
     for (const { name } of planned) {
       this.#asked.delete(name);
-      this.#asked.set(name, now);
+      ask(name);
     }
   }
 
