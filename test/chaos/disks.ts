@@ -1,7 +1,7 @@
-import { execFile, spawnSync } from 'node:child_process';
+import { execFile, spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { appendFile, mkdir, readFile, rm, stat, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 
 const run = promisify(execFile);
@@ -85,17 +85,24 @@ export class Disks {
     }
   }
 
-  /** Writes take up to `delayMs`: the file system is frozen that long, again and again. */
+  /** Each write waits up to `delayMs`: the file system is frozen, and is thawed at that interval just long enough for the waiting writes. */
   async whileSlow(disk: string, delayMs: number, meanwhile: () => Promise<unknown>): Promise<void> {
-    let isOver = false;
-    const freezeRepeatedly = async (): Promise<void> => {
-      while (!isOver) await this.whileHung(disk, () => sleep(delayMs));
-    };
-    const work = meanwhile().finally(() => {
-      isOver = true;
+    await this.whileHung(disk, async () => {
+      // One process thaws and freezes. Starting one for each would leave gaps in which the disk is fast.
+      const io = spawn('xfs_io', ['-x', disk], { stdio: ['pipe', 'ignore', 'inherit'] });
+      const exited = once(io, 'exit');
+      const timer = setInterval(() => io.stdin.write('thaw\nfreeze\n'), delayMs);
+      const kill = (): void => void io.kill('SIGKILL');
+      process.prependListener('exit', kill);
+      try {
+        await meanwhile();
+      } finally {
+        clearInterval(timer);
+        io.stdin.end();
+        await exited;
+        process.off('exit', kill);
+      }
     });
-    for (const result of await Promise.allSettled([freezeRepeatedly(), work]))
-      if (result.status === 'rejected') throw result.reason;
   }
 }
 

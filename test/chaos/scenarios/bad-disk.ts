@@ -7,8 +7,8 @@ import { copyDirectory } from '../copy-directory.ts';
 import { othersKeepServing, RECOVERY_LIMIT_MS, type Scenarios, type Stage, withTopicOn } from '../scenario.ts';
 import { JOURNAL } from './wipe.ts';
 
-/** About a hundred times as long as a synced write normally takes. */
-const SLOW_WRITE_MS = 500;
+/** A write waits half of this on average, about a hundred times as long as a synced write normally takes. */
+const SLOW_WRITE_MS = 1000;
 const PROBE_APPENDS = 6;
 const PROBE_TIMEOUT_MS = 3000;
 

@@ -14,17 +14,19 @@ export const INSTABILITIES: Scenarios = {
     maxOutageMs: RECOVERY_LIMIT_MS,
     async run(stage) {
       const { nodes, workload, victim } = stage;
+      let fewest = Infinity;
       for (let failure = 0; failure < FAILURES; failure++) {
         await workload.moveTo('journal', ...nodes.ids);
         await nodes.node(victim).kill();
         await othersServe(stage);
+        // the shards on its own disk stay with it
+        fewest = await shardsOf(stage, victim);
         await nodes.start(victim);
       }
-      // the shards on its own disk have stayed
-      const kept = await shardsOf(stage, victim);
       for (const end = performance.now() + WATCH_MS; performance.now() < end; await sleep(1000)) {
         const owned = await shardsOf(stage, victim);
-        if (owned > kept) throw new Error(`node ${victim} got ${owned - kept} shards back too soon`);
+        if (owned > fewest) throw new Error(`node ${victim} got ${owned - fewest} shards back too soon`);
+        fewest = owned;
       }
     },
   },
