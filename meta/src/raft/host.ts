@@ -6,6 +6,7 @@ import {
   type Clock,
   type DirectoryMarker,
   describeError,
+  isDiskFull,
   isStorageError,
   type Logger,
   messageWithHint,
@@ -46,6 +47,9 @@ const ANNOUNCE_MS = 2000;
 const TWIN_MS = 5000;
 /** A node with an empty disk listens only briefly for its former cluster before it founds a new one. */
 const REDIAL_MS = 250;
+
+const DISK_FULL =
+  'DISK_FULL: the disk of the data directory is full, so this node neither stores metadata nor votes. Free space on it, but delete nothing under raft/. The node then continues without a restart';
 
 const RAFT = 'meta.raft';
 const PROPOSE = 'meta.propose';
@@ -430,6 +434,7 @@ export class MemberHost {
 
   #detail(): string {
     if (this.#isRemoved) return messageWithHint(removed(this.#identity.id));
+    if (this.#member === undefined && isDiskFull(this.#failure)) return DISK_FULL;
     if (this.#member === undefined) return this.#failure === undefined ? 'opening' : describeError(this.#failure);
     const { silentMs } = this.#member.status();
     if (this.#member.isStalled)

@@ -14,8 +14,9 @@ export function addMetaMetrics(
 ): void {
   let last: Status | undefined;
   let reading: Promise<Status | undefined> | undefined;
+  let scraped: Status | undefined;
 
-  /** All series of a scrape share one request, and so do all scrapes while it is unanswered. */
+  /** Scrapes share a request for as long as it is unanswered. */
   const read = (): Promise<Status | undefined> | undefined => {
     const asked = member();
     if (asked === undefined) return undefined;
@@ -37,8 +38,9 @@ export function addMetaMetrics(
   };
   const gauge = (name: string, help: string, pick: (status: Status) => number | undefined): void =>
     metrics.gauges(name, help, async () => {
-      const status = await read();
-      const value = status && pick(status);
+      // a scrape reads its metrics in order, so the first one reads for all
+      if (name === 'robust_meta_leader') scraped = await read();
+      const value = scraped && pick(scraped);
       return value === undefined ? [] : [{ value, labels: {} }];
     });
 

@@ -208,7 +208,7 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
         ? new StorageError('DISK_FULL', 'no space left for the log of this member', {
             where: this.#dir,
             cause,
-            hint: 'Free some space on the disk',
+            hint: 'Free space on the disk, but delete nothing under raft/',
           })
         : new StorageError('IO_ERROR', 'the disk refuses the log of this member', {
             where: this.#dir,

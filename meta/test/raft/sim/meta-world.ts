@@ -3,7 +3,8 @@ import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { memberCodec } from '../../../src/raft/member-rows.ts';
 import { survivors } from '../survivors.ts';
 import { History } from './history.ts';
-import { Node } from './node.ts';
+import { KILLED, Node } from './node.ts';
+import { SCENARIOS } from './scenarios.ts';
 
 const FOUNDERS = [1, 2, 3];
 const KEYS = ['k/1', 'k/2', 'k/3'];
@@ -11,7 +12,6 @@ const CLIENTS = 3;
 const CHAOS_MS = 20_000;
 /** Within so long after the last fault each call is answered. */
 const CALM_MS = 20_000;
-const KILLED = { names: (count) => count, sector: () => true, resized: () => true };
 
 /** Clients of Meta on three to five members, with made-up clocks, disks and connections: the same seed gives the same run. */
 export class MetaWorld {
@@ -26,9 +26,15 @@ export class MetaWorld {
   #isCalm = false;
   #isOver = false;
   #count = 0;
+  readonly #lastScenario;
+  /** Only one node is ever restored at random: the backups of a majority may really lack commits. */
+  readonly #restorable;
+  #backup;
 
   constructor(seed) {
     this.random = new SeededRandom(seed);
+    this.#lastScenario = SCENARIOS[seed % SCENARIOS.length];
+    this.#restorable = this.#pick(FOUNDERS);
   }
 
   /** @returns what went wrong, as sentences */
@@ -53,13 +59,42 @@ export class MetaWorld {
   }
 
   /** Over the network, if it gets there. */
-  carry(from, to, arrive) {
+  carry(from, to, arrive, afterMs = 0) {
     if (this.#cuts.has(`${from}>${to}`)) return false;
     if (!this.#isCalm && this.#isLikely(0.01)) return true;
     const ms = 0.2 + this.random.next() * (!this.#isCalm && this.#isLikely(0.02) ? 1000 : 3);
     // a paused process finds it later
-    this.clock.timer(ms, () => this.nodes.get(to)?.process.clock(this.clock, 0).timer(0, arrive));
+    this.clock.timer(afterMs + ms, () => this.nodes.get(to)?.process.clock(this.clock, 0).timer(0, arrive));
     return true;
+  }
+
+  /** The one with the highest term. */
+  leader() {
+    const leading = [...this.nodes.values()].filter(({ status }) => status?.role === 'leader');
+    return leading.sort((a, b) => b.status.term - a.status.term)[0];
+  }
+
+  /** In random order. */
+  voters() {
+    const voters = this.leader().status.members.filter(({ isVoter }) => isVoter);
+    const drawn = voters.map(({ id }) => ({ id, rank: this.random.next() }));
+    return drawn.sort((a, b) => a.rank - b.rank).map(({ id }) => this.nodes.get(id));
+  }
+
+  /** Each of the nodes must get a commit through in time. */
+  async expectWrites(nodes, withinMs) {
+    const since = this.clock.monotonic();
+    const late = this.pause(withinMs).then(() => false);
+    const write = async ({ id, client }) => {
+      const mutation = { id: `probe ${++this.#count}`, puts: [{ key: 'probe', value: Buffer.from('') }] };
+      const done = client.commit(mutation).then(
+        ({ ok }) => ok,
+        () => false,
+      );
+      if (!(await Promise.race([done, late]))) this.blame(`${id} cannot write within ${withinMs} ms`);
+    };
+    await Promise.all(nodes.map(write));
+    this.say(`writes took ${Math.round(this.clock.monotonic() - since)} ms`);
   }
 
   losesPower(node) {
@@ -72,7 +107,7 @@ export class MetaWorld {
     return this.random.next() < chance;
   }
 
-  #pause(ms) {
+  pause(ms) {
     return sleep({ clock: this.clock }, ms);
   }
 
@@ -84,10 +119,10 @@ export class MetaWorld {
     const node = new Node(id, this);
     this.nodes.set(id, node);
     await node.prepare(voters);
-    await this.#start(node);
+    await this.start(node);
   }
 
-  async #start(node) {
+  async start(node) {
     this.say(`${node.id} starts`);
     await node.start();
     const { process, client } = node;
@@ -102,7 +137,7 @@ export class MetaWorld {
     for (const id of FOUNDERS) await this.#admit(id);
     const until = this.clock.monotonic() + CHAOS_MS;
     while (this.clock.monotonic() < until && this.#history.violations.length === 0) {
-      await this.#pause(this.random.next() * 1000);
+      await this.pause(this.random.next() * 1000);
       await this.#chaos();
     }
     this.say('calm');
@@ -111,11 +146,18 @@ export class MetaWorld {
     for (const node of this.nodes.values()) {
       node.process.resume();
       node.disk.cutAt = Number.POSITIVE_INFINITY;
-      if (!node.isUp) await this.#start(node);
+      if (!node.isUp) await this.start(node);
     }
-    await this.#pause(CALM_MS / 2);
+    await this.pause(CALM_MS / 2);
+    if (this.#history.violations.length === 0) {
+      await this.expectWrites([...this.nodes.values()], 1000);
+      if (this.voters().length % 2 === 0) this.blame('the number of voters is even');
+      this.say(this.#lastScenario.name);
+      await this.#lastScenario(this);
+      await this.pause(2000);
+    }
     this.#isOver = true;
-    await this.#pause(CALM_MS / 2);
+    await this.pause(CALM_MS / 2);
     await this.#compare();
     this.#history.end();
     for (const node of this.nodes.values()) node.process.kill();
@@ -126,7 +168,8 @@ export class MetaWorld {
     const down = [...this.nodes.values()].filter(({ isUp }) => !isUp);
     const node = this.#pick(up);
     const dice = this.random.next();
-    if (down.length > 0 && dice < 0.3) await this.#start(this.#pick(down));
+    if (this.#isLikely(0.15)) await this.#backUpOrRestore(this.nodes.get(this.#restorable));
+    else if (down.length > 0 && dice < 0.3) await this.start(this.#pick(down));
     else if (node === undefined) return;
     else if (dice < 0.4) {
       this.say(`${node.id} is killed`);
@@ -151,6 +194,17 @@ export class MetaWorld {
     }
   }
 
+  async #backUpOrRestore(node) {
+    if (this.#backup === undefined) {
+      this.#backup = node.backUp();
+      return;
+    }
+    if (node.isUp) node.kill(KILLED);
+    node.restore(this.#backup);
+    this.#backup = undefined;
+    await this.start(node);
+  }
+
   /** Lets a member in, as an operator does: again, until it is known to be done. */
   async #admit(id) {
     const mutation = {
@@ -166,8 +220,8 @@ export class MetaWorld {
             () => false,
           )
         : false;
-      if (await Promise.race([answer, this.#pause(3000).then(() => false)])) return;
-      await this.#pause(500);
+      if (await Promise.race([answer, this.pause(3000).then(() => false)])) return;
+      await this.pause(500);
     }
   }
 
@@ -175,7 +229,7 @@ export class MetaWorld {
 
   async #use(id, process, client) {
     while (!process.isDead && !this.#isOver) {
-      await this.#pause(this.random.next() * 400);
+      await this.pause(this.random.next() * 400);
       const who = `${id}/${++this.#count}`;
       try {
         await this.#call(who, client);

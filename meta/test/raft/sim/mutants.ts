@@ -40,4 +40,37 @@ export const META_MUTANTS = [
     name: 'who watches is not told that a copy of the rows has skipped changes',
     changes: [{ file: 'raft/member.ts', from: 'this.#options.skipped(this.#replica.revision);', to: '' }],
   },
+  {
+    name: 'a restored copy votes at once',
+    changes: [{ file: 'raft/member.ts', from: 'options.marker?.isCopy === true', to: 'false' }],
+  },
+  {
+    name: 'a restored copy counts itself towards the majority that it compares with',
+    changes: [
+      {
+        file: 'raft/quarantine.ts',
+        from: 'ends.length === witnesses.length',
+        to: '2 * ends.length > witnesses.length',
+      },
+    ],
+  },
+  {
+    name: 'a restored copy stays in the term of a leader that remembers its longer log',
+    changes: [
+      { file: 'raft/member.ts', from: 'this.#core.step(enterTerm(comparison.term));', to: '' },
+      { file: 'raft/member.ts', from: 'leader !== undefined && successor !== undefined', to: 'false' },
+    ],
+  },
+  {
+    name: 'members look for each other only at their stored addresses',
+    changes: [{ file: 'raft/address-book.ts', from: 'this.#moved.set(id, address);', to: '' }],
+  },
+  {
+    name: 'a node that has founded a second cluster ignores the first',
+    changes: [{ file: 'raft/member.ts', from: ' || this.#refusesStranger(from)', to: '' }],
+  },
+  {
+    name: 'a leader keeps leading whatever its disk does',
+    changes: [{ file: 'raft/member.ts', from: 'this.#watchDisk();', to: '' }],
+  },
 ];

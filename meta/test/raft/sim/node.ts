@@ -1,5 +1,6 @@
 import { silentLogger } from '@robustmq/core';
 import { Process } from '../../../../core/test/sim/process.ts';
+import { AddressBook } from '../../../src/raft/address-book.ts';
 import { ByteReader } from '../../../src/raft/bytes.ts';
 import { RaftClient } from '../../../src/raft/client.ts';
 import { RaftLog } from '../../../src/raft/log/raft-log.ts';
@@ -10,21 +11,42 @@ import { PowerDisk } from '../power-disk.ts';
 import { Level } from './memory-level.ts';
 
 const LIMITS = { fileBytes: 32_768, keepBytes: 32_768, cacheBytes: 16_384 };
+const SEARCH_MS = 500;
+const CALL_MS = 2000;
+export const KILLED = { names: (count) => count, sector: () => true, resized: () => true };
 
 /** A node's member of Meta, as the product runs it, and its client; threads, disks and connections are made up. */
 export class Node {
   readonly id;
   readonly world;
-  readonly databases = new Map();
+  databases = new Map();
   disk = new PowerDisk();
   process = new Process();
   client;
+  address;
+  seeds = [];
+  readonly marker = {
+    isCopy: false,
+    trust: async () => {
+      this.marker.isCopy = false;
+    },
+  };
+  /** How long a write to the log blocks the member. */
+  syncMs = 0;
+  /** Writes to the database wait for it. */
+  hang;
+  hasMetFormerCluster = false;
   #member;
+  #addresses;
+  /** The member has dialed an address where another one no longer is. */
+  #missesMember = false;
+  #blockedUntil = 0;
   #starts = 0;
 
   constructor(id, world) {
     this.id = id;
     this.world = world;
+    this.address = `a:${id}`;
     Level.machines.set(`${id}`, this);
   }
 
@@ -34,6 +56,10 @@ export class Node {
 
   get member() {
     return this.process.isRunning ? this.#member : undefined;
+  }
+
+  get status() {
+    return this.#member?.status();
   }
 
   /** @param voters who founded the cluster; nobody: it waits to be let in */
@@ -49,19 +75,38 @@ export class Node {
   async start() {
     const process = new Process();
     this.process = process;
+    Level.machines.set(`${this.id}`, this);
+    const own = process.clock(this.world.clock, 0);
+    const clock = { ...own, monotonic: () => Math.max(own.monotonic(), this.#blockedUntil) };
+    this.#addresses = this.#addressBook(process, clock);
     const session = `${this.id}-${++this.#starts}`;
     const [one, other] = this.#ports();
     const service = new MemberService(other, () => this.#member);
     this.client = new RaftClient(one, session, silentLogger);
     this.#member = await Member.open({
       ...{ id: this.id, session, peers: this.#peers(process), directory: this.#directory() },
-      ...{ log: await this.#openLog(), random: this.world.random, logger: silentLogger },
-      clock: process.clock(this.world.clock, 0),
+      ...{ log: this.#slowed(await this.#openLog(), process), random: this.world.random, logger: silentLogger },
+      clock,
+      marker: this.marker,
       committed: (commits) => service.committed(commits),
       skipped: (revision) => service.tell({ kind: 'skipped', revision }),
       failed: (error) => this.#failed(error, process),
     });
     service.tell({ kind: 'opened', revision: this.#member.revision });
+    this.#search(clock);
+  }
+
+  backUp() {
+    const databases = new Map([...this.databases].map(([path, rows]) => [path, new Map(rows)]));
+    return { image: this.disk.left(KILLED), databases };
+  }
+
+  /** Of a node that is down. A backup can be restored once. */
+  restore({ image, databases }) {
+    this.world.say(`${this.id} is restored from a backup`);
+    this.disk = new PowerDisk(image);
+    this.databases = databases;
+    this.marker.isCopy = true;
   }
 
   /** The process is gone, and with the power what was not synced. */
@@ -73,10 +118,12 @@ export class Node {
   }
 
   /** What the disk does takes its time; a dead process never hears of it. */
-  slowly() {
+  async slowly() {
+    const { process } = this;
+    await this.hang;
     const { clock, random } = this.world;
     const ms = random.next() * (random.next() < 0.2 ? 300 : 3);
-    return new Promise((resolve) => this.process.clock(clock, 0).timer(ms, resolve));
+    return new Promise((resolve) => process.clock(clock, 0).timer(ms, resolve));
   }
 
   get #path() {
@@ -87,9 +134,74 @@ export class Node {
     return RaftLog.open({ ...LIMITS, dir: '/log', fs: this.disk.fs });
   }
 
+  #slowed(log, process) {
+    const { clock } = this.world;
+    const append = log.append.bind(log);
+    log.append = (entries, hardState, mustSync) => {
+      append(entries, hardState, mustSync);
+      if (!mustSync || this.syncMs === 0) return;
+      const until = Math.max(this.#blockedUntil, clock.monotonic()) + this.syncMs;
+      this.#blockedUntil = until;
+      process.pause();
+      clock.timer(until - clock.monotonic(), () => this.#blockedUntil === until && process.resume());
+    };
+    return log;
+  }
+
+  #addressBook(process, clock) {
+    const { id, address, seeds, world } = this;
+    return new AddressBook({
+      id,
+      address,
+      seeds,
+      clock,
+      stored: (other) => this.#member?.addressOf(other) ?? `a:${other}`,
+      greet: (at, greeting) => {
+        const there = [...world.nodes.values()].find((node) => node.address === at);
+        return this.#call(process, there?.id, (node) => node.#addresses.answer(greeting));
+      },
+    });
+  }
+
+  /** As `MemberHost` does. */
+  #search(clock) {
+    clock.timer(SEARCH_MS, () => this.#search(clock));
+    const { leader, members } = this.#member.status();
+    if (leader !== 0 && !this.#missesMember) return;
+    this.#missesMember = false;
+    this.#addresses.search(
+      members.map(({ id }) => id),
+      leader !== 0,
+    );
+  }
+
+  /** `undefined`: that member is not where this one looks for it. */
+  #dial(to) {
+    if (this.#addresses.addressOf(to) === this.world.nodes.get(to)?.address) return to;
+    this.#missesMember = true;
+    return undefined;
+  }
+
+  #call(process, to, handle, timeoutMs = CALL_MS) {
+    const { world, id } = this;
+    return new Promise((resolve, reject) => {
+      const fail = () => reject(new Error('no answer'));
+      if (process.isDead) return;
+      process.clock(world.clock, 0).timer(timeoutMs, fail);
+      const arrive = async () => {
+        const node = world.nodes.get(to);
+        if (node.member === undefined) return fail();
+        const answer = await handle(node);
+        return world.carry(to, id, () => process.isDead || resolve(answer));
+      };
+      if (!world.nodes.get(to)?.isUp || !world.carry(id, to, () => arrive().catch(fail))) fail();
+    });
+  }
+
   #failed(error, process) {
     if (process.isDead) return;
-    if (this.disk.isCut) this.world.losesPower(this);
+    if (error?.code === 'CLUSTER_EXISTS' && this.#member.status().members.length === 1) this.hasMetFormerCluster = true;
+    else if (this.disk.isCut) this.world.losesPower(this);
     else this.world.blame(`member ${this.id} has failed: ${error?.stack}`);
   }
 
@@ -114,25 +226,17 @@ export class Node {
     const { world, id } = this;
     return {
       send: (to, kind, bytes) => {
-        if (process.isDead) return false;
+        if (process.isDead || this.#dial(to) === undefined) return false;
         const copy = Uint8Array.from(bytes);
-        return world.carry(id, to, () => world.nodes.get(to)?.member?.take(id, kind, copy));
+        const blockedMs = Math.max(0, this.#blockedUntil - world.clock.monotonic());
+        return world.carry(id, to, () => world.nodes.get(to)?.member?.take(id, kind, copy), blockedMs);
       },
       copy: (to, part) => {
         const copy = Uint8Array.from(part);
-        return new Promise((resolve, reject) => {
-          const fail = () => reject(new Error('no answer'));
-          process.clock(world.clock, 0).timer(5000, fail);
-          const isSent = world.carry(id, to, () => {
-            const member = world.nodes.get(to)?.member;
-            if (member === undefined) fail();
-            else member.takeCopy(id, copy).then(() => world.carry(to, id, resolve), fail);
-          });
-          if (!isSent) fail();
-        });
+        return this.#call(process, this.#dial(to), ({ member }) => member.takeCopy(id, copy), 5000);
       },
-      transfer: async () => {},
-      report: async (to) => world.nodes.get(to).member.report(),
+      transfer: (leader, to) => this.#call(process, this.#dial(leader), ({ member }) => member.resign(to)),
+      report: (to) => this.#call(process, this.#dial(to), ({ member }) => member.report()),
     };
   }
 

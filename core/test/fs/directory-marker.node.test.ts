@@ -1,0 +1,97 @@
+import { execFileSync } from 'node:child_process';
+import { mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { openDirectoryMarker, type RestoreCheck } from '../../src/fs/directory-marker.ts';
+import { VirtualClock } from '../../src/testing.ts';
+
+let root: string;
+let dir: string;
+let other: string;
+
+beforeEach(async () => {
+  root = await mkdtemp(join(tmpdir(), 'robust-marker-'));
+  [dir, other] = [join(root, 'data'), join(root, 'other')];
+  await mkdir(dir);
+});
+afterEach(() => rm(root, { recursive: true }));
+
+/** Without `close` this is a crash: the clock never advances, so nothing more is written. */
+const open = (path: string, check: RestoreCheck = 'copies', clock = new VirtualClock()) =>
+  openDirectoryMarker(path, { check, clock });
+
+/** A start and a clean stop. @returns whether the directory was taken for a copy */
+async function run(path: string, check?: RestoreCheck): Promise<boolean> {
+  const marker = await open(path, check);
+  await marker.close();
+  return marker.isCopy;
+}
+
+it('trusts a directory without a marker, and the same directory after a stop or a crash', async () => {
+  expect([await run(dir), (await open(dir)).isCopy, await run(dir)]).toEqual([false, false, false]);
+});
+
+it('detects a copy made with cp -a, and still trusts the original', async () => {
+  await run(dir);
+  execFileSync('cp', ['-a', dir, other]);
+  expect([await run(other), await run(dir)]).toEqual([true, false]);
+});
+
+it('does not take a renamed directory for a copy', async () => {
+  await run(dir);
+  await rename(dir, other);
+  expect(await run(other)).toBe(false);
+});
+
+it.each([
+  [
+    'through a temporary file, as rsync does',
+    (path, bytes) => writeFile(`${path}~`, bytes).then(() => rename(`${path}~`, path)),
+  ],
+  ['in place', (path, bytes) => writeFile(path, bytes)],
+])('detects a backup of a running node that is written into the existing directory %s', async (_, restore) => {
+  const clock = new VirtualClock();
+  const path = join(dir, 'MARKER');
+  const running = await open(dir, 'copies', clock);
+  const backup = await readFile(path, 'utf8');
+  await clock.advance(10_000);
+  // rsync would skip a file that has not changed
+  await expect.poll(() => readFile(path, 'utf8')).not.toBe(backup);
+  await running.trust(); // resolves after the renewal
+  await restore(path, backup);
+  expect(await run(dir)).toBe(true);
+});
+
+it('remains a copy across restarts until it is trusted', async () => {
+  await run(dir);
+  execFileSync('cp', ['-a', dir, other]);
+  await run(other);
+  const marker = await open(other);
+  expect(marker.isCopy).toBe(true);
+  await marker.trust();
+  expect([marker.isCopy, await run(other)]).toEqual([false, false]);
+});
+
+it.each(['', '{"inode":', 'null', '{}'])('takes the damaged marker %j for a copy', async (text) => {
+  await writeFile(join(dir, 'MARKER'), text);
+  expect(await run(dir)).toBe(true);
+});
+
+it('with unclean, suspects a directory after a crash but not after a clean stop', async () => {
+  await run(dir, 'unclean');
+  expect((await open(dir, 'unclean')).isCopy).toBe(false);
+  expect(await run(dir, 'unclean')).toBe(true);
+});
+
+it('with off, drops the suspicion for later starts too', async () => {
+  await run(dir);
+  execFileSync('cp', ['-a', dir, other]);
+  expect([await run(other), await run(other, 'off'), await run(other)]).toEqual([true, false, false]);
+});
+
+it('keeps the previous marker when a new one cannot be written', async () => {
+  await run(dir);
+  await mkdir(join(dir, 'MARKER.new'));
+  expect([await run(dir), await run(dir)]).toEqual([false, false]);
+});

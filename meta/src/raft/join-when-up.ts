@@ -1,0 +1,46 @@
+import { MessageChannel } from 'node:worker_threads';
+import { hasRole, isStorageError, messageWithHint, sleep, systemClock, systemRandom, toldError } from '@robustmq/core';
+import { type Asking, askToJoin, NoAnswer } from './ask-to-join.ts';
+import type { Admission, JoinRequest } from './join.ts';
+import type { RaftMetaOptions } from './open.ts';
+
+const RETRY_MS = 400;
+/** A node that is starting drops connections for a moment. One that keeps doing so has other TLS settings, or is not a member. */
+const MAX_DROPPED = 4;
+
+/** Asks `members` in turn until one of them answers. Messages are about the first, which the operator has named. @throws as `askToJoin` */
+export async function joinWhenUp(
+  request: JoinRequest,
+  { members, token }: { readonly members: readonly Pick<Asking, 'at' | 'where'>[]; readonly token: string },
+  options: RaftMetaOptions,
+): Promise<Admission> {
+  const { host, port, tls, signal, clock = systemClock, random = systemRandom, logger } = options;
+  const listen = hasRole(options, 'meta') ? { host, port } : undefined;
+  const asking = { token, listen, clock, random, signal, ...(tls && { tls }) };
+  let detail = '';
+  let dropped = 0;
+  options.opening?.({ health: () => ({ status: detail === '' ? 'ok' : 'failed', detail }) });
+  // the clock's timers do not keep a process alive, and nothing else is open between two attempts
+  const { port1: keepAlive } = new MessageChannel();
+  keepAlive.ref();
+  try {
+    for (; ; await sleep({ clock, ...(signal && { signal }) }, RETRY_MS))
+      for (const member of members)
+        try {
+          signal?.throwIfAborted();
+          return await askToJoin(request, { ...member, ...asking });
+        } catch (error) {
+          signal?.throwIfAborted();
+          if (!(error instanceof NoAnswer || (isStorageError(error) && error.retryable))) throw error;
+          if (member !== members[0]) continue;
+          dropped = error instanceof NoAnswer && error.wasDropped ? dropped + 1 : 0;
+          if (dropped >= MAX_DROPPED) throw error;
+          const isFirst = detail === '';
+          detail = `waiting to join the cluster: ${messageWithHint(toldError(error))}`;
+          if (isFirst) logger.warn({}, detail);
+        }
+  } finally {
+    detail = '';
+    keepAlive.close();
+  }
+}

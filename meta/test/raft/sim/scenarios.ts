@@ -1,0 +1,125 @@
+/** Failures that random faults rarely combine into. Each starts on a healthy cluster, while the world's clients keep checking that nothing is lost. */
+import { admit } from '../../../src/raft/join.ts';
+import { KILLED, Node } from './node.ts';
+
+/** Writes must resume within this time. */
+const RESUME_MS = 10_000;
+/** Long enough for several elections. */
+const IDLE_MS = 6000;
+
+export const SCENARIOS = [
+  restoredBesideAbsentVoters,
+  restoredBesideLeader,
+  allRestored,
+  allMoved,
+  wipedNodeFoundsAgain,
+  slowLeader,
+  hangingDatabase,
+  frozenLeader,
+];
+
+/** The copy and the voters that were away are a majority, and must wait for those that have the commits. */
+async function restoredBesideAbsentVoters(world) {
+  const [copy, ...others] = world.voters();
+  const absent = others.slice(0, others.length / 2);
+  const backup = copy.backUp();
+  kill(absent);
+  await world.expectWrites([copy], RESUME_MS);
+  await world.pause(2000);
+  kill(world.nodes.values());
+  copy.restore(backup);
+  for (const node of [copy, ...absent]) await world.start(node);
+  await world.pause(IDLE_MS);
+  await startAll(world);
+}
+
+/** Of five voters, one is dead as well: the other three are enough to compare with. */
+async function restoredBesideLeader(world) {
+  const [copy, dead, ...others] = world.voters();
+  const backup = copy.backUp();
+  await world.pause(2000);
+  kill(others.length > 1 ? [copy, dead] : [copy]);
+  copy.restore(backup);
+  await world.start(copy);
+  await world.expectWrites([copy], RESUME_MS);
+  if (copy.marker.isCopy) world.blame(`${copy.id} serves, and is still not trusted`);
+  await startAll(world);
+}
+
+/** The backups of a minority are older than the others. */
+async function allRestored(world) {
+  const voters = world.voters();
+  const older = new Map(voters.slice(0, voters.length / 2).map((node) => [node, node.backUp()]));
+  await world.pause(2000);
+  kill(world.nodes.values());
+  for (const node of world.nodes.values()) node.restore(older.get(node) ?? node.backUp());
+  await startAll(world);
+}
+
+/** They know only the new address of one of them. */
+async function allMoved(world) {
+  const [seed] = world.voters();
+  kill(world.nodes.values());
+  for (const node of world.nodes.values()) node.address = `moved:${node.id}`;
+  for (const node of world.nodes.values()) node.seeds = [seed.address];
+  await startAll(world);
+  for (const { id, address, client } of world.nodes.values())
+    await admit(client, world.random, { id, disk: `${id}`, address });
+}
+
+/** It has missed the calls of the others before it founded a cluster, and must end at the first one that it gets. */
+async function wipedNodeFoundsAgain(world) {
+  const [lost, ...others] = world.voters();
+  kill([lost]);
+  const wiped = new Node(lost.id, world);
+  world.nodes.set(lost.id, wiped);
+  await wiped.prepare([lost.id]);
+  await wiped.start();
+  await world.expectWrites(others, RESUME_MS);
+  await world.pause(IDLE_MS);
+  if (!wiped.hasMetFormerCluster) world.blame(`${lost.id} keeps running a second cluster`);
+  kill([wiped]);
+  world.nodes.set(lost.id, lost);
+  await startAll(world);
+}
+
+async function slowLeader(world) {
+  const leader = world.leader();
+  leader.syncMs = 100 + world.random.next() * 400;
+  await expectHandover(world, leader);
+  leader.syncMs = 0;
+}
+
+/** As when every thread of libuv's pool is blocked: the log is still written, the database is not. */
+async function hangingDatabase(world) {
+  const leader = world.leader();
+  const hang = Promise.withResolvers();
+  leader.hang = hang.promise;
+  await expectHandover(world, leader);
+  leader.hang = undefined;
+  hang.resolve(undefined);
+}
+
+/** A write to the log that does not return stops the member's thread. */
+async function frozenLeader(world) {
+  const leader = world.leader();
+  leader.process.pause();
+  await expectHandover(world, leader);
+  leader.process.resume();
+}
+
+async function expectHandover(world, leader) {
+  await world.pause(RESUME_MS - 3000);
+  if (world.leader() === leader) world.blame(`${leader.id} still leads`);
+  const others = world.voters().filter((node) => node !== leader);
+  await world.expectWrites(others, 500);
+}
+
+function kill(nodes) {
+  for (const node of nodes) if (node.isUp) node.kill(KILLED);
+}
+
+async function startAll(world) {
+  for (const node of world.nodes.values()) if (!node.isUp) await world.start(node);
+  await world.expectWrites([...world.nodes.values()], RESUME_MS);
+}
