@@ -23,6 +23,18 @@ test.each(['CLUSTER', 'engines/journal/segment'])('a node that has only %s left 
   }),
 );
 
+test('a node whose journal is on another volume founds no cluster', () =>
+  inFolder(async (folder) => {
+    await mkdir(join(folder, 'volume'));
+    await writeFile(join(folder, 'volume/segment'), 'of the former cluster');
+    const sets = [
+      `meta.port=${await freePort()}`,
+      'engines.journal.use=journal',
+      `engines.journal.dir=${folder}/volume`,
+    ];
+    await expect(start(folder, sets, INIT)).rejects.toMatchObject({ code: 'DATA_FOREIGN', hint: NEXT_STEP });
+  }));
+
 test('an empty node with meta.seeds does not run alone', () =>
   inFolder(async (folder) => {
     const sets = [`meta.seeds=["127.0.0.1:${await freePort()}"]`];

@@ -121,12 +121,15 @@ export async function refuseOtherCluster(path: string, clusterId: string): Promi
 }
 
 /** For a directory without metadata: the error to refuse it with, if it shows that the node was part of a cluster. */
-export async function clusterDataIn(path: string): Promise<RobustError | undefined> {
+export async function clusterDataIn(
+  path: string,
+  journalDir: string = join(path, 'engines', 'journal'),
+): Promise<RobustError | undefined> {
   const clusterId = (await readIfThere(join(path, 'CLUSTER')))?.trim() ?? '';
-  if (clusterId === '' && !(await hasFiles(join(path, 'engines', 'journal')))) return undefined;
-  const what = clusterId === '' ? 'the journal of a cluster' : `data of the cluster ${clusterId}`;
-  return new RobustError('DATA_FOREIGN', `${path} holds ${what}, but no metadata`, {
-    hint: 'Mount or restore the rest of the data directory. If it is lost and other nodes remain: run `robust-server cluster remove ID --machine-is-off` on one of them, then start this one with `robust-server cluster join HOST:PORT --token-file FILE`, an empty data directory and no node.id',
+  if (clusterId === '' && !(await hasFiles(journalDir))) return undefined;
+  const what = clusterId === '' ? `${journalDir} holds a journal` : `it holds data of the cluster ${clusterId}`;
+  return new RobustError('DATA_FOREIGN', `${path} has no metadata, but ${what}`, {
+    hint: 'Mount or restore the rest of the data directory. If it is lost and other nodes remain: run `robust-server cluster remove ID --machine-is-off` on one of them, then start this one with `robust-server cluster join HOST:PORT --token-file FILE`, empty data and journal directories, and no node.id',
   });
 }
 

@@ -15,7 +15,8 @@ export async function refuseSecondCluster(config: Config, world: MetaWorld): Pro
   const { data, begin, clock, random, signal } = world;
   if (meta.use === 'etcd' || begin?.kind === 'join') return;
   if ((await hasFiles(data.metaDir)) || (await isRaftMember(data.raftDir))) return;
-  const leftover = await clusterDataIn(config.data);
+  const journalDir = config.engines.find(({ definition }) => definition.name === 'journal')?.config.dir;
+  const leftover = await clusterDataIn(config.data, typeof journalDir === 'string' ? journalDir : undefined);
   if (leftover !== undefined) throw leftover;
   if (begin !== undefined) return;
   if (meta.seeds !== undefined && meta.seeds.length > 0)
