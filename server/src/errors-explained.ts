@@ -100,7 +100,7 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
     todo: 'Name an empty or new directory, or the right metadata. If the file FORMAT of the directory was removed, restore it.',
   },
   NOT_A_MEMBER: {
-    means: '`meta.use` is `raft`, and the data directory belongs to no member of a cluster yet.',
+    means: '`meta.use` is `raft` or `meta.seeds` is set, and the data directory belongs to no member of a cluster yet.',
     todo: 'Start the node once with `--cluster init` to found a cluster, or with `--join HOST:PORT --token-file FILE` to join one.',
   },
   CLUSTER_EXISTS: {

@@ -19,10 +19,12 @@ import { refuseFormerCluster } from './former-cluster.ts';
 import { admit, admitted, removeMember } from './join.ts';
 import type { MemberStatus } from './member.ts';
 import { MemberDirectory, readToken } from './member-directory.ts';
+import { ThreadWatch } from './thread-watch.ts';
 import type { ThreadMessage, ToThread, WorkerStart } from './worker.ts';
 
 /** How long the thread may take to end by itself. */
 const STOP_MS = 5000;
+const BLOCKED = 'the thread of Meta has been blocked for seconds, most likely by a write: check the disk and its mount';
 
 /** How a data directory becomes that of a member. One that is one already stays what it is. */
 export type Beginning =
@@ -190,6 +192,7 @@ class MemberThread {
   readonly opened: Promise<void>;
   readonly #worker: Worker;
   readonly #exited: Promise<void>;
+  readonly #watch = new ThreadWatch(systemClock);
   #failure: string | undefined;
   #isStopping = false;
 
@@ -203,6 +206,7 @@ class MemberThread {
     this.opened = new Promise((resolve, reject) => {
       this.#worker.on('message', (message: ThreadMessage) => {
         if (message.kind === 'open') resolve();
+        else if (message.kind === 'beat') this.#watch.beat();
         else reject(unpackError(message.error));
       });
       const died = (error: Error): void => {
@@ -219,7 +223,8 @@ class MemberThread {
   }
 
   get health(): ReturnType<LevelMeta['health']> | undefined {
-    return this.#failure === undefined ? undefined : { status: 'failed', detail: this.#failure };
+    const detail = this.#failure ?? (this.#watch.isBlocked ? BLOCKED : undefined);
+    return detail === undefined ? undefined : { status: 'failed', detail };
   }
 
   useTls(tls: SecureContextOptions): void {
@@ -233,5 +238,6 @@ class MemberThread {
     this.#worker.postMessage({ kind: 'stop' } satisfies ToThread);
     await this.#exited;
     timer.cancel();
+    this.#watch.close();
   }
 }

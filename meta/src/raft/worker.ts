@@ -5,6 +5,7 @@ import { type Logger, systemClock, systemRandom, type TravellingError } from '@r
 import { type HostOptions, MemberHost } from './host.ts';
 import { MemberDirectory } from './member-directory.ts';
 import { type FromMember, packFailure } from './service.ts';
+import { BEAT_MS } from './thread-watch.ts';
 
 export interface WorkerStart
   extends Pick<HostOptions, 'listen' | 'address' | 'tls' | 'seeds' | 'restoreCheck' | 'session' | 'port'> {
@@ -15,7 +16,10 @@ export interface WorkerStart
 export type ToThread = { readonly kind: 'stop' } | { readonly kind: 'tls'; readonly tls: SecureContextOptions };
 
 /** What the thread says of itself; the rest goes through the port. */
-export type ThreadMessage = { readonly kind: 'open' } | { readonly kind: 'failed'; readonly error: TravellingError };
+export type ThreadMessage =
+  | { readonly kind: 'open' }
+  | { readonly kind: 'beat' }
+  | { readonly kind: 'failed'; readonly error: TravellingError };
 
 const { dir, alone, ...start } = workerData as WorkerStart;
 
@@ -28,6 +32,11 @@ function loggerTo(port: MessagePort, more: object = {}): Logger {
     ...{ debug: say('debug'), info: say('info'), warn: say('warn'), error: say('error') },
     child: (fields) => loggerTo(port, { ...more, ...fields }),
   };
+}
+
+function beat(): void {
+  parentPort?.postMessage({ kind: 'beat' } satisfies ThreadMessage);
+  systemClock.timer(BEAT_MS, beat);
 }
 
 try {
@@ -47,6 +56,7 @@ try {
     });
   });
   parentPort?.postMessage({ kind: 'open' } satisfies ThreadMessage);
+  beat();
 } catch (error) {
   parentPort?.postMessage({ kind: 'failed', error: packFailure(error) } satisfies ThreadMessage);
 }

@@ -16,7 +16,6 @@ it('a first node with an empty disk founds nothing while the others call it, and
   expect(await isRaftMember(wiped.dir)).toBe(false);
 
   await metas[1].member.remove(1);
-  metas[1].member.letIn();
   const joined = await open({ ...wiped, begin: { ...begin, at: `127.0.0.1:${nodes[1].port}` } });
   expect(joined.member.nodeId).toBe(4);
 });

@@ -53,6 +53,7 @@ export function realNodes() {
     const { first, one, begin } = await found(options);
     const others = [await node({ begin, nodeId: 2, ...options }), await node({ begin, nodeId: 3, ...options })];
     const metas = [one, ...(await Promise.all(others.map(open)))];
+    for (const { member } of metas) member.letIn();
     for (const meta of metas) await expect.poll(() => votersOf(meta)).toEqual([1, 2, 3]);
     return { nodes: [first, ...others], metas, begin };
   }

@@ -12,6 +12,7 @@ const CLIENTS = 3;
 const CHAOS_MS = 20_000;
 /** Within so long after the last fault each call is answered. */
 const CALM_MS = 20_000;
+const LIMIT_MS = 120_000;
 
 /** Clients of Meta on three to five members, with made-up clocks, disks and connections: the same seed gives the same run. */
 export class MetaWorld {
@@ -45,7 +46,12 @@ export class MetaWorld {
       .then(() => {
         isDone = true;
       });
-    while (!isDone) await this.clock.advance(20);
+    // a member that has failed answers nothing, so a run may not get to its end after a violation
+    while (!isDone && this.#history.violations.length === 0) {
+      await this.clock.advance(20);
+      if (this.clock.monotonic() > LIMIT_MS) this.blame('the run does not end');
+    }
+    for (const node of this.nodes.values()) node.process.kill();
     this.say(`end: ${this.#count} calls, ${[...this.#views.values()].map(({ revision }) => revision)}`);
     return this.#history.violations;
   }
@@ -160,7 +166,6 @@ export class MetaWorld {
     await this.pause(CALM_MS / 2);
     await this.#compare();
     this.#history.end();
-    for (const node of this.nodes.values()) node.process.kill();
   }
 
   async #chaos() {
