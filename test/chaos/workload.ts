@@ -16,8 +16,8 @@ const PAUSE_MS = { kafka: 80, mqtt: 300 };
 const TRICKLE_MS = 1000;
 /** Then a client tries the next node. */
 const REQUEST_TIMEOUT_MS = 3000;
-/** A topic is replaced at this size, about four minutes of load, so that reading or copying all of it takes bounded time. */
-const MAX_TOPIC_RECORDS = 30_000;
+/** A topic is replaced at this size, about two minutes of load, so that reading or copying all of it takes bounded time. */
+const MAX_TOPIC_RECORDS = 15_000;
 /** Kafka's errors that its protocol calls retriable, and that a produce can get. */
 const RETRIED: ReadonlySet<number | string> = new Set([3, 5, 6, 7, 19, 20, 56]);
 

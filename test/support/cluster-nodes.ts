@@ -9,7 +9,8 @@ import { BIN, type Ports, ServerProcess } from './server-process.ts';
 import { inTime, until } from './wait.ts';
 
 const ANSWER_MS = 20_000;
-const COMMAND_TIMEOUT_MS = 120_000;
+/** A decommission copies every segment of the node. */
+const COMMAND_TIMEOUT_MS = 300_000;
 
 export interface ClusterOptions {
   readonly folder: string;
