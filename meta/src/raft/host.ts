@@ -96,6 +96,8 @@ export class MemberHost {
   /** The member that was asked for its rows. */
   #source: number | undefined;
   readonly #closing = new AbortController();
+  /** Before a failed member is opened again. It grows while the stored revision stays the same, as on a full disk. */
+  #reopen = { revision: -1, delayMs: FIRST_RETRY_MS };
   #isRemoved = false;
   #isAnnouncing = false;
   #health = '';
@@ -255,6 +257,9 @@ export class MemberHost {
         },
         failed: (error) => this.#failed(error),
       });
+      const { revision } = member;
+      const delayMs = revision === this.#reopen.revision ? 2 * this.#reopen.delayMs : FIRST_RETRY_MS;
+      this.#reopen = { revision, delayMs: Math.min(delayMs, MAX_RETRY_MS) };
       this.#member = member;
       this.#failure = undefined;
       this.#feed.skipTo(member.revision);
@@ -310,7 +315,7 @@ export class MemberHost {
     this.#opening = this.#closeFailed(member, error).catch((err: unknown) => {
       this.#options.logger.error({ err }, 'closing this member of Meta failed');
     });
-    this.#retryIn(FIRST_RETRY_MS);
+    this.#retryIn(this.#reopen.delayMs);
   }
 
   async #closeFailed(member: Member, error: unknown): Promise<void> {
