@@ -5,6 +5,8 @@ import { createServer, type Server } from 'node:net';
 const FIRST_PORT = 10_000;
 const RANGE_SIZE = 25;
 const RANGES = 600;
+/** `fetch` and browsers refuse to connect to it: https://fetch.spec.whatwg.org/#port-blocking */
+const BLOCKED_PORT = 10_080;
 
 const unused: number[] = [];
 let nextRange = process.pid;
@@ -35,7 +37,7 @@ async function reserveRange(): Promise<void> {
     const reservation = await listen(first);
     if (reservation === undefined) continue;
     reservation.unref();
-    for (let port = first + 1; port < first + RANGE_SIZE; port++) unused.push(port);
+    for (let port = first + 1; port < first + RANGE_SIZE; port++) if (port !== BLOCKED_PORT) unused.push(port);
     return;
   }
   throw new Error(`All test ports from ${FIRST_PORT} to ${FIRST_PORT + RANGES * RANGE_SIZE - 1} are reserved.`);
