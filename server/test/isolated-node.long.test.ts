@@ -109,16 +109,18 @@ test('Kafka: kafkajs finds the new leader although it is connected only to the i
   expect(await send()).toMatchObject([{ errorCode: 0 }]);
 });
 
-test('MQTT: clients are told to use another server, and are refused until the node is back', async () => {
-  const connect = (protocolVersion) =>
-    mqtt.connectAsync(`mqtt://127.0.0.1:${portOf(nodes[0], 'mqtt')}`, { protocolVersion, reconnectPeriod: 0 });
-  const client = await connect(5);
+test('MQTT: clients are told to use another server, and MQTT.js keeps trying until the node is back', async () => {
+  const url = `mqtt://127.0.0.1:${portOf(nodes[0], 'mqtt')}`;
+  const client = await mqtt.connectAsync(url, { protocolVersion: 5, reconnectPeriod: 20 });
+  onTestFinished(() => client.endAsync(true));
+  client.on('error', () => {});
+  const next = (event) => new Promise((resolve) => client.once(event, resolve));
   isIsolated = true;
-  expect(await once(client, 'disconnect')).toMatchObject([{ reasonCode: 0x9c }]);
-  await expect(connect(5)).rejects.toMatchObject({ code: 0x88 });
-  await expect(connect(4)).rejects.toMatchObject({ code: 3 });
+  expect(await next('disconnect')).toMatchObject({ reasonCode: 0x9c });
+  for (let attempt = 0; attempt < 3; attempt++) await next('reconnect');
+  expect(client.connected).toBe(false);
   isIsolated = false;
-  await (await connect(4)).endAsync();
+  await next('connect');
 });
 
 test('AMQP: connections are closed with connection-forced, and fail until the node is back', async () => {

@@ -103,7 +103,7 @@ test(
     for (const name of ['FORMAT', 'raft'])
       await cp(join(folder, '6', name), join(folder, 'copy', name), { recursive: true });
     await expect(start(6, [], 'copy')).rejects.toThrow(/NODE_TWICE/);
-    expect((await ask(4, 'cluster', 'drain', '6')).error).toBe('');
+    expect((await ask(4, 'cluster', 'drain', '6', '--decommission')).out).toContain('can be stopped and removed');
     expect(await nodes.get(6).stop()).toBe(0);
     await expect.poll(async () => (await ask(4, 'cluster', 'remove', '6', '--machine-is-off')).error, SOON).toBe('');
     await expect(start(6)).rejects.toThrow(/MEMBER_REMOVED/);

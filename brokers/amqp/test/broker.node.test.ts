@@ -25,6 +25,7 @@ async function start(anonymous = 'refused', listener = {}) {
       ...{ ...world, instance: 'amqp', node: { id: 1, clusterId: 'test' } },
       ...{ authorizer: access, authenticator: access, accessControl: access },
       config: { ...SETTINGS, listeners: [{ host: '127.0.0.1', port: 0, ...listener }] },
+      storage: {},
       memory: new MemoryShare('inflight', 2 ** 26),
       metrics: { counter: () => ({ value: 0 }), gauge: () => {} },
     },

@@ -31,7 +31,7 @@ import {
   type StorageAdapter,
 } from '@robustmq/core';
 import { REASON } from './codec/reason-codes.ts';
-import { Connection, ISOLATED, TAKEN_OVER } from './connection.ts';
+import { Connection, TAKEN_OVER } from './connection.ts';
 import { targetName } from './delayed.ts';
 import { Publishing } from './publishing.ts';
 import { Retained } from './retained.ts';
@@ -246,6 +246,11 @@ export class MqttBroker implements Broker {
   }
 
   #accept(stream: Duplex, peer: Peer): void {
+    // without a CONNACK: after a refusal, MQTT.js by default never connects again
+    if (this.#ctx.storage.isIsolated?.() === true) {
+      stream.destroy();
+      return;
+    }
     if (this.#connections.size >= this.#ctx.config.maxConnections) {
       this.#refused.value++;
       stream.destroy();
@@ -257,7 +262,7 @@ export class MqttBroker implements Broker {
 
   async #disconnectAll(): Promise<void> {
     await new Pace(this.#ctx.clock).map([...this.#connections], ({ session }) =>
-      session.kick(REASON.useAnotherServer, ISOLATED),
+      session.kick(REASON.useAnotherServer, 'this node is isolated from its cluster'),
     );
   }
 

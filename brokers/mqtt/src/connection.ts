@@ -53,7 +53,6 @@ const LAST_PACKETS_MS = 30_000;
 /** Messages of QoS 2 from one client that are being stored. */
 const MAX_RECEIVING = 100;
 const RETRY_MS = 20;
-export const ISOLATED = 'this node is isolated from its cluster';
 export const TAKEN_OVER = 'another connection uses this client id';
 
 export class Connection implements SessionPort, Deadline {
@@ -161,8 +160,6 @@ export class Connection implements SessionPort, Deadline {
   open(request: SessionRequest): void {
     const { clientId, user, password } = request;
     this.#log.clientId = clientId;
-    if (this.#services.storage.isIsolated?.() === true)
-      throw new ConnectRefused(this.session.version ?? 4, REASON.serverUnavailable, 3, ISOLATED);
     const found = this.#services.identify({
       ...{ protocol: 'mqtt', clientId, host: this.#peer.host },
       ...(user !== undefined && { user }),
