@@ -14,6 +14,7 @@ export const INSTABILITIES: Scenarios = {
     maxOutageMs: RECOVERY_LIMIT_MS,
     async run(stage) {
       const { nodes, workload, victim } = stage;
+      const changesBefore = workload.ownerChanges;
       let fewest = Infinity;
       for (let failure = 0; failure < FAILURES; failure++) {
         await workload.moveTo('journal', ...nodes.ids);
@@ -23,6 +24,8 @@ export const INSTABILITIES: Scenarios = {
         fewest = await shardsOf(stage, victim);
         await nodes.start(victim);
       }
+      const changes = workload.ownerChanges - changesBefore;
+      if (changes < FAILURES) throw new Error(`${FAILURES} failures caused only ${changes} owner changes`);
       for (const end = performance.now() + WATCH_MS; performance.now() < end; await sleep(1000)) {
         const owned = await shardsOf(stage, victim);
         if (owned > fewest) throw new Error(`node ${victim} got ${owned - fewest} shards back too soon`);
