@@ -63,6 +63,7 @@ export { type ListenerSettings, listenersSchema } from './net/listener-settings.
 export * from './net/listeners.ts';
 export { otherProtocolHint } from './net/other-protocol.ts';
 export { PacketRoom } from './net/packet-room.ts';
+export { reachableNodes } from './net/reachable-nodes.ts';
 export * from './net/tcp-listener.ts';
 export { needsCertificate, readTlsFiles, watchTlsFiles } from './net/tls-files.ts';
 export { certifiedName } from './net/tls-handshake.ts';

@@ -267,7 +267,16 @@ export class Cluster {
 
   living(): ClusterNode[] {
     return [...this.#nodes.entries()].flatMap(([id, row]) =>
-      row.state === 'up' ? [{ id: Number(id), listeners: row.listeners ?? {}, ...traitsOf(row) }] : [],
+      row.state === 'up'
+        ? [
+            {
+              id: Number(id),
+              listeners: row.listeners ?? {},
+              ...traitsOf(row),
+              ...(row.impaired === 'network' && { isCutOff: true }),
+            },
+          ]
+        : [],
     );
   }
 

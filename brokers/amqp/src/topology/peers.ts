@@ -1,4 +1,4 @@
-import { decodeValue, encodeValue } from '@robustmq/broker-common';
+import { decodeValue, encodeValue, reachableNodes } from '@robustmq/broker-common';
 import type { BrokerContext, Nodes } from '@robustmq/core';
 import type { Entry } from './entries.ts';
 
@@ -47,7 +47,9 @@ export class Peers {
   }
 
   up(): number[] {
-    return (this.#ctx.storage.nodes?.() ?? []).map(({ id }) => id).filter((id) => id !== this.#ctx.node.id);
+    return reachableNodes(this.#ctx.storage)
+      .map(({ id }) => id)
+      .filter((id) => id !== this.#ctx.node.id);
   }
 
   isSilent(node: number): boolean {

@@ -1,4 +1,5 @@
 import { type Clock, hasRole, type StorageAdapter } from '@robustmq/core';
+import { reachableNodes } from '../net/reachable-nodes.ts';
 import { murmur2 } from '../topics/partitioner.ts';
 
 /** How long the list of nodes that are up is used. */
@@ -44,7 +45,9 @@ export class ChosenNodes {
     const { storage, node, clock } = this.#options;
     const now = clock.monotonic();
     if (now < this.#until) return;
-    const ids = (storage.nodes?.() ?? []).filter((up) => hasRole(up, 'broker')).map(({ id }) => id);
+    const ids = reachableNodes(storage)
+      .filter((up) => hasRole(up, 'broker'))
+      .map(({ id }) => id);
     this.#until = now + LIST_MS;
     if (ids.length > 0 && ids.join() === this.#ids.join()) return;
     this.#ids = ids.length > 0 ? ids : [node];

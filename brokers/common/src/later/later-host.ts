@@ -14,6 +14,7 @@ import { notCoordinator } from '../coordinator/errors.ts';
 import { deliverAnswer, type Reply } from '../coordinator/reply.ts';
 import { retried } from '../coordinator/retried.ts';
 import { decodeValue, encodeValue } from '../coordinator/values.ts';
+import { reachableNodes } from '../net/reachable-nodes.ts';
 import { Arrivals } from './arrivals.ts';
 import { Courier } from './courier.ts';
 import type { DelayedMessagesOptions } from './delayed-messages.ts';
@@ -273,7 +274,7 @@ export class LaterHost {
   async #count(): Promise<void> {
     const { storage, nodes, node, clock } = this.#options;
     this.#elsewhere.askAt = Number.POSITIVE_INFINITY;
-    const others = (storage.nodes?.() ?? []).filter(({ id }) => id !== node);
+    const others = reachableNodes(storage).filter(({ id }) => id !== node);
     const request = encodeValue({ type: 'count' });
     const answers = await Promise.allSettled(others.map(async ({ id }) => nodes?.call(id, SERVICE, request)));
     let count = 0;

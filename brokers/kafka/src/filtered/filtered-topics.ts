@@ -4,7 +4,14 @@
  * it, after a restart, the client hears UNKNOWN_TOPIC_ID and asks for the name again.
  */
 import { hash } from 'node:crypto';
-import { decodeValue, encodeValue, filteredName, RecordFilter, setNewest } from '@robustmq/broker-common';
+import {
+  decodeValue,
+  encodeValue,
+  filteredName,
+  RecordFilter,
+  reachableNodes,
+  setNewest,
+} from '@robustmq/broker-common';
 import type { Nodes, RobustError, StorageAdapter, Topic } from '@robustmq/core';
 import { readUuid } from '../wire/uuid.ts';
 
@@ -80,7 +87,7 @@ export class FilteredTopics {
         if (source !== undefined) this.of(source, name);
       }
     };
-    const others = (this.#storage.nodes?.() ?? []).filter(({ id }) => id !== cluster.node);
+    const others = reachableNodes(this.#storage).filter(({ id }) => id !== cluster.node);
     return Promise.allSettled(others.map(({ id }) => ask(id)));
   }
 

@@ -146,8 +146,10 @@ export class Gateway {
 
   /** Ends the client's other connection; one that can't be reached hears of it when it wants something of the session. */
   async #release(release: Release): Promise<void> {
-    const { nodes, broker, logger } = this.#options;
+    const { nodes, broker, logger, storage } = this.#options;
     const { connection } = release;
+    // a node that is cut off has closed its connections, and waiting for its answer would only delay this client
+    if (storage.nodes?.().some(({ id, isCutOff }) => id === nodeOf(connection) && isCutOff === true)) return;
     await nodes
       .call(nodeOf(connection), `${broker}.release`, encodeValue(release), { timeoutMs: RELEASE_MS })
       .catch((err) => logger.debug({ err, connection }, 'a connection that was taken over could not be told'));

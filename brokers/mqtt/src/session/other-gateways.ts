@@ -1,4 +1,4 @@
-import { decodeValue, encodeValue } from '@robustmq/broker-common';
+import { decodeValue, encodeValue, reachableNodes } from '@robustmq/broker-common';
 import type { Clock, Nodes, StorageAdapter, Timer } from '@robustmq/core';
 import type { LivingCommand } from './commands.ts';
 import { nodeOf } from './connection-id.ts';
@@ -55,7 +55,7 @@ export class OtherGateways {
 
   async #round(): Promise<void> {
     const { storage, clock, node, own } = this.#options;
-    const up = new Set((storage.nodes?.() ?? []).map(({ id }) => id));
+    const up = new Set(reachableNodes(storage).map(({ id }) => id));
     up.delete(node);
     for (const [id, gateway] of this.#known) if (!up.has(id)) this.#lose(gateway);
     await Promise.all([...up].map((id) => this.#ask(id)));

@@ -1,4 +1,4 @@
-import { decodeValue, encodeValue } from '@robustmq/broker-common';
+import { decodeValue, encodeValue, reachableNodes } from '@robustmq/broker-common';
 import { type BrokerContext, isStorageError } from '@robustmq/core';
 
 const TIMEOUT_MS = 2000;
@@ -26,7 +26,10 @@ export class OtherNodes {
     const unserve = nodes?.serve(service, async (bytes) => encodeValue([answer(decodeValue(bytes) as Request)]));
     if (unserve !== undefined) this.#unserve.push(unserve);
     return {
-      nodes: () => (storage.nodes?.() ?? []).map(({ id }) => id).filter((id) => id !== self.id),
+      nodes: () =>
+        reachableNodes(storage)
+          .map(({ id }) => id)
+          .filter((id) => id !== self.id),
       ask: async (node, request) => {
         try {
           const bytes = await nodes?.call(node, service, encodeValue(request), { timeoutMs: TIMEOUT_MS });

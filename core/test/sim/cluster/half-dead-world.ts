@@ -94,6 +94,10 @@ export class HalfDeadWorld {
     const { network } = this.cluster;
     for (const cut of cuts) network.cuts.add(cut);
     await this.#expectFailover(losers, 'network');
+    for (const { storage } of this.cluster.machines.values()) {
+      const cutOff = storage.nodes().flatMap(({ id, isCutOff }) => (isCutOff ? id : []));
+      if (`${cutOff}` !== `${losers}`) this.cluster.violation(`brokers are told that nodes [${cutOff}] are cut off`);
+    }
     network.cuts.clear();
   }
 
