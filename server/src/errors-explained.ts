@@ -442,11 +442,11 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
   },
   SEGMENT_UNKNOWN: {
     means: 'The engine certainly never had this segment, or it was deleted.',
-    todo: 'Readers look up the chain again by themselves; if it stays, the Meta and the engine belong to different data.',
+    todo: 'Readers look up the chain again by themselves; if it stays, the engine has older or other data than Meta, as after restoring one disk. Put the right disk back, or give the segment up with `robust-server topic recover TOPIC --accept-loss`.',
   },
   SEGMENT_LOST: {
     means: 'The engine had this segment, or may have had it, and it is gone.',
-    todo: 'Restore the disk or the store. What is lost stays lost, and its offsets are never used again.',
+    todo: 'Put the disk or the store back. If that is not possible, `robust-server topic recover TOPIC --accept-loss` serves the rest. Lost offsets are never used again.',
   },
   SEGMENT_MUST_ROLL: { means: 'The engine asks for a new segment.', todo: 'Core opens one by itself and goes on.' },
   CORRUPT: {

@@ -47,6 +47,9 @@ test('drain --decommission returns when the node can be removed without a loss',
   expect((await run('drain', '2', '--force')).error).toMatch(/^QUORUM_AT_RISK: node 2 is drained, but stopping it/m);
   await run('drain', '2', '--undo');
   await nodes[2].stop();
+  expect((await run('status')).out).toMatch(
+    /Node 3 was stopped for its decommission(.|\n)*only one replica.*\n.*\nsingle +0-11 /,
+  );
   expect((await run('remove', '3', '--machine-is-off')).out).toBe('Node 3 is removed.\n');
   for (const shard of shards) expect((await shard.read(0, { maxBytes: 1000 })).next).toBe(1);
 });
@@ -58,7 +61,9 @@ test('remove refuses a node with last copies, and status and /readyz show what a
     /^DATA_AT_RISK: removing node 3 would lose \d+ segments.*single \(shards \d.*--accept-data-loss/,
   );
   expect((await run('status')).out).toMatch(/too few replicas on running nodes to be read:\n.*\nsingle .* \d+$/m);
-  expect((await run('remove', '3', '--machine-is-off', '--accept-data-loss')).code).toBe(0);
+  expect((await run('remove', '3', '--machine-is-off', '--accept-data-loss')).out).toMatch(
+    /^Node 3 is removed. You accepted that .* single \(shards [\d, ]+\)\.\n$/,
+  );
   expect((await run('status')).out).toMatch(/These are LOST.*\n.*\nsingle .* \d+$/m);
   const readyz = async () => (await fetch(`${urlOf(nodes[1])}/readyz`)).text();
   await expect.poll(readyz).toMatch(/warning: SEGMENT_LOST cluster: \d+ segments of single/);

@@ -23,7 +23,7 @@ export class ClusterMonitor {
   readonly #votersLoop: Loop;
   readonly #censusLoop: Loop;
   #voters: readonly number[] = [];
-  #census: ReplicaCensus = { underReplicated: 0, offline: [], lost: [] };
+  #census: ReplicaCensus = { underReplicated: 0, offline: [], lost: [], unreplicated: [] };
   #censusDueAt = 0;
 
   constructor(options: MonitorOptions) {

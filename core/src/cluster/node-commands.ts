@@ -15,21 +15,21 @@ export async function drainNode(
   node: number,
   { force = false, decommission = false }: { readonly force?: boolean; readonly decommission?: boolean },
 ): Promise<void> {
-  if ((await rowOf(options, node))?.state !== 'up') throw notUp(node);
+  running(node, await rowOf(options, node));
   if (!force) {
-    await refuseOnlyCopies(options, node, decommission);
     await refuseQuorumLoss(options, node);
+    await refuseOnlyCopies(options, node, decommission);
   }
-  await options.cluster.changeNode(node, (row) => {
-    if (row?.state !== 'up') throw notUp(node);
-    return { ...row, draining: true, ...(decommission && { decommissioning: true }) };
-  });
+  await options.cluster.changeNode(node, (row) => ({
+    ...running(node, row),
+    draining: true,
+    ...(decommission && { decommissioning: true }),
+  }));
 }
 
 export function undrainNode({ cluster }: DepartureOptions, node: number): Promise<void> {
   return cluster.changeNode(node, (row) => {
-    if (row === undefined || (row.state !== 'up' && row.decommissioning !== true)) throw notUp(node);
-    const { draining, decommissioning, ...rest } = row;
+    const { draining, decommissioning, ...rest } = row?.decommissioning === true ? row : running(node, row);
     return rest;
   });
 }
@@ -68,7 +68,7 @@ async function refuseOnlyCopies(options: DepartureOptions, node: number, decommi
     ? 'They are lost when it is removed'
     : 'They cannot be read or written while it is stopped';
   throw new RobustError('ONLY_COPY', `node ${node} alone has records of ${namesOf(only)}`, {
-    hint: `${effect}. Move the topics to an engine that all nodes reach (robust-server topic alter TOPIC --engine INSTANCE), or drain it anyway with --force`,
+    hint: `${effect}. Move the topics to an engine that all nodes reach (robust-server topic alter TOPIC --engine INSTANCE), or accept that with --force`,
   });
 }
 
@@ -95,8 +95,11 @@ function stopped(node: number, row: NodeRow | undefined): NodeRow {
   return row;
 }
 
-function notUp(node: number): StorageError {
-  return new StorageError('INVALID_ARGUMENT', `no node ${node} is up in this cluster`, { hint: SEE_STATUS });
+function running(node: number, row: NodeRow | undefined): NodeRow {
+  if (row?.state === 'up') return row;
+  const hint =
+    row?.state === 'down' ? `Node ${node} is down: start it first. A drain for a restart ends by itself` : SEE_STATUS;
+  throw new StorageError('INVALID_ARGUMENT', `no node ${node} is up in this cluster`, { hint });
 }
 
 function listed(losses: readonly TopicSegments[]): string {

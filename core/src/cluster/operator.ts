@@ -24,6 +24,8 @@ export interface NodeInCluster extends NodeTraits {
   readonly leaving?: number;
   /** Of a draining one, unless Meta is unavailable. */
   readonly drain?: DrainProgress;
+  /** A decommission was begun, which holds while the node is down too. */
+  readonly isDecommissioning?: boolean;
   /** It sends heartbeats, but cannot serve. */
   readonly impaired?: Impairment;
   /** Recent failures. From the second on, it waits longer before it gets shards again. */
@@ -124,11 +126,10 @@ function whileAway(error: unknown): undefined {
 }
 
 function withProgress(options: OperatorOptions, nodes: readonly NodeInCluster[]): Promise<NodeInCluster[]> {
-  const rows = new Map(options.cluster.nodes());
   return Promise.all(
     nodes.map(async (node) => {
       if (node.state !== 'draining') return node;
-      const isDecommission = rows.get(String(node.id))?.decommissioning === true;
+      const isDecommission = node.isDecommissioning === true;
       return {
         ...node,
         drain: await drainProgress(options, node.id, { isDecommission, shardsLeft: node.leaving ?? 0 }),
@@ -151,18 +152,21 @@ function nodesOf(options: OperatorOptions, copies: readonly ShardsOnNode[]): Nod
     const impaired = cluster.impairmentOf(Number(id));
     return impaired === undefined ? {} : { impaired };
   };
-  const nodes = [...cluster.nodes()].map(([id, { state, draining, version, failures, listeners = {} }]) => ({
-    id: Number(id),
-    state: state === 'up' && draining === true ? ('draining' as const) : state,
-    ...(version !== undefined && { version }),
-    ...traitsOf(cluster.traitsOf(Number(id))),
-    ...impairment(id),
-    ...(failures !== undefined && { failures }),
-    listeners,
-    shards: shards.get(Number(id)) ?? 0,
-    ...(cluster.isDraining(Number(id)) && { leaving: leaving(options, Number(id), copies) }),
-    ...(clocks.has(id) && state === 'up' && { aheadMs: Math.round(clocks.get(id) ?? 0) }),
-  }));
+  const nodes = [...cluster.nodes()].map(
+    ([id, { state, draining, decommissioning, version, failures, listeners = {} }]) => ({
+      id: Number(id),
+      state: state === 'up' && draining === true ? ('draining' as const) : state,
+      ...(version !== undefined && { version }),
+      ...traitsOf(cluster.traitsOf(Number(id))),
+      ...impairment(id),
+      ...(decommissioning === true && { isDecommissioning: true }),
+      ...(failures !== undefined && { failures }),
+      listeners,
+      shards: shards.get(Number(id)) ?? 0,
+      ...(cluster.isDraining(Number(id)) && { leaving: leaving(options, Number(id), copies) }),
+      ...(clocks.has(id) && state === 'up' && { aheadMs: Math.round(clocks.get(id) ?? 0) }),
+    }),
+  );
   return nodes.toSorted((a, b) => a.id - b.id);
 }
 

@@ -22,6 +22,8 @@ export interface ReplicaCensus {
   readonly offline: readonly TopicSegments[];
   /** Segments whose replicas were on disks that were wiped or removed. */
   readonly lost: readonly TopicSegments[];
+  /** Segments of topics that ask for one replica only. */
+  readonly unreplicated: readonly TopicSegments[];
 }
 
 export async function takeCensus(options: CensusOptions, nodes: readonly RegisteredNode[]): Promise<ReplicaCensus> {
@@ -29,13 +31,20 @@ export async function takeCensus(options: CensusOptions, nodes: readonly Registe
   const up = nodes.flatMap(({ id, isUp }) => (isUp ? id : []));
   const offline = new Set<string>();
   const lost = new Set<string>();
+  const unreplicated = new Set<string>();
   let underReplicated = 0;
   for await (const { id, nodes: holders, minimum, wanted } of replicatedSegments(options)) {
     const running = holders.filter((node) => up.includes(node)).length;
     if (running < Math.min(wanted, journalNodes)) underReplicated++;
     if (running < minimum) (holders.length < minimum ? lost : offline).add(id);
+    if (wanted === 1 && running === 1) unreplicated.add(id);
   }
-  return { underReplicated, offline: await byTopic(options, offline), lost: await byTopic(options, lost) };
+  return {
+    underReplicated,
+    offline: await byTopic(options, offline),
+    lost: await byTopic(options, lost),
+    unreplicated: await byTopic(options, unreplicated),
+  };
 }
 
 export async function* replicatedSegments({ engines, clock, configs }: CensusOptions): AsyncGenerator<SegmentReplicas> {

@@ -219,7 +219,7 @@ export class ChainRecorder {
       await this.#environment.engines.get(row.instance)?.engine.delete(row.id);
     } catch (error) {
       if (!isStorageError(error, 'CLOSED'))
-        this.#environment.logger.warn({ segment: row.id, err: error }, 'an empty segment could not be deleted');
+        this.#environment.logger.warn({ segment: row.id, err: error }, 'an unused segment could not be deleted');
     }
   }
 }

@@ -271,6 +271,7 @@ function asLost(error: unknown, row: SegmentRow): unknown {
   if (!isStorageError(error, 'SEGMENT_UNKNOWN')) return error;
   return new StorageError('SEGMENT_LOST', 'Meta knows the segment, its engine does not', {
     where: row.id,
+    hint: 'The disk may have been restored from an older backup. Put the newer one back, or serve the rest: robust-server topic recover TOPIC --accept-loss',
     cause: error,
   });
 }

@@ -72,7 +72,11 @@ async function recover(parts: Parts, rows: readonly SegmentRow[], options: TakeO
   const puts = recovered.changed.filter((row) => kept.includes(row));
   const deletes = [...recovered.dropped, ...lost];
   await recorder.recovered({ head: { logStart }, puts, deletes }, endOf(live, logStart));
-  for (const row of recovered.dropped) await recorder.deleteUnused(row);
+  // an engine with replicas would try for ever to repair a segment that was given up
+  const isReplicated = (row: SegmentRow): boolean =>
+    environment.engines.get(row.instance)?.engine.replication !== undefined;
+  const givenUp = recovered.changed.filter((row) => row.state === 'LOST' && isReplicated(row));
+  for (const row of [...recovered.dropped, ...givenUp]) await recorder.deleteUnused(row);
   return { rows: kept, logStart, state: await stateAtEnd(environment, live, recovered.folds) };
 }
 

@@ -33,7 +33,7 @@ it('a cluster moves to new machines without losing a record or a replica', () =>
     for (let count = 0; count < 3; count++) await cluster.join();
     for (const node of [1, 2, 3]) {
       await decommission(cluster, node, 5);
-      expect((await cluster.status(5)).replicas).toEqual({ underReplicated: 0, offline: [], lost: [] });
+      expect((await cluster.status(5)).replicas).toMatchObject({ underReplicated: 0, offline: [], lost: [] });
     }
     expect(load.takeOutage(['orders']).ms).toBeLessThan(3000);
     await load.finish();
@@ -83,6 +83,40 @@ it('the node with the last copies is not removed, and what a forced removal lose
     },
     { engineSettings: { replicas: 1 } },
   ));
+
+it.each(['lost with its node', 'missing from a restored disk'])(
+  'a segment that is %s leaves no warning once it is given up',
+  (how) =>
+    withNodes(4, async ({ cluster, load, at }) => {
+      const { disk } = cluster.machines.get(4);
+      const backup = disk.backup();
+      const topic = await at(4).createTopic('single', { overrides: { engineSettings: { replicas: 1 } } });
+      await at(4).moveShard(topic, 0, 4);
+      await cluster.pause(1000);
+      for (let count = 0; count < 50; count++)
+        await at(4)
+          .shard(topic, 0)
+          .append([batch(['x'])]);
+      cluster.kill(4);
+      await cluster.pause(4000);
+      if (how === 'lost with its node') {
+        await at(1).cluster.remove(4, { acceptDataLoss: true });
+        cluster.machines.delete(4);
+      } else {
+        disk.restore(backup);
+        await cluster.start(4);
+      }
+      await cluster.pause(40_000);
+      const owner = at(at(1).ownerOf(topic, 0).node);
+      expect(owner.status().problems).toMatchObject([
+        { code: 'SEGMENT_LOST', detail: expect.stringContaining('--accept-loss') },
+      ]);
+      await owner.acceptLosses('single');
+      const isWell = async () => (await cluster.status(1)).replicas.underReplicated === 0 && !disk.marker.isCopy;
+      expect(await cluster.within(60_000, isWell)).toBe(true);
+      await load.finish();
+    }),
+);
 
 it("an open segment's quorum is not given up while another of its nodes is down", () =>
   withNodes(5, async ({ cluster, load, at }) => {

@@ -1,4 +1,5 @@
 import {
+  isStorageError,
   type SegmentId,
   type SegmentOffsets,
   type SegmentRead,
@@ -64,8 +65,19 @@ export class JournalReader implements SegmentReader {
       const row = await reload();
       await members.refresh();
       this.#row = row;
-      return await this.#anyOf(ask);
+      return await this.#anyOf(ask).catch((error: unknown) => this.#explain(error));
     }
+  }
+
+  async #explain(cause: unknown): Promise<never> {
+    if (!isStorageError(cause, 'SEGMENT_UNKNOWN')) throw cause;
+    // it may just have been deleted
+    await this.#options.reload();
+    throw new StorageError('SEGMENT_LOST', 'No disk that should have the segment has it', {
+      where: `segment ${this.#options.id}`,
+      hint: 'A disk may have been restored from an older backup. Put the newer one back, or serve the rest: robust-server topic recover TOPIC --accept-loss',
+      cause,
+    });
   }
 
   #anyOf<T>(ask: Question<T>): Promise<T> {

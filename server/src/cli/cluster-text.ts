@@ -45,6 +45,11 @@ export function statusText(cluster: ClusterJson): string {
       lines.push(
         `\nNode ${id} is ${drain.isDecommission ? 'being decommissioned' : 'draining'}: ${drainText(drain)}.\n`,
       );
+  for (const { id, state, isDecommissioning } of nodes)
+    if (state === 'down' && isDecommissioning === true)
+      lines.push(
+        `\nNode ${id} was stopped for its decommission. Remove it, or start it again if \`cluster remove\` refuses.\n`,
+      );
   lines.push(replicasText(cluster));
   if (moving > 0) lines.push(`\n${moving} shards are on their way to another node.\n`);
   if (waiting.length > 0) lines.push(`\nThese wait for a node that is down:\n${shardTable(waiting)}`);
@@ -52,7 +57,7 @@ export function statusText(cluster: ClusterJson): string {
   else if (onlyCopies.length > 0)
     lines.push(
       `\nThese lie on one node only:\n${table(
-        ['NODE', 'TOPIC', 'SHARDS', 'BYTES'],
+        ['NODE', 'TOPIC', 'SHARDS', 'BYTES WITHOUT OPEN SEGMENTS'],
         onlyCopies.map(({ node, topic, shards, bytes }) => [node, topic, ranges(shards), formatUnit('bytes', bytes)]),
       )}`,
     );
@@ -74,7 +79,7 @@ export function drainText({
 
 function replicasText({ replicas }: ClusterJson): string {
   if (replicas === undefined) return '';
-  const { underReplicated, offline, lost } = replicas;
+  const { underReplicated, offline, lost, unreplicated } = replicas;
   const section = (title: string, found: readonly TopicSegments[]): string =>
     found.length === 0
       ? ''
@@ -86,6 +91,7 @@ function replicasText({ replicas }: ClusterJson): string {
     underReplicated > 0
       ? `\n${underReplicated} segments have fewer replicas on running nodes than they should have.\n`
       : '',
+    section('These have only one replica, as their topics ask:', unreplicated),
     section('These have too few replicas on running nodes to be read:', offline),
     section('These are LOST with their disks. Give them up with `topic recover TOPIC --accept-loss`:', lost),
   ].join('');

@@ -74,9 +74,23 @@ export const clusterRemove: Verb = {
         'cluster remove is permanent',
         "Switch the node's machine off, and say so with --machine-is-off.",
       );
-    const body = { machineIsOff: true, ...(call.flags.has('accept-data-loss') && { acceptDataLoss: true }) };
-    await new AdminClient(call).json('POST', `${CLUSTER}/nodes/${node}/remove`, body);
-    return answer(call, { removed: node }, () => `Node ${node} is removed.\n`);
+    const remove = (body: object): Promise<unknown> =>
+      new AdminClient(call).json('POST', `${CLUSTER}/nodes/${node}/remove`, { machineIsOff: true, ...body });
+    try {
+      await remove({});
+      return answer(call, { removed: node }, () => `Node ${node} is removed.\n`);
+    } catch (error) {
+      if (!call.flags.has('accept-data-loss') || !(error instanceof RobustError) || error.code !== 'DATA_AT_RISK')
+        throw error;
+      await remove({ acceptDataLoss: true });
+      // the refusal is what lists the losses
+      const { message: accepted } = error;
+      return answer(
+        call,
+        { removed: node, accepted },
+        () => `Node ${node} is removed. You accepted that ${accepted}.\n`,
+      );
+    }
   },
 };
 

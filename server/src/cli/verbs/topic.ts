@@ -211,7 +211,10 @@ export const topicRecover: Verb = {
   name: 'topic recover',
   summary: 'Give up what is lost or damaged in a topic, and serve the rest',
   flags: { ...ADMIN_FLAG, 'accept-loss': { help: 'Required: accept the loss' }, json: JSON_FLAG },
-  notes: ['First try to bring the disk or store back: what is given up is gone. Its offsets are never used again.'],
+  notes: [
+    'First try to bring the disk or store back: what is given up is gone. Its offsets are never used again.',
+    'A range includes offsets that were reserved but never written, so it can be far larger than the number of lost records.',
+  ],
   async run(call) {
     if (!call.flags.has('accept-loss'))
       throw usage(topicRecover, 'topic recover gives up data', 'Say so with --accept-loss.');
