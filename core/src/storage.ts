@@ -199,10 +199,15 @@ class NodeStorage implements Storage {
 
   /** In a cluster a new topic has owners in a moment; who uses it at once should not hear that it has none. */
   async #owned(topic: Topic): Promise<Topic> {
-    const { cluster, clock } = this.#environment;
-    const until = clock.monotonic() + OWNER_PATIENCE_MS;
-    while (cluster?.isWhole(topic) === false && clock.monotonic() < until) await sleep(this.#environment, 5);
+    await this.#waitForWatch(() => this.#environment.cluster?.isWhole(topic) === false);
     return topic;
+  }
+
+  /** Gives Meta's watch a moment to catch up. Once storage is closed it never will, and `sleep` no longer yields to the event loop. */
+  async #waitForWatch(isBehind: () => boolean): Promise<void> {
+    const { clock, signal } = this.#environment;
+    const until = clock.monotonic() + OWNER_PATIENCE_MS;
+    while (isBehind() && !signal.aborted && clock.monotonic() < until) await sleep(this.#environment, 5);
   }
 
   async alterTopic(name: string, changes: TopicOverrides, options: AlterTopicOptions = {}): Promise<Topic> {
@@ -330,11 +335,10 @@ class NodeStorage implements Storage {
   }
 
   async shardFor(topicId: string, index: number, epoch: number): Promise<Shard> {
-    const { cluster, clock, nodeId } = this.#environment;
-    const until = clock.monotonic() + OWNER_PATIENCE_MS;
+    const { cluster, nodeId } = this.#environment;
     const isBehind = (): boolean =>
       (cluster?.ownerOf(topicId, index)?.epoch ?? epoch) < epoch || index >= (this.topicById(topicId)?.shards ?? 0);
-    while (isBehind() && clock.monotonic() < until) await sleep(this.#environment, 5);
+    await this.#waitForWatch(isBehind);
     const topic = this.topicById(topicId);
     if (topic === undefined) throw unknownTopic(topicId);
     const owner = cluster?.ownerOf(topicId, index);

@@ -12,6 +12,21 @@ beforeEach(() => {
 afterEach(() => nodes.close());
 
 describe('Two nodes over one Meta', () => {
+  it('a stopping node does not spin on a request for an epoch that it will never hear of', async () => {
+    let timers = 0;
+    const timer = (ms, run) => {
+      timers++;
+      return systemClock.timer(ms, run);
+    };
+    const { storage } = await nodes.start(1, { clock: { ...systemClock, timer } });
+    const topic = await storage.createTopic('t');
+    await nodes.stop(1);
+    const before = timers;
+    const shard = await storage.shardFor(topic.id, 0, 1000);
+    expect(timers).toBe(before);
+    await expect(shard.append([batch(['a'])])).rejects.toMatchObject({ code: 'CLOSED' });
+  });
+
   it('a shard has one owner, the other node reads and appends by way of it and takes nothing', async () => {
     const one = await nodes.start(1);
     const topic = await one.storage.createTopic('t', { overrides: { shards: 4 } });
