@@ -291,8 +291,10 @@ export class Checkpointer {
     const { count, lastPosition, maxTimestamp } = log.index;
     if (segment.corrupt === undefined) {
       await writeBack.drain(segment);
+      if (!segment.mustRewrite && bytes > segment.synced.bytes)
+        await cache.with(log.path, false, (file) => syncLog(segment, file));
+      // asked afterwards: the sync of a descriptor that the cache was closing may have failed meanwhile
       if (segment.mustRewrite) await this.rewrite(segment);
-      else if (bytes > segment.synced.bytes) await cache.with(log.path, false, (file) => syncLog(segment, file));
       await this.#saveIndex(segment, count, sealed);
       segment.synced = { end, bytes, indexCount: count, lastIndexed: lastPosition, maxTimestamp };
     } else if (log.tail.isInLog) {

@@ -5,7 +5,11 @@ interface Entry {
   readonly opening: Promise<FileHandle>;
   users: number;
   isDropped: boolean;
+  flush: Flush | undefined;
 }
+
+/** Syncs what was written, and deals with a failure itself. */
+type Flush = (file: FileHandle) => Promise<void>;
 
 /** Open files, of which only so many are kept: ten thousand quiet segments hold no descriptor each. */
 export class FileCache {
@@ -13,7 +17,9 @@ export class FileCache {
   readonly #limit: number;
   /** In the order of last use. */
   readonly #entries = new Map<string, Entry>();
-  #closing = new Set<Promise<void>>();
+  readonly #closing = new Set<Promise<void>>();
+  /** By path: files that are being synced before they are closed. */
+  readonly #flushing = new Map<string, Promise<void>>();
 
   constructor(fs: FileSystem, limit: number) {
     this.#fs = fs;
@@ -24,13 +30,17 @@ export class FileCache {
     return this.#entries.size;
   }
 
-  /** Runs `use` with the file; it stays open at least until then. `create`: makes the file if it does not exist. */
-  async with<T>(path: string, create: boolean, use: (file: FileHandle) => Promise<T>): Promise<T> {
+  /**
+   * Runs `use` with the file; it stays open at least until then. `create`: makes the file if it does not exist. A writer passes `flush`, which runs before the
+   * cache closes the file on its own: the kernel may not report a write-back error to a descriptor that is opened later.
+   */
+  async with<T>(path: string, create: boolean, use: (file: FileHandle) => Promise<T>, flush?: Flush): Promise<T> {
     let entry = this.#entries.get(path);
-    if (entry === undefined) entry = { path, opening: this.#open(path, create), users: 0, isDropped: false };
+    if (entry === undefined) entry = { path, opening: this.#open(path, create), users: 0, isDropped: false, flush };
     else this.#entries.delete(path);
     this.#entries.set(path, entry);
     entry.users++;
+    entry.flush = flush ?? entry.flush;
     try {
       return await use(await entry.opening);
     } catch (error) {
@@ -41,17 +51,21 @@ export class FileCache {
       entry.users--;
       if (entry.isDropped && entry.users === 0) this.#close(entry);
       if (this.#entries.size > this.#limit) this.#evict();
+      // writers must not open files faster than the disk lets them be closed
+      if (flush !== undefined && this.#flushing.size > 0) await Promise.all(this.#flushing.values());
     }
   }
 
   /** The file will be replaced or removed: nobody gets the open one any more. */
   forget(path: string): void {
     const entry = this.#entries.get(path);
-    if (entry !== undefined) this.#drop(entry);
+    if (entry === undefined) return;
+    entry.flush = undefined;
+    this.#drop(entry);
   }
 
   async close(): Promise<void> {
-    for (const entry of [...this.#entries.values()]) this.#drop(entry);
+    for (const path of [...this.#entries.keys()]) this.forget(path);
     await Promise.all(this.#closing);
   }
 
@@ -69,16 +83,25 @@ export class FileCache {
     if (entry.users === 0) this.#close(entry);
   }
 
-  #close(entry: Entry): void {
-    const closing = entry.opening.then(
-      (file) => file.close().catch(() => {}),
+  #close({ path, opening, flush }: Entry): void {
+    const closing = opening.then(
+      async (file) => {
+        if (flush !== undefined) await flush(file).catch(() => {});
+        await file.close().catch(() => {});
+      },
       () => {},
     );
     this.#closing.add(closing);
-    void closing.then(() => this.#closing.delete(closing));
+    if (flush !== undefined) this.#flushing.set(path, closing);
+    void closing.then(() => {
+      this.#closing.delete(closing);
+      if (this.#flushing.get(path) === closing) this.#flushing.delete(path);
+    });
   }
 
   async #open(path: string, create: boolean): Promise<FileHandle> {
+    // the next user of the file must learn whether that sync has failed
+    if (this.#flushing.has(path)) await this.#flushing.get(path);
     try {
       return await this.#fs.open(path, 'r+');
     } catch (error) {

@@ -154,19 +154,23 @@ export class WriteBack {
     const { tail, path } = segment.log;
     const target = tail.end;
     const scratch = this.#scratches.pop() ?? Buffer.allocUnsafeSlow(PIECE_BYTES);
+    const write = async (file: FileHandle): Promise<void> => {
+      while (tail.start < target) {
+        const piece = tail.isInLog ? await tail.oldestInLog(scratch) : tail.oldest(scratch);
+        if (piece === undefined || segment.deleted) return;
+        await file.write(piece.bytes, piece.position);
+        tail.written();
+        segment.unsynced += piece.bytes.length;
+        if (segment.unsynced >= SYNC_BYTES) await syncLog(segment, file);
+        this.#count(segment);
+        this.#wake();
+      }
+    };
+    const flush = async (file: FileHandle): Promise<void> => {
+      if (segment.unsynced > 0 && !segment.deleted) await syncLog(segment, file);
+    };
     try {
-      await this.#options.cache.with(path, true, async (file) => {
-        while (tail.start < target) {
-          const piece = tail.isInLog ? await tail.oldestInLog(scratch) : tail.oldest(scratch);
-          if (piece === undefined || segment.deleted) return;
-          await file.write(piece.bytes, piece.position);
-          tail.written();
-          segment.unsynced += piece.bytes.length;
-          if (segment.unsynced >= SYNC_BYTES) await syncLog(segment, file);
-          this.#count(segment);
-          this.#wake();
-        }
-      });
+      await this.#options.cache.with(path, true, write, flush);
       if (tail.bytes === 0) this.#forget(segment);
     } catch (error) {
       const { code, message } = error as { code?: string; message: string };

@@ -161,6 +161,24 @@ describe('a round of the checkpointer', () => {
     expect(w.checkpointer.place).toEqual({ sequence: 7, offset: 0, position: 2500 });
   });
 
+  test('does not let go of the log when a sync failed on a descriptor that the cache has closed since', async () => {
+    const w = world();
+    const evicted = segment(w, 'a');
+    await w.writeBack.drain(evicted);
+    // like the kernel, the disk reports the error once
+    w.disk.fault = (call) => {
+      if (call !== `sync ${of('a', 'log')}`) return undefined;
+      w.disk.fault = () => undefined;
+      return coded('EIO');
+    };
+    for (let other = 0; other < 16; other++) await w.writeBack.drain(segment(w, `other${other}`));
+    expect(w.disk.openHandles).toBe(16);
+    expect(evicted.mustRewrite).toBe(true);
+    // this test's log is empty, so the segment cannot be written again
+    await w.checkpointer.run().catch(() => {});
+    expect(w.disk.calls).not.toContain(`release ${DURABLE.sequence}`);
+  });
+
   test('keeps the place when a sync fails, and tries again after a second', async () => {
     const w = world();
     segment(w, 'a');

@@ -345,7 +345,8 @@ describe('a write that fails', () => {
     w.disk.fault = (call) => (call.startsWith('write') && ++writes === 2 ? coded('EIO') : undefined);
     await expect(w.writeBack.drain(a)).rejects.toMatchObject({ code: 'EIO' });
     expect(a.log.tail.start).toBe(Math.floor(MIB / BATCH) * BATCH);
-    expect(a.unsynced).toBe(a.log.tail.start);
+    // the file is closed after a failure, so what was written is synced first
+    expect(a.unsynced).toBe(0);
     await w.nothingIsLost();
     await w.writeBack.drain(a);
     expect(w.disk.files.get(of('a'))?.equals(bytesOf(count))).toBe(true);
