@@ -26,7 +26,8 @@ export function configValues({ draft, engines, brokers }: Config): JsonObject {
     for (const { name, definition } of plugins)
       if (isObject(instances)) cover(instances[name], definition.configSchema);
   }
-  return shown;
+  // the root is a map
+  return withoutUrlPasswords(shown) as JsonObject;
 }
 
 /** Every setting in force with where it came from, in the order of the schema, with secrets covered. */
@@ -41,13 +42,21 @@ export function configLines(config: Config): ConfigLine[] {
         : [];
     if (entries.length === 0 && path.length > 0) {
       const origin = describeOrigin(draft.exactOrigin(path));
-      // a flag has its value in it
-      lines.push({ path: dotted(path), value, origin: value === COVER ? origin.replace(/=.*/s, `=${COVER}`) : origin });
+      // a flag has its value in it, and a map or list there may hold a secret beside this setting
+      const mayHoldSecret = String(value).includes(COVER) || /^--set [^=]*=.*[{[\n]|^--set [^=]*=.*:\s/s.test(origin);
+      lines.push({ path: dotted(path), value, origin: mayHoldSecret ? origin.replace(/=.*/s, `=${COVER}`) : origin });
     }
     for (const [key, inner] of entries) walk(inner, [...path, key]);
   };
   walk(configValues(config), []);
   return lines;
+}
+
+function withoutUrlPasswords(value: Json): Json {
+  if (typeof value === 'string') return value.replace(/^([a-z][a-z\d+.-]*:\/\/[^:/?#]*:)[^/?#]*@/i, `$1${COVER}@`);
+  if (Array.isArray(value)) return value.map(withoutUrlPasswords);
+  if (!isObject(value)) return value;
+  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, withoutUrlPasswords(inner)]));
 }
 
 function cover(values: Json | undefined, schema: JsonSchema): void {

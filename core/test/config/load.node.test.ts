@@ -84,6 +84,19 @@ test('flags win over the environment, the environment over the file, the file ov
   expect(config.data).toBe(join(config.folder, 'elsewhere'));
 });
 
+test('printed settings show no password from a URL, or from a flag that sets a whole section', async () => {
+  const config = await load({
+    sets: [
+      'meta={use: etcd, endpoints: ["http://node:SECRET@1@127.0.0.1:1"], user: robust, password: SECRET2}',
+      'access.tokens.keys=https://node:SECRET3@127.0.0.1:1/keys?by=a@b',
+    ],
+  });
+  const lines = configLines(config);
+  expect(JSON.stringify(lines)).not.toContain('SECRET');
+  expect(lines).toContainEqual({ path: 'meta.user', value: 'robust', origin: '--set meta=********' });
+  expect(lines.map(({ value }) => value)).toContain('https://node:********@127.0.0.1:1/keys?by=a@b');
+});
+
 test('--set reaches into lists and takes whole maps and lists', async () => {
   const config = await load({
     yaml: 'topics: [{match: a}]',
