@@ -104,6 +104,10 @@ export class RecordCursor {
     this.end = 0;
   }
 
+  get headerCount(): number {
+    return this.#headerCount;
+  }
+
   get hasKey(): boolean {
     return this.#keyLength >= 0;
   }

@@ -1,4 +1,5 @@
 /** Whether every reader will get through a batch that a client has made: one that it cannot decode stops it for good. */
+import { StorageError } from '../errors.ts';
 import type { Pace } from '../pace.ts';
 import { decompressAside } from './codec/aside.ts';
 import { decompress, MAX_DECOMPRESSED_BYTES } from './codec/codec.ts';
@@ -17,14 +18,23 @@ export interface ValidRecords extends RecordTimes {
   readonly cursor: RecordCursor;
 }
 
+/** Readers of other protocols make an object of each record and header, and a few compressed kilobytes can hold millions. */
+const MAX_RECORDS = 1_000_000;
+const MAX_HEADERS_IN_BATCH = 1_000_000;
+const MAX_HEADERS_IN_RECORD = 10_000;
+
+interface Reading extends ValidRecords {
+  headers: number;
+}
+
 /** Records between two looks at the clock. */
 const PIECE = 8192;
 
-/** Decodes each record of the one batch. @throws BATCH_INVALID, also when the records take more than `maxDecompressedBytes` */
+/** Decodes each record of the one batch. @throws BATCH_INVALID, also when the records take more than `maxDecompressedBytes`, or there are too many records or headers */
 export function validateRecords(batch: Uint8Array, maxDecompressedBytes: number): ValidRecords {
   const cursor = new RecordCursor(batch, 0, maxDecompressedBytes, decompressStrictly);
   const times = noTimes(cursor);
-  while (readPiece(cursor, times));
+  while (readPiece(times));
   return times;
 }
 
@@ -36,7 +46,7 @@ export async function validateRecordsAside(batch: Uint8Array, pace: Pace): Promi
   const cursor = new RecordCursor(batch, 0, MAX_DECOMPRESSED_BYTES, () => plain);
   const times = noTimes(cursor);
   do await pace.turn();
-  while (readPiece(cursor, times));
+  while (readPiece(times));
   return times;
 }
 
@@ -44,17 +54,28 @@ function decompressStrictly(codec: Codec, stored: Uint8Array, maxBytes: number):
   return codec === 'lz4' ? decompressLz4(stored, maxBytes, true) : decompress(codec, stored, maxBytes);
 }
 
-function noTimes(cursor: RecordCursor): ValidRecords {
-  return { min: Number.POSITIVE_INFINITY, max: Number.NEGATIVE_INFINITY, cursor };
+function noTimes(cursor: RecordCursor): Reading {
+  if (cursor.header.recordCount > MAX_RECORDS) throw tooMany('records in a batch', MAX_RECORDS);
+  return { min: Number.POSITIVE_INFINITY, max: Number.NEGATIVE_INFINITY, cursor, headers: 0 };
 }
 
 /** @returns whether there may be more */
-function readPiece(cursor: RecordCursor, times: RecordTimes): boolean {
+function readPiece(times: Reading): boolean {
+  const { cursor } = times;
   for (let left = PIECE; left > 0; left--) {
     if (!cursor.next()) return false;
-    const { timestamp } = cursor;
+    const { timestamp, headerCount } = cursor;
+    times.headers += headerCount;
+    if (headerCount > MAX_HEADERS_IN_RECORD) throw tooMany('headers in a record', MAX_HEADERS_IN_RECORD);
+    if (times.headers > MAX_HEADERS_IN_BATCH) throw tooMany('headers in a batch', MAX_HEADERS_IN_BATCH);
     if (timestamp < times.min) times.min = timestamp;
     if (timestamp > times.max) times.max = timestamp;
   }
   return true;
+}
+
+function tooMany(what: string, limit: number): StorageError {
+  return new StorageError('BATCH_INVALID', `more than ${limit} ${what}`, {
+    hint: 'Send smaller batches, or fewer headers',
+  });
 }

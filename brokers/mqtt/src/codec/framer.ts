@@ -1,5 +1,6 @@
 import { otherProtocolHint } from '@robustmq/broker-common';
 import { MqttError, malformed, protocolError } from '../errors.ts';
+import { MAX_CONNECT_BYTES } from './limits.ts';
 import { REASON } from './reason-codes.ts';
 
 /**
@@ -99,11 +100,12 @@ export class Framer {
       }
       if (byte === 0 && this.#lengthShift > 7) throw malformed('a remaining length longer than need be [MQTT-1.5.5-1]');
       const bytes = 1 + this.#lengthShift / 7 + this.#length;
-      if (bytes > this.#maxPacketBytes)
+      const limit = this.#first >> 4 === 1 ? Math.min(MAX_CONNECT_BYTES, this.#maxPacketBytes) : this.#maxPacketBytes;
+      if (bytes > limit)
         throw new MqttError(
           'MQTT_PROTOCOL',
           REASON.packetTooLarge,
-          `a packet of ${bytes} bytes, the limit is ${this.#maxPacketBytes}`,
+          `a packet of ${bytes} bytes, the limit is ${limit}`,
         );
       this.#headerDone = true;
       return true;

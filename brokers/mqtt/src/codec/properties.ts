@@ -3,6 +3,7 @@ import { topicNameProblem } from '@robustmq/broker-common';
 import { malformed, protocolError } from '../errors.ts';
 import type { ByteReader } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
+import { MAX_USER_PROPERTIES, tooMany } from './limits.ts';
 import { REASON } from './reason-codes.ts';
 
 /** All properties of MQTT 5 (section 2.2.2), as this code names them. */
@@ -68,6 +69,7 @@ export function readProperties(reader: ByteReader, rules: PropertyRules): Proper
     if (!rules.allowed.has(name))
       throw protocolError(`a ${rules.packet} packet has no property ${name}`, rules.otherwise);
     if (type === 'pair') {
+      if (user.length === MAX_USER_PROPERTIES) throw tooMany('user properties', MAX_USER_PROPERTIES);
       // the type of a pair is known from the table
       user.push(value as UserProperty);
       continue;
