@@ -1,5 +1,5 @@
 import { createHash, createHmac, pbkdf2Sync } from 'node:crypto';
-import { silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { INTERNAL_TOPICS, silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { FailedLogins } from '../src/access/failed-logins.ts';
@@ -8,11 +8,14 @@ import { Access, RuleBook, ScramExchange, scramKeys } from '../src/index.ts';
 const everything = { effect: 'allow', user: 'alice', host: '*', operation: 'all', resource: 'topic', name: '*' };
 const rule = (fields) => ({ ...everything, ...fields });
 
-async function openAccess(settings = {}, meta = new MemoryMeta(), clock = systemClock) {
-  const access = new Access({
-    settings: { anonymous: 'admin', external: 'write', rules: [], ...settings },
-    ...{ clock, random: systemRandom, logger: silentLogger },
-  });
+async function openAccess(settings = {}, meta = new MemoryMeta(), clock = systemClock, externals = []) {
+  const access = new Access(
+    {
+      settings: { anonymous: 'admin', external: 'write', rules: [], ...settings },
+      ...{ clock, random: systemRandom, logger: silentLogger },
+    },
+    externals,
+  );
   await access.open(meta);
   onTestFinished(() => access.close());
   return access;
@@ -51,6 +54,39 @@ describe('users', () => {
     expect(await one.login(login('alice', 'second'))).toBeDefined();
     await one.deleteUser('alice');
     expect(one.authorize(alice, 'read', { type: 'topic', name: 'x' })).toBe(false);
+  });
+
+  test('who are deleted gain nothing by their certificate, on any node and after a restart', async () => {
+    const meta = new MemoryMeta();
+    const [one, other] = [await openAccess({ rules: [rule({ user: '*' })] }, meta), await openAccess({}, meta)];
+    const byCertificate = login(undefined, undefined, { certificate: 'alice' });
+    const beforeTheUser = await one.login(byCertificate);
+    await one.setUser('alice', { role: 'none' });
+    const asTheUser = await one.login(byCertificate);
+    await one.deleteUser('alice');
+    await new Promise((resolve) => setImmediate(resolve));
+    for (const access of [one, other, await openAccess({}, meta)]) {
+      for (const principal of [beforeTheUser, asTheUser]) {
+        expect(access.isValid(principal)).toBe(false);
+        expect(access.authorize(principal, 'read', { type: 'topic', name: 'x' })).toBe(false);
+      }
+      expect(access.unnamed(byCertificate)).toBeUndefined();
+    }
+    expect(await one.login(byCertificate)).toBeUndefined();
+    await one.setUser('alice', { role: 'read' });
+    expect(one.roleOf(await one.login(byCertificate))).toBe('read');
+  });
+
+  test('who are deleted come back with a token only if it names a role', async () => {
+    const tokens = { authenticate: async ({ token }) => ({ name: 'alice', ...(token && { role: token }) }) };
+    const access = await openAccess({}, new MemoryMeta(), systemClock, [tokens]);
+    await access.setUser('alice', { role: 'none' });
+    const connected = await access.login(login(undefined, undefined, { token: 'admin' }));
+    await access.deleteUser('alice');
+    expect([access.isValid(connected), access.roleOf(connected)]).toEqual([false, 'none']);
+    expect(await access.login(login(undefined, undefined, { token: '' }))).toBeUndefined();
+    const again = await access.login(login(undefined, undefined, { token: 'read' }));
+    expect([access.isValid(again), access.roleOf(again)]).toEqual([true, 'read']);
   });
 
   test('a new one never takes the place of one that is there, nor does a mistyped name make one', async () => {
@@ -108,6 +144,16 @@ describe('rules', () => {
     new RuleBook(rules).decide(who, 'none', operation, resource).allowed;
   const topic = (name) => ({ type: 'topic', name });
   const mqtt = (name, ...topics) => ({ type: 'mqtt-topic', name, topics: () => topics });
+
+  test.each(INTERNAL_TOPICS)('%s is read only by admins, or by a rule with its exact name', (name) => {
+    const reads = (role, ...rules) => new RuleBook(rules).decide(alice, role, 'read', topic(name)).allowed;
+    expect([reads('read'), reads('write'), reads('write', rule({}), rule({ name: '__*' }))]).toEqual([
+      false,
+      false,
+      false,
+    ]);
+    expect([reads('admin'), reads('none', rule({}), rule({ name }))]).toEqual([true, true]);
+  });
 
   test.each([
     ['a name', [rule({ name: 'orders' })], 'read', topic('orders'), true],

@@ -24,7 +24,19 @@ import { canonicalHost } from './canonical-host.ts';
 import { FailedLogins } from './failed-logins.ts';
 import { KnownPasswords } from './known-passwords.ts';
 import { QuotaBook, quotaKey } from './quotas.ts';
-import { digestOf, QUOTAS, quotaCodec, RULES, ruleCodec, ruleKey, USERS, type UserRow, userCodec } from './rows.ts';
+import {
+  DELETED_USERS,
+  deletedUserCodec,
+  digestOf,
+  QUOTAS,
+  quotaCodec,
+  RULES,
+  ruleCodec,
+  ruleKey,
+  USERS,
+  type UserRow,
+  userCodec,
+} from './rows.ts';
 import { checkRule, type Rule, RuleBook, type Verdict } from './rules.ts';
 import { fits, keysOfNobody, scramKeys } from './scram.ts';
 import { secretBytes } from './secrets.ts';
@@ -65,6 +77,11 @@ export interface UserChange {
   readonly exists?: boolean;
 }
 
+interface KnownPrincipal extends Principal {
+  /** It has the name of a deleted user, and logged in afterwards with a role that its token or the hook named. */
+  readonly isReadmitted?: true;
+}
+
 /** Users and rules of the cluster: who clients are, and what they may do, for every protocol. */
 export class Access implements Authenticator, Authorizer, AccessControl {
   readonly #options: AccessOptions;
@@ -75,6 +92,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   readonly #secret = secretBytes(32);
   readonly #externals: readonly ExternalAuthenticator[];
   #users: FollowedRows<UserRow> | undefined;
+  #deletedUsers: FollowedRows<object> | undefined;
   #rules: FollowedRows<Rule> | undefined;
   #quotas: FollowedRows<Quota> | undefined;
   readonly #quotaBook: QuotaBook;
@@ -100,6 +118,12 @@ export class Access implements Authenticator, Authorizer, AccessControl {
       codec: userCodec,
       changed: () => this.#tellSoon(),
     });
+    this.#deletedUsers = await FollowedRows.open({
+      ...common,
+      prefix: DELETED_USERS,
+      codec: deletedUserCodec,
+      changed: () => this.#tellSoon(),
+    });
     this.#rules = await FollowedRows.open({
       ...common,
       prefix: RULES,
@@ -117,7 +141,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.#users?.close(), this.#rules?.close(), this.#quotas?.close()]);
+    await Promise.all([this.#users, this.#deletedUsers, this.#rules, this.#quotas].map((rows) => rows?.close()));
   }
 
   unnamed(login: Login): Principal | undefined {
@@ -128,9 +152,24 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   }
 
   #unnamed(login: Login): Principal | undefined {
-    const { anonymous, external } = this.#options.settings;
-    if (login.certificate !== undefined) return this.#principal(login, login.certificate, external);
-    return anonymous === 'refused' ? undefined : this.#principal(login, ANONYMOUS_NAME);
+    if (login.certificate !== undefined) return this.#external(login, { name: login.certificate });
+    return this.#options.settings.anonymous === 'refused' ? undefined : this.#principal(login, ANONYMOUS_NAME);
+  }
+
+  /** Whom a certificate, a token or the hook names. A deleted user is refused rather than given `access.external`. */
+  #external(
+    login: Login,
+    { name, role, until }: Pick<Principal, 'name' | 'role' | 'until'>,
+  ): KnownPrincipal | undefined {
+    const principal = { ...this.#principal(login, name), ...(until !== undefined && { until }) };
+    // without a role of its own it has nothing to fall back to when the user is deleted
+    if (this.hasUser(name)) return principal;
+    if (!this.#isDeleted(principal)) return { ...principal, role: role ?? this.#options.settings.external };
+    return role === undefined ? undefined : { ...principal, role, isReadmitted: true };
+  }
+
+  #isDeleted({ name, isReadmitted }: KnownPrincipal): boolean {
+    return this.#deletedUsers?.get(name) !== undefined && !this.hasUser(name) && isReadmitted !== true;
   }
 
   authorize(principal: Principal, operation: Operation, resource: Resource): boolean {
@@ -147,15 +186,20 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   /** The same, with the rule that decides. */
   explain(principal: Principal, operation: Operation, resource: Resource): Verdict {
     if (principal.until !== undefined && principal.until <= this.#options.clock.wall()) return { allowed: false };
+    if (this.#isDeleted(principal)) return { allowed: false };
     return this.#book.decide(principal, this.roleOf(principal), operation, resource);
   }
 
-  isValid({ name, role, until }: Principal): boolean {
+  isValid(principal: Principal): boolean {
+    const { name, role, until } = principal;
+    if (this.#isDeleted(principal)) return false;
     if (until !== undefined && until <= this.#options.clock.wall()) return false;
     return name === ANONYMOUS_NAME || role !== undefined || this.hasUser(name);
   }
 
-  roleOf({ name, role }: Principal): Role {
+  roleOf(principal: Principal): Role {
+    if (this.#isDeleted(principal)) return 'none';
+    const { name, role } = principal;
     const { anonymous } = this.#options.settings;
     // a certificate or a token may bear this name, too
     if (name === ANONYMOUS_NAME && role === undefined) return anonymous === 'refused' ? 'none' : anonymous;
@@ -178,11 +222,11 @@ export class Access implements Authenticator, Authorizer, AccessControl {
 
   async #login(login: Login): Promise<Principal | undefined> {
     const { user, password, host } = login;
-    const { external: role } = this.#options.settings;
     for (const external of this.#externals) {
       const found = await external.authenticate(login);
-      if (found === 'refused') return this.#refuse(host);
-      if (found !== undefined) return this.#mayConnect({ ...this.#principal(login, found.name, role), ...found });
+      if (found === undefined) continue;
+      const principal = found === 'refused' ? undefined : this.#external(login, found);
+      return principal === undefined ? this.#refuse(host) : this.#mayConnect(principal);
     }
     if (login.token !== undefined) return this.#refuse(host);
     // as long as there are no users nobody looks at names: clients send them out of habit
@@ -260,10 +304,12 @@ export class Access implements Authenticator, Authorizer, AccessControl {
     });
   }
 
-  /** With the user go the rules that name it. @returns whether there was one */
+  /** Deletes the rules that name the user too, and remembers the name, so that its certificate or token gains nothing. @returns whether there was one */
   async deleteUser(name: string): Promise<boolean> {
     const users = this.#opened(this.#users);
     const existed = users.get(name) !== undefined;
+    // first, so that a crash in between cannot leave the name open
+    if (existed) await this.#opened(this.#deletedUsers).change(name, () => ({}));
     await users.change(name, () => undefined);
     for (const rule of [...this.storedRules()]) if (rule.user === name) await this.deleteRule(rule);
     return existed;
@@ -343,11 +389,10 @@ export class Access implements Authenticator, Authorizer, AccessControl {
     return isRight;
   }
 
-  /** `role`: of somebody without a row. A user's is looked up on each request, so that a deleted one may do nothing any more. */
-  #principal({ host, clientId }: Login, name: string, role?: Role): Principal {
+  /** It has no role: a user's is looked up on each request. */
+  #principal({ host, clientId }: Login, name: string): Principal {
     return {
       ...{ name, tenant: DEFAULT_TENANT, host: canonicalHost(host) },
-      ...(role !== undefined && { role }),
       ...(clientId !== undefined && { clientId }),
     };
   }

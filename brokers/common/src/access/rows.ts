@@ -1,4 +1,4 @@
-/** Users, rules and quotas as they lie in Meta: `user/<name>`, `acl/<hash>` and `quota/<hash>`. */
+/** Users, rules and quotas as they lie in Meta: `user/<name>`, `deleted-user/<name>`, `acl/<hash>` and `quota/<hash>`. */
 import { createHash } from 'node:crypto';
 import {
   type Quota,
@@ -14,6 +14,7 @@ import {
 import type { Rule } from './rules.ts';
 
 export const USERS = 'user/';
+export const DELETED_USERS = 'deleted-user/';
 export const RULES = 'acl/';
 export const QUOTAS = 'quota/';
 
@@ -58,6 +59,9 @@ export const userCodec: RowCodec<UserRow> = {
     };
   },
 };
+
+/** The row has no fields: its key is the name. */
+export const deletedUserCodec: RowCodec<object> = rowCodec('G', 1, (json) => json);
 
 export const ruleCodec: RowCodec<Rule> = rowCodec('A', 1, (json) => {
   const { effect, user, host, operation, resource, name } = json;

@@ -1,5 +1,6 @@
 import {
   type AccessRule,
+  INTERNAL_TOPICS,
   type Operation,
   type Principal,
   type Resource,
@@ -65,6 +66,8 @@ const BY_ROLE: { readonly [R in Exclude<Role, 'admin'>]: ReadonlySet<Operation> 
 /** Who may do any of these to something may know of it. */
 const LETS_DESCRIBE: ReadonlySet<Rule['operation']> = new Set(['read', 'write', 'delete', 'alter']);
 
+const INTERNAL: ReadonlySet<string> = new Set(INTERNAL_TOPICS);
+
 /** Rules by user. What denies wins, then what allows, then the role. */
 export class RuleBook {
   readonly #byUser = new Map<string, { readonly rule: Rule; readonly matchesHost: HostMatcher }[]>();
@@ -80,16 +83,19 @@ export class RuleBook {
 
   decide(principal: Principal, role: Role, operation: Operation, resource: Resource): Verdict {
     if (role === 'admin') return ALLOWED;
+    // internal topics hold other topics' payloads, so neither a role nor a wildcard opens them
+    const needsExactRule = operation === 'read' && resource.type === 'topic' && INTERNAL.has(resource.name);
     let allowing: Rule | undefined;
     for (const user of [principal.name, '*'])
       for (const { rule, matchesHost } of this.#byUser.get(user) ?? []) {
         if (!matchesHost(principal.host)) continue;
         if (rule.effect === 'deny') {
           if (isDenied(rule, principal, operation, resource)) return { allowed: false, rule };
-        } else if (allowing === undefined && isAllowed(rule, principal, operation, resource)) allowing = rule;
+        } else if (needsExactRule && rule.name !== resource.name) continue;
+        else if (allowing === undefined && isAllowed(rule, principal, operation, resource)) allowing = rule;
       }
     if (allowing !== undefined) return { allowed: true, rule: allowing };
-    return { allowed: BY_ROLE[role].has(operation) };
+    return { allowed: !needsExactRule && BY_ROLE[role].has(operation) };
   }
 }
 
