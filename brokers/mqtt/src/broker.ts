@@ -115,7 +115,7 @@ export class MqttBroker implements Broker {
       ...{ storage, clock, random: ctx.random, logger, metrics },
       cluster,
       wills: {
-        // who may not publish it was refused with it
+        mayPublish: (author, name) => this.#services.authorize(author, 'write', name),
         publish: (will) => publishing.publishWill(will),
         prepare: (will) => publishing.prepare(will).catch(() => undefined),
       },

@@ -1,6 +1,7 @@
 /** The shell around one session: bytes to packets, packets to bytes, and the session's wishes to the rest of the broker. */
 import type { Duplex } from 'node:stream';
 import {
+  ANONYMOUS,
   type ClientLog,
   CorkedWriter,
   type Deadline,
@@ -319,16 +320,18 @@ export class Connection implements SessionPort, Deadline {
       throw new ConnectRefused(version, REASON.notAuthorized, 5, 'it may not publish its will');
     this.#services.attach(clientId, this);
     // where no session has ever been stored there is none to find, or to end
-    if (expiry > 0 || this.#services.sessions.isUsed) return this.#open(request);
+    if (expiry > 0 || this.#services.sessions.isUsed) return this.#open(request, principal);
     onOpened(this.session, undefined);
     this.#connected();
     return undefined;
   }
 
-  async #open({ clientId, cleanStart, expiry, will }: SessionRequest): Promise<void> {
+  async #open({ clientId, cleanStart, expiry, will }: SessionRequest, principal: Principal): Promise<void> {
     const { sessions, storage } = this.#services;
+    // a certificate or a token for the name anonymous comes with a role
+    const user = principal.name === ANONYMOUS.name && principal.role === undefined ? null : principal.name;
     const { found, isStored, way } = await sessions
-      .connect({ client: clientId, cleanStart, expiry, will: will && storedWill(will) }, (hasWill) =>
+      .connect({ client: clientId, cleanStart, expiry, user, will: will && storedWill(will, principal) }, (hasWill) =>
         this.#takenOver(hasWill),
       )
       .catch((error: unknown) => {
@@ -336,7 +339,7 @@ export class Connection implements SessionPort, Deadline {
         const { version = 4 } = this.session;
         throw new ConnectRefused(version, REASON.serverUnavailable, 3, 'its session cannot be opened now');
       });
-    // another user may have this client id now, and rules may have changed
+    // rules may have changed, and a session without an owner goes to any user
     const left = found && { ...found, filters: found.filters.filter(({ filter }) => this.#mayRead(filter)) };
     this.#subscriber.left = left ?? { next: [], sent: [] };
     const own = {

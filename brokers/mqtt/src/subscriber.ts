@@ -57,6 +57,8 @@ export class Subscriber implements DeliverySink, GroupMember {
   /** Messages of QoS 2 below these were sent before the node was killed. */
   readonly #done = new Map<Shard, number>();
   #wake: (() => void)[] = [];
+  /** The id of the topic whose message was checked last. */
+  #checkedTopic: string | undefined;
 
   constructor(session: Session, services: MqttServices) {
     this.#session = session;
@@ -90,6 +92,7 @@ export class Subscriber implements DeliverySink, GroupMember {
   take(delivery: Delivery | Outbound): void {
     if (this.#done.size > 0 && this.#isDone(delivery)) return;
     if (this.#isSendingRetained && this.#fresh.size < MAX_FRESH) this.#fresh.add(delivery.message.topic);
+    this.#checkTopic(delivery);
     this.#session.take(delivery);
   }
 
@@ -98,6 +101,7 @@ export class Subscriber implements DeliverySink, GroupMember {
   }
 
   takeShared(outbound: Outbound, group: GroupSeat): void {
+    this.#checkTopic(outbound);
     this.#session.take({ ...outbound, group });
   }
 
@@ -208,6 +212,22 @@ export class Subscriber implements DeliverySink, GroupMember {
     for (const wake of this.#wake.splice(0)) wake();
   }
 
+  /**
+   * A filter is checked against the topics that exist at the SUBSCRIBE; this covers those that are created later. A refused message
+   * stays in the queue until the connection has ended, so that a shared subscription hands it to another member.
+   */
+  #checkTopic({ tail, message }: Outbound): void {
+    const session = this.#session;
+    if (tail === undefined || tail.shard.topic.id === this.#checkedTopic) return;
+    if (session.port.authorize('read', message.topic)) {
+      this.#checkedTopic = tail.shard.topic.id;
+      return;
+    }
+    session.writable(false);
+    // not at once: the caller is going through its subscribers
+    queueMicrotask(() => session.kick(REASON.notAuthorized, `it may not read ${message.topic.slice(0, 200)}`));
+  }
+
   #positions(places: readonly StoredPlace[]): Map<Shard, number> {
     const found = new Map<Shard, number>();
     for (const place of places) {
@@ -220,7 +240,10 @@ export class Subscriber implements DeliverySink, GroupMember {
   async #sendAgain(): Promise<void> {
     try {
       await sendAgain(this.#session, {
-        find: (flight) => this.#find(flight),
+        find: async (flight) => {
+          const found = await this.#find(flight);
+          return found !== undefined && this.#session.port.authorize('read', found.message.topic) ? found : undefined;
+        },
         room: () => this.#room(() => this.#session.hasRoom()),
       });
     } catch (err) {

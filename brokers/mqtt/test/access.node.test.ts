@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { Access } from '@robustmq/broker-common';
 import { silentLogger, systemClock, systemRandom } from '@robustmq/core';
@@ -19,18 +20,23 @@ async function brokerWithUsers(settings = {}, listener = {}, externals = []) {
   onTestFinished(() => access.close());
   await access.setUser('alice', { password: 'pencil', role: 'write' });
   const listeners = [{ host: '127.0.0.1', port: 0, ...listener }];
-  const { port } = await startBroker(
+  const { port, storage } = await startBroker(
     { listeners },
     { authorize: access.authorize.bind(access), authenticator: access },
   );
   const connect = async (options = {}) => {
     const scheme = `${listener.webSocket ? 'ws' : 'mqtt'}${listener.tls ? 's' : ''}`;
     const ca = await readFile(pem('authority'));
-    const client = await mqtt.connectAsync(`${scheme}://localhost:${port}`, { reconnectPeriod: 0, ca, ...options });
+    const client = mqtt.connect(`${scheme}://localhost:${port}`, { reconnectPeriod: 0, ca, ...options });
     onTestFinished(() => client.endAsync(true));
+    client.got = [];
+    client.on('message', (_, payload) => client.got.push(`${payload}`));
+    client.on('error', () => {});
+    client.gone = new Promise((resolve) => client.once('close', resolve));
+    [client.connack] = await once(client, 'connect');
     return client;
   };
-  return { access, connect };
+  return { access, connect, storage };
 }
 
 const alice = { username: 'alice', password: 'pencil' };
@@ -94,4 +100,85 @@ describe('a client of MQTT', () => {
     const client = await connect(alice);
     await Promise.all([gone(client), access.deleteUser('alice')]);
   });
+});
+
+describe('what outlives a permission check', () => {
+  const bob = { username: 'bob', password: 'pencil' };
+  const kept = { clientId: 'worker', clean: false, protocolVersion: 5, properties: { sessionExpiryInterval: 600 } };
+  const deny = (fields) => ({ effect: 'deny', user: 'bob', host: '*', operation: 'all', resource: 'topic', ...fields });
+
+  async function brokerWithBob(settings) {
+    const broker = await brokerWithUsers(settings);
+    await broker.access.setUser('bob', { password: 'pencil', role: 'write' });
+    return { ...broker, writer: await broker.connect(alice) };
+  }
+
+  /** Leaves a session with one message that was sent and not acknowledged. */
+  async function leaveUnacknowledged({ connect, writer }, login) {
+    const client = await connect({ ...login, ...kept, customHandleAcks: () => client.stream.destroy() });
+    await client.subscribeAsync('hr/salaries', { qos: 1 });
+    await writer.publishAsync('hr/salaries', 'secret', { qos: 1 });
+    await client.gone;
+  }
+
+  /** What a client has received by the time that a later message reaches it. */
+  async function receivedBy(client, writer) {
+    await client.subscribeAsync('marker', { qos: 1 });
+    await writer.publishAsync('marker', 'marker', { qos: 1 });
+    await expect.poll(() => client.got, { timeout: 10_000 }).toContain('marker');
+    return client.got.filter((payload) => payload !== 'marker');
+  }
+
+  test.each([
+    ['goes back to its user', bob, bob, true],
+    ['does not go to another user', alice, bob, false],
+    ['does not go to an anonymous client', bob, {}, false],
+    ['of an anonymous client goes to a user', {}, bob, true],
+  ])('a kept session %s', async (_, first, second, isResumed) => {
+    const broker = await brokerWithBob({ anonymous: 'write' });
+    await leaveUnacknowledged(broker, first);
+    const client = await broker.connect({ ...second, ...kept });
+    expect(client.connack.sessionPresent).toBe(isResumed);
+    expect(await receivedBy(client, broker.writer)).toEqual(isResumed ? ['secret'] : []);
+  });
+
+  test('an unacknowledged message is not sent again once its user may not read it', async () => {
+    const broker = await brokerWithBob();
+    await leaveUnacknowledged(broker, bob);
+    await broker.access.addRule(deny({ resource: 'mqtt-topic', name: 'hr/#' }));
+    const client = await broker.connect({ ...bob, ...kept });
+    expect(client.connack.sessionPresent).toBe(true);
+    expect(await receivedBy(client, broker.writer)).toEqual([]);
+  });
+
+  test.each([
+    ['nothing has changed', () => {}, ['will']],
+    ['its user was deleted', (access) => access.deleteUser('bob'), []],
+    ['a rule denies it', (access) => access.addRule(deny({ name: 'mqtt' })), []],
+  ])('the will of a kept session, when %s', async (_, change, expected) => {
+    const { access, connect, writer } = await brokerWithBob();
+    await writer.subscribeAsync('valves/+', { qos: 1 });
+    const will = (payload) => ({ topic: 'valves/1', payload, qos: 1 });
+    const client = await connect({ ...bob, ...kept, will: will('will') });
+    await change(access);
+    client.stream.destroy();
+    await client.gone;
+    // a second will with the same client id takes the same route, so it comes after the first
+    (await connect({ ...alice, ...kept, will: will('last') })).stream.destroy();
+    await expect.poll(() => writer.got, { timeout: 10_000 }).toContain('last');
+    expect([...new Set(writer.got)]).toEqual([...expected, 'last']);
+  });
+
+  test.each(['hr.salaries', '$share/team/hr.salaries'])(
+    'a subscription to %s gets nothing of a denied topic that is created later',
+    async (filter) => {
+      const { connect, storage, writer } = await brokerWithBob({ rules: [deny({ name: 'hr.*' })] });
+      const client = await connect(bob);
+      await client.subscribeAsync(filter, { qos: 1 });
+      await storage.createTopic('hr.salaries');
+      await writer.publishAsync('hr.salaries', 'secret', { qos: 1 });
+      await client.gone;
+      expect(client.got).toEqual([]);
+    },
+  );
 });

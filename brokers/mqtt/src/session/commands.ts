@@ -14,6 +14,8 @@ export interface ConnectCommand extends Command {
   readonly cleanStart: boolean;
   readonly expiry: number;
   readonly will: StoredWill | undefined;
+  /** Who connects; `null` for an anonymous client. A node of an earlier release does not say. */
+  readonly user?: string | null;
   /** In a cluster: another connection that has the client has had time to go. */
   readonly isForced?: boolean;
   /** The client did not wait for the answer: a will of its last connection might come behind what it says now. */

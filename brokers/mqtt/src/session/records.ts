@@ -8,7 +8,7 @@
  *     d client              how far it has been sent messages of QoS 2
  */
 import type { StateRecord } from '@robustmq/broker-common';
-import { type RowCodec, rowCodec, StorageError } from '@robustmq/core';
+import { type Principal, type RowCodec, rowCodec, StorageError } from '@robustmq/core';
 
 const SEPARATOR = '\u0000';
 
@@ -26,6 +26,8 @@ export interface StoredWill {
   /** Base64, as `correlationData` in the properties. */
   readonly payload: string;
   readonly properties: Readonly<Record<string, unknown>>;
+  /** Whose rights it is published with. Earlier releases stored none: their wills are published unchecked. */
+  readonly author?: Principal;
 }
 
 /** As the client wrote it, `$share/name/` included. */
@@ -64,6 +66,8 @@ export interface StoredSession extends Standing {
   readonly isNew?: true;
   /** It ends with its connection, and is here so that all nodes know of the client. */
   readonly isBrief?: true;
+  /** Its owner. A session of an anonymous client, or of an earlier release, has none and goes to whoever resumes it. */
+  readonly user?: string;
   /** Seconds that it outlives its connection. */
   readonly expiry: number;
   /** Since when the client is away, wall time in ms. */

@@ -4,7 +4,7 @@ import type { InFlight, Outbound } from './outbox.ts';
 import type { Session } from './session.ts';
 
 export interface SendAgainOptions {
-  /** `undefined`: the message is gone. @throws when it can't be read for now */
+  /** `undefined`: the message is gone, or the client may not read it. @throws when it can't be read for now */
   find(flight: InFlight): Promise<Outbound | undefined>;
   /** Resolves when the queue has room, or the connection has ended. */
   room(): Promise<void>;

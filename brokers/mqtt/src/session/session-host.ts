@@ -5,6 +5,7 @@ import {
   type Metrics,
   type Nodes,
   Pace,
+  type Principal,
   type Random,
   RobustError,
   type SessionInfo,
@@ -38,6 +39,7 @@ export interface SessionHostOptions {
   /** In a cluster: the same broker on the other nodes, this node, and what begins the names of services. */
   readonly cluster: { readonly nodes: Nodes; readonly node: number; readonly broker: string } | undefined;
   readonly wills: {
+    mayPublish(author: Principal, name: string): boolean;
     publish(will: Message): void;
     /** Finds the shard for a will that is published together with the state of its session. `undefined`: there is none. Never rejects. */
     prepare(will: Message): Promise<Publish | undefined>;
@@ -187,11 +189,14 @@ export class SessionHost {
   async #publishWill({ client, will, willAt }: DueWill): Promise<void> {
     const { wills, logger, clock } = this.#options;
     const message = willMessage(willOf(will), clock);
+    const isAllowed = will.author === undefined || wills.mayPublish(will.author, will.topic);
+    if (!isAllowed)
+      logger.info({ client, user: will.author?.name }, 'dropped a will that its user may no longer publish');
     if (willAt === undefined) {
-      wills.publish(message);
+      if (isAllowed) wills.publish(message);
       return;
     }
-    const publish = await wills.prepare(message);
+    const publish = await (isAllowed ? wills.prepare(message) : undefined);
     try {
       this.#coordinator.value?.run(client, { type: 'will', client, willAt, message: publish });
     } catch (err) {

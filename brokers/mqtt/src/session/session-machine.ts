@@ -4,7 +4,7 @@
  *     none       connect -> connected
  *     connected  leave, or the node was killed -> away; another connection takes over -> connected
  *     away       connect -> connected; the will's delay is over -> away, and the will is published; expired -> none
- *     any        connect with a clean start -> the old session is gone
+ *     any        connect with a clean start, or by another user -> the old session is gone
  */
 import {
   type Answer,
@@ -148,8 +148,10 @@ function connect(
   turn: Turn,
   { willIsDue, isCluster }: { readonly willIsDue: Reply<DueWill>; readonly isCluster: boolean },
 ): void {
-  const { client, connection, cleanStart, expiry, will, to, isForced = false, isIn = false } = command;
+  const { client, connection, expiry, will, to, isForced = false, isIn = false } = command;
   const known = sessions.get(client);
+  const { user = known?.user } = command;
+  const cleanStart = command.cleanStart || (known?.user !== undefined && known.user !== user);
   // its answer was lost on the way
   const isRepeated = known?.by === connection;
   const heldBy = isCluster && !isForced && !isRepeated ? sessions.connections.get(client) : undefined;
@@ -185,6 +187,7 @@ function connect(
         ...(!isStored && { isBrief: true }),
       }),
       ...{ expiry, next, sent, filters, ...(groups && { groups }), ...(will && { will }) },
+      ...(typeof user === 'string' && { user }),
     });
   } else sessions.connections.delete(client); // what an earlier connection still sends would be stored for no session
   turn.answer(to, { isStored, found: left && leftSession(sessions, client, left) });

@@ -1,19 +1,19 @@
 import type { MessageProperties } from '@robustmq/broker-common';
-import type { Clock } from '@robustmq/core';
+import type { Clock, Principal } from '@robustmq/core';
 import type { DelayedWill } from './port.ts';
 import type { StoredWill } from './records.ts';
 
-/** As it is stored with a session. */
-export function storedWill({ message, delay }: DelayedWill): StoredWill {
+/** As it is stored with a session. It stays valid when its author's token expires. */
+export function storedWill({ message, delay }: DelayedWill, { until: _, ...author }: Principal): StoredWill {
   const { topic, qos, retain, timestamp, payload, properties } = message;
   const { correlationData, ...rest } = properties;
   return {
-    ...{ topic, qos, retain, timestamp, delay, payload: base64(payload) },
+    ...{ topic, qos, retain, timestamp, delay, author, payload: base64(payload) },
     properties: correlationData === undefined ? rest : { ...rest, correlationData: base64(correlationData) },
   };
 }
 
-export function willOf({ payload, delay, properties, ...message }: StoredWill): DelayedWill {
+export function willOf({ payload, delay, properties, author: _, ...message }: StoredWill): DelayedWill {
   const { correlationData, ...rest } = properties;
   return {
     delay,
