@@ -127,3 +127,35 @@ test('a hook is asked once about a login, and refuses while it cannot be asked',
   expect(asked).toEqual(['alice', 'alice', 'local', 'broken', 'slow']);
   expect(await by('moved', 'wrong')).toBe('refused');
 });
+
+test('known keys work while the JWKS server is down, fetches are rate-limited, and a removed key stops working', async () => {
+  const next = await generateKeyPair('ES256');
+  const served = { status: 200, key: publicKey, kid: 'old', count: 0 };
+  const server = createServer(async (_, response) => {
+    served.count++;
+    const keys = [{ ...(await exportJWK(served.key)), kid: served.kid }];
+    response.writeHead(served.status, { connection: 'close' }).end(JSON.stringify({ keys }));
+  });
+  await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve));
+  onTestFinished(() => new Promise((resolve) => server.close(resolve)));
+  const clock = new VirtualClock();
+  const keys = `http://127.0.0.1:${server.address().port}/jwks.json`;
+  const tokens = await openTokens({ keys, userClaim: 'sub' }, silentLogger, clock);
+  const isTaken = async (kid, key) => {
+    const jwt = new SignJWT({ sub: 'alice' }).setProtectedHeader({ alg: 'ES256', kid }).setExpirationTime('1h');
+    return (
+      (await tokens.authenticate({ protocol: 'kafka', host: '127.0.0.1', token: await jwt.sign(key) })) !== 'refused'
+    );
+  };
+  const both = async () => [await isTaken('old', privateKey), await isTaken('new', next.privateKey), served.count];
+
+  expect(await both()).toEqual([true, false, 1]);
+  served.status = 503;
+  await clock.advance(660_000);
+  expect(await both()).toEqual([true, false, 2]);
+  expect(await both()).toEqual([true, false, 2]);
+  Object.assign(served, { status: 200, key: next.publicKey, kid: 'new' });
+  await clock.advance(5000);
+  expect(await isTaken('new', next.privateKey)).toBe(true);
+  expect(await both()).toEqual([false, true, 3]);
+});

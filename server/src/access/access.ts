@@ -16,7 +16,9 @@ export async function accessOf(
   const { audit, ...rest } = world;
   // few nodes need what is behind these
   const externals = [
-    ...(tokens === undefined ? [] : [await (await import('./tokens.ts')).openTokens(tokens, world.logger)]),
+    ...(tokens === undefined
+      ? []
+      : [await (await import('./tokens.ts')).openTokens(tokens, world.logger, world.clock)]),
     ...(hook === undefined ? [] : [new (await import('./http-hook.ts')).HttpHook(hook, world)]),
   ];
   return new Access(

@@ -1,9 +1,19 @@
 import { createPublicKey } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import type { ExternalAuthenticator } from '@robustmq/broker-common';
-import { type Logger, type Login, type Principal, ROLES, RobustError, type Role } from '@robustmq/core';
+import {
+  type Clock,
+  type Logger,
+  type Login,
+  type Principal,
+  ROLES,
+  RobustError,
+  type Role,
+  systemClock,
+} from '@robustmq/core';
 import type { TokenValues } from '@robustmq/core/config';
 import type { JWTPayload, JWTVerifyGetKey } from 'jose';
+import { remoteKeys } from './remote-keys.ts';
 import { whyFailed } from './why-failed.ts';
 
 type Jose = typeof import('jose');
@@ -15,9 +25,13 @@ const TOLERANCE = 30;
  * JSON Web Tokens, as OAuth servers issue them. Programs send them as a bearer token; over MQTT as the password.
  * @throws TOKEN_KEYS_INVALID
  */
-export async function openTokens(settings: TokenValues, logger: Logger): Promise<ExternalAuthenticator> {
+export async function openTokens(
+  settings: TokenValues,
+  logger: Logger,
+  clock: Clock = systemClock,
+): Promise<ExternalAuthenticator> {
   const jose = await import('jose');
-  const keys = await keysOf(settings.keys, jose);
+  const keys = await keysOf(settings.keys, jose, clock, logger);
   const { issuer, audience } = settings;
   const expected = { clockTolerance: TOLERANCE, ...(issuer && { issuer }), ...(audience && { audience }) };
   const verify = async (token: string, key: JWTVerifyGetKey): Promise<JWTPayload> => {
@@ -81,9 +95,9 @@ function strongestRole(names: readonly unknown[]): Role | undefined {
 }
 
 /** A URL whose keys are fetched again when there are new ones; a file with a set of keys (JWKS) or one public key or certificate (PEM). */
-async function keysOf(from: string, jose: Jose): Promise<JWTVerifyGetKey> {
+async function keysOf(from: string, jose: Jose, clock: Clock, logger: Logger): Promise<JWTVerifyGetKey> {
   try {
-    if (/^https?:\/\//.test(from)) return jose.createRemoteJWKSet(new URL(from));
+    if (/^https?:\/\//.test(from)) return remoteKeys(new URL(from), jose, clock, logger);
     // the error of a missing file would quote the key
     if (/^\s*(-----BEGIN|\{\s*")/.test(from)) throw new Error('the value is a key, not the path of a file');
     const text = await readFile(from, 'utf8');
