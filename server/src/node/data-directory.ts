@@ -1,4 +1,4 @@
-import { open, readdir, readFile, rename } from 'node:fs/promises';
+import { chmod, open, readdir, readFile, rename, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDiskFull, lockDirectory, nodeFileSystem, RobustError, StorageError } from '@robustmq/core';
 
@@ -38,6 +38,7 @@ export async function openDataDirectory(path: string): Promise<DataDirectory> {
     const lock = await lockDirectory(path);
     try {
       await checkFormat(path);
+      await makePrivate(path);
       await nodeFileSystem.mkdir(join(path, 'meta'));
     } catch (error) {
       await lock.release();
@@ -64,6 +65,16 @@ export async function openDataDirectory(path: string): Promise<DataDirectory> {
       cause: error,
     });
   }
+}
+
+/** It holds all records, password hashes and the cluster's secret. A mount that belongs to another user, or has no modes, stays as it is. */
+async function makePrivate(path: string): Promise<void> {
+  const { mode, uid } = await stat(path);
+  // the sticky bit marks a directory that is shared on purpose, such as /tmp
+  if ((mode & 0o077) === 0 || (mode & 0o1000) !== 0 || uid !== process.getuid?.()) return;
+  await chmod(path, mode & 0o7700).catch((error: NodeJS.ErrnoException) => {
+    if (!['EPERM', 'EACCES', 'ENOTSUP', 'ENOSYS'].includes(error.code ?? '')) throw error;
+  });
 }
 
 /** A directory full of somebody else's files was surely named by mistake. */
