@@ -1,3 +1,4 @@
+import { ANONYMOUS } from '@robustmq/broker-common';
 import mqtt from 'mqtt';
 import { afterEach, describe, expect, test } from 'vitest';
 import { Cluster } from './cluster.ts';
@@ -43,6 +44,31 @@ describe('a client of a cluster', () => {
       expect(await clean.next()).toMatchObject({ cmd: 'disconnect', reasonCode: 0x8e });
       await last.leave();
     }
+  });
+
+  test('gets a session only if it is the same user, also after the node that had it was killed', async () => {
+    const authenticator = {
+      login: async ({ user }) => ({ name: user, tenant: 'default' }),
+      unnamed: () => ANONYMOUS,
+      onChange: () => {},
+    };
+    const [one, two, three] = await startNodes(3, { authenticator });
+    const returning = { same: { username: 'alice' }, other: { username: 'bob' }, anonymous: {} };
+    for (const id of Object.keys(returning)) {
+      await cluster.own(id, three);
+      const first = await Peer.connect(one.port, id, { ...KEPT, username: 'alice' });
+      await first.subscribe('a', { qos: 1 });
+      await first.leave();
+    }
+    await three.kill();
+    const present = {};
+    for (const [id, login] of Object.entries(returning)) {
+      await cluster.own(id, one);
+      const { connack } = await Peer.connect(two.port, id, { ...KEPT, ...login });
+      expect(connack.reasonCode).toBe(0);
+      present[id] = connack.sessionPresent;
+    }
+    expect(present).toEqual({ same: true, other: false, anonymous: false });
   });
 
   test('hears nothing of it when the node is killed that has its session: QoS 2 goes on, and each message comes once', async () => {

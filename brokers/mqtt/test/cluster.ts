@@ -12,7 +12,7 @@ export class Cluster {
   readonly #links = new LocalNodes(systemClock);
   readonly #running = new Map();
 
-  async start(id, { settings = {}, clock = systemClock, ...options } = {}) {
+  async start(id, { settings = {}, clock = systemClock, authenticator = undefined, ...options } = {}) {
     const { storage } = await this.#nodes.start(id, options);
     const process = { isDead: false };
     const own = this.#links.of(id);
@@ -22,7 +22,12 @@ export class Cluster {
     };
     // the dead wait for nobody
     const timer = (ms, run) => clock.timer(process.isDead ? 0 : ms, run);
-    const started = await startOn(storage, settings, { clock: { ...clock, timer }, node: id, nodes: { ...own, call } });
+    const started = await startOn(storage, settings, {
+      clock: { ...clock, timer },
+      authenticator,
+      node: id,
+      nodes: { ...own, call },
+    });
     const kill = async () => {
       process.isDead = true;
       this.#links.stop(id);
