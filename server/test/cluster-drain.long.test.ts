@@ -47,9 +47,10 @@ test('drain --decommission returns when the node can be removed without a loss',
   expect((await run('drain', '2', '--force')).error).toMatch(/^QUORUM_AT_RISK: node 2 is drained, but stopping it/m);
   await run('drain', '2', '--undo');
   await nodes[2].stop();
-  expect((await run('status')).out).toMatch(
-    /Node 3 was stopped for its decommission(.|\n)*only one replica.*\n.*\nsingle +0-11 /,
-  );
+  // draining node 2 began to move its replicas, and a segment has two until the surplus one is dropped
+  await expect
+    .poll(async () => (await run('status')).out)
+    .toMatch(/Node 3 was stopped for its decommission(.|\n)*only one replica.*\n.*\nsingle +0-11 /);
   expect((await run('remove', '3', '--machine-is-off')).out).toBe('Node 3 is removed.\n');
   for (const shard of shards) expect((await shard.read(0, { maxBytes: 1000 })).next).toBe(1);
 });
