@@ -215,7 +215,9 @@ function tooFew(
       cause,
     });
   const restored = came.flatMap(({ disk, isRestored }) => (isRestored === true ? disk.node : [])).join(', ');
-  if (restored !== '' && came.length + gone >= replicas.length)
+  // a disk may have answered and been wiped since: it counts once
+  const answered = came.filter(({ disk }) => isAmong(disk, disks)).length;
+  if (restored !== '' && answered + gone >= replicas.length)
     return new StorageError(
       'SEGMENT_LOST',
       `The end of the segment may be lost: ${gone} of nodes ${nodes} no longer have it, and the disk of node ${restored} was restored from a backup`,

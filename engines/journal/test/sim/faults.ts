@@ -73,7 +73,16 @@ async function scheme(world) {
   const soon = (ms) => world.pause(world.random.next() * ms);
   const until = [owner, one, two].flatMap((a) => [owner, one, two].map((b) => `${a.node}>${b.node}`));
   const kind = world.random.next();
-  if (kind < 0.25) {
+  if (world.losses === 0 && world.random.next() < 0.2) {
+    world.say(`node ${owner.node} loses node ${one.node}, then its power; node ${two.node} goes back to a backup`);
+    two.backup = { storage: two.disk.storage, copies: two.disk.backup() };
+    cuts.add(`${owner.node}>${one.node}`);
+    await soon(600);
+    for (const machine of [owner, two]) if (!machine.process.isDead) world.kill(machine);
+    restore(world, two);
+    await world.start(two.node);
+    await soon(1500);
+  } else if (kind < 0.25) {
     world.say(
       `node ${one.node} takes ${shard.name} over, which node ${owner.node} does not hear; node ${two.node} starts again`,
     );
