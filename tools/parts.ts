@@ -96,6 +96,11 @@ export const SUITES: Readonly<Record<string, Part>> = {
     needs: ['amqp-clients'],
     run: 'vitest run --project amqp-clients',
   },
+  differential: {
+    what: 'generated scenarios show clients the same as the original brokers, also through faults',
+    needs: ['commands mosquitto', 'rabbitmq', 'kafka'],
+    run: 'node test/differential/run.ts',
+  },
   'amqp-fuzz': { what: 'a million mutated frames of AMQP 0-9-1', run: 'node test/amqp-fuzz/run.ts' },
   'amqp-suites': {
     what: 'the own tests of two AMQP clients for Go',
