@@ -32,6 +32,7 @@ import {
   type Resource,
   type StorageAdapter,
 } from '@robustmq/core';
+import { wouldAllow } from '@robustmq/core/internal';
 import { REASON } from './codec/reason-codes.ts';
 import { Connection, TAKEN_OVER } from './connection.ts';
 import { targetName } from './delayed.ts';
@@ -177,13 +178,7 @@ export class MqttBroker implements Broker {
         const name = operation === 'write' && ctx.later !== undefined ? targetName(written) : written;
         return ctx.authorizer.authorize(principal, operation, resourceOf(principal, name));
       },
-      mayRead: (principal, name) => {
-        const resource = resourceOf(principal, name);
-        return (
-          ctx.authorizer.wouldAllow?.(principal, 'read', resource) ??
-          ctx.authorizer.authorize(principal, 'read', resource)
-        );
-      },
+      mayRead: (principal, name) => wouldAllow(ctx.authorizer, principal, 'read', resourceOf(principal, name)),
       newClientId: () => `auto-${ctx.random.uuid()}`,
       closed: (connection) => this.#connections.delete(connection),
     };

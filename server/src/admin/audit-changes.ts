@@ -1,4 +1,4 @@
-import type { Operation } from '@robustmq/core';
+import { CHANGE_OPERATIONS } from '@robustmq/core/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 
 declare module 'fastify' {
@@ -10,8 +10,6 @@ declare module 'fastify' {
 
 /** Options of such a route. */
 export const UNAUDITED = { config: { isUnaudited: true } } as const;
-
-const CHANGES: ReadonlySet<Operation> = new Set(['create', 'delete', 'alter', 'alter-configs']);
 
 /** Writes an audit line for each request that has changed something. A new route is audited unless it opts out. */
 export function auditChanges(app: FastifyInstance): void {
@@ -30,7 +28,7 @@ export function reportChange({ client, server, method, url, body, granted }: Fas
   if (client === undefined || first === undefined || isDryRun(body)) return;
   const fallback = method === 'DELETE' ? 'delete' : 'alter';
   const details = body === undefined ? '' : ` ${JSON.stringify(body, withoutPassword)}`;
-  const operation = CHANGES.has(first.operation) ? first.operation : fallback;
+  const operation = CHANGE_OPERATIONS.has(first.operation) ? first.operation : fallback;
   server.access.changed(client, operation, first.resource, `${prefix}${method} ${url}${details}`);
 }
 

@@ -4,7 +4,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { freePort } from '../free-port.ts';
+import { freePorts } from '../free-port.ts';
 
 /** All on 127.0.0.1. */
 export interface RocketPorts {
@@ -32,7 +32,8 @@ const START_MS = 300_000;
 
 /** A broker by other people, which acknowledges what is on its disk. */
 export async function startApacheRocketMq({ settings, flags }: Options): Promise<ApacheRocketMq> {
-  const [grpc = 0, remoting = 0, brokerPort = 0] = await Promise.all([1, 2, 3].map(freePort));
+  const [grpc = 0, remoting = 0] = await freePorts(2);
+  const brokerPort = await brokerPortBetweenFreeOnes();
   const home = await mkdtemp(join(tmpdir(), 'robust-rocketmq-'));
   const namesrvAddr = `127.0.0.1:${remoting}`;
   const write = (file: string, values: object): Promise<void> => {
@@ -82,4 +83,12 @@ export async function startApacheRocketMq({ settings, flags }: Options): Promise
   }
   await stop();
   throw new Error(`Apache RocketMQ did not start:\n${log}`);
+}
+
+/** The broker also listens two below its port (the VIP channel) and one above it (replication). */
+async function brokerPortBetweenFreeOnes(): Promise<number> {
+  for (;;) {
+    const [first = 0, , port = 0, last] = await freePorts(4);
+    if (last === first + 3) return port;
+  }
 }

@@ -7,10 +7,10 @@ import {
   Pace,
   type Resource,
 } from '@robustmq/core';
+import { wouldAllow } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { ClientConnection } from '../services.ts';
 import type { KnownHost } from '../topology/catalog.ts';
-import { wouldAllow } from '../topology/rights.ts';
 import type { Session } from '../topology/session.ts';
 import type { Topology } from '../topology/topology.ts';
 import type { OpenVirtualHosts } from '../topology/virtual-hosts.ts';
@@ -70,7 +70,7 @@ export class Call {
 
   /** That of the path, or all where it names none. */
   get hosts(): KnownHost[] {
-    return this.request.params['vhost'] === undefined ? this.topology.catalog.hosts() : [this.host];
+    return this.request.params.vhost === undefined ? this.topology.catalog.hosts() : [this.host];
   }
 
   /** It holds nothing, so it need not be closed. */
@@ -79,7 +79,7 @@ export class Call {
   }
 
   may(operation: Operation, resource: Resource = { type: 'cluster' }): boolean {
-    return wouldAllow(this.managed.ctx, this.request.principal, operation, resource);
+    return wouldAllow(this.managed.ctx.authorizer, this.request.principal, operation, resource);
   }
 
   /** Something to the cluster as a whole. @throws ACCESS_REFUSED */

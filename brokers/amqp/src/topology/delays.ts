@@ -1,10 +1,10 @@
 import { storedPrincipal } from '@robustmq/broker-common';
 import { type BrokerContext, type Counter, isStorageError, type Principal, type Timer } from '@robustmq/core';
+import { wouldAllow } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import { type Message, sizeInMemory } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import type { Catalog, KnownQueue } from './catalog.ts';
-import { wouldAllow } from './rights.ts';
 
 /** Of all messages that wait in this node's memory. */
 const MAX_BYTES = 64 * 1024 * 1024;
@@ -98,7 +98,7 @@ export class Delays {
   /** As when it was published, an exclusive queue accepts whoever may write to the exchange. */
   #mayDeliver({ identity, resource }: KnownQueue, { exchange }: Message, sender: Principal): boolean {
     const needed = identity.exclusive ? this.#catalog.resourceOf(identity.vhost, exchange) : resource;
-    return wouldAllow(this.#ctx, sender, 'write', needed);
+    return wouldAllow(this.#ctx.authorizer, sender, 'write', needed);
   }
 
   #after(delayMs: number, run: () => void): void {

@@ -1,5 +1,7 @@
 /** Questions about permissions that are asked outside of a single operation of a client. */
-import type { BrokerContext, Operation, Principal, Resource } from '@robustmq/core';
+
+import type { BrokerContext, Operation, Principal } from '@robustmq/core';
+import { wouldAllow } from '@robustmq/core/internal';
 import type { QueueDeclaration } from '../model/port.ts';
 import type { QueueStore } from '../model/stored-queue.ts';
 import { DEFAULT_HOST } from './catalog.ts';
@@ -13,18 +15,6 @@ const DERIVED = 'amqp-';
 /** `describe` follows from other permissions even where they are denied, so it counts only if a rule names it. */
 const OPERATIONS: readonly Operation[] = ['read', 'write', 'create', 'delete'];
 
-/** Leaves no line in the audit file. */
-export function wouldAllow(
-  { authorizer }: Pick<BrokerContext, 'authorizer'>,
-  principal: Principal,
-  operation: Operation,
-  resource: Resource,
-): boolean {
-  return (
-    authorizer.wouldAllow?.(principal, operation, resource) ?? authorizer.authorize(principal, operation, resource)
-  );
-}
-
 /** Whether the user may do anything to some queue or exchange of the virtual host, existing or not. */
 export function hasRightsIn(
   ctx: Pick<BrokerContext, 'authorizer' | 'accessControl'>,
@@ -33,7 +23,7 @@ export function hasRightsIn(
   vhost: string,
 ): boolean {
   const mayUse = (name: string, operations = OPERATIONS): boolean =>
-    operations.some((operation) => wouldAllow(ctx, principal, operation, { type: 'topic', name }));
+    operations.some((operation) => wouldAllow(ctx.authorizer, principal, operation, { type: 'topic', name }));
   if (mayUse(store.topicOf(vhost, ANY_NAME))) return true;
   const prefix = store.topicOf(vhost, DERIVED).slice(0, -DERIVED.length);
   for (const { effect, user, operation, resource, name } of ctx.accessControl?.rules() ?? []) {

@@ -1,8 +1,9 @@
 import type { BrokerContext, Operation, Principal, Resource } from '@robustmq/core';
+import { wouldAllow } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { KnownHost } from './catalog.ts';
 import { hostGone, type Kind, named } from './refusals.ts';
-import { hasRightsIn, wouldAllow } from './rights.ts';
+import { hasRightsIn } from './rights.ts';
 import type { Topology } from './topology.ts';
 
 /** Somebody in a virtual host. Rules of access know topics: a queue is its topic to them, an exchange the topic that a queue of its name would have. */
@@ -31,10 +32,11 @@ export class Visitor {
   }
 
   may(operation: Operation, name: string): boolean {
-    return wouldAllow(this.ctx, this.principal, operation, this.#resourceOf(name));
+    return wouldAllow(this.ctx.authorizer, this.principal, operation, this.#resourceOf(name));
   }
 
-  readonly mayWrite = (resource: Resource): boolean => wouldAllow(this.ctx, this.principal, 'write', resource);
+  readonly mayWrite = (resource: Resource): boolean =>
+    wouldAllow(this.ctx.authorizer, this.principal, 'write', resource);
 
   /** `resource`: where the caller has it at hand. @throws ACCESS_REFUSED */
   allow(operation: Operation, kind: Kind, name: string, resource: Resource = this.#resourceOf(name)): void {

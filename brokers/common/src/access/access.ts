@@ -18,8 +18,9 @@ import {
   type ScramKeys,
   type ScramMechanism,
 } from '@robustmq/core';
+import { CHANGE_OPERATIONS } from '@robustmq/core/internal';
 import { DEFAULT_TENANT } from '../topics/tenancy.ts';
-import { type AuditEvent, auditEventOf, CHANGES } from './audit-event.ts';
+import { type AuditEvent, auditEventOf } from './audit-event.ts';
 import { canonicalHost } from './canonical-host.ts';
 import { FailedLogins } from './failed-logins.ts';
 import { KnownPasswords } from './known-passwords.ts';
@@ -178,7 +179,8 @@ export class Access implements Authenticator, Authorizer, AccessControl {
 
   authorize(principal: Principal, operation: Operation, resource: Resource): boolean {
     const allowed = this.check(principal, operation, resource);
-    if (allowed && CHANGES.has(operation)) this.#options.audit?.(auditEventOf(principal, operation, resource, true));
+    if (allowed && CHANGE_OPERATIONS.has(operation))
+      this.#options.audit?.(auditEventOf(principal, operation, resource, true));
     return allowed;
   }
 

@@ -16,8 +16,6 @@ export interface AuditEvent {
 
 const MAX_ABOUT = 1000;
 
-export const CHANGES: ReadonlySet<Operation> = new Set(['create', 'delete', 'alter', 'alter-configs']);
-
 export function auditEventOf(
   { name: user, host, clientId }: Principal,
   event: Operation,

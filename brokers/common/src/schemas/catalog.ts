@@ -1,6 +1,6 @@
+import { countWhile } from '@robustmq/core';
 import { schemaInvalid, schemaUnknown, subjectUnknown, versionUnknown } from './errors.ts';
 import type { Source } from './format.ts';
-import { lowerBound } from './lower-bound.ts';
 import {
   type Compatibility,
   SCHEMA_LIMITS,
@@ -63,7 +63,7 @@ export class SchemaCatalog {
   /** Also one that is deleted softly. */
   findVersion(subject: string, version: number): SubjectVersion | undefined {
     const versions = this.#store.subjects.get(subject)?.versions ?? [];
-    const found = versions[lowerBound(versions, (one) => one.version < version)];
+    const found = versions[countWhile(versions.length, (at) => (versions[at]?.version ?? version) < version)];
     return found?.version === version ? found : undefined;
   }
 

@@ -19,6 +19,8 @@ import { type Change, REMOVED_AT_ONCE, SchemaStore, type StoreOptions } from './
 import { JobFailed } from './supervised-worker.ts';
 import { clientKey, SchemaThread } from './thread.ts';
 
+type SettingsChange = { readonly [Name in keyof SubjectSettings]?: SubjectSettings[Name] | undefined };
+
 export interface RegisterOptions {
   /** A version that is only spelled differently counts as the same. */
   readonly normalize?: boolean;
@@ -132,13 +134,13 @@ export class SchemaRegistry {
   }
 
   /** Changes the given settings of a subject, or the defaults. One that is given as undefined is removed. @throws SUBJECT_READ_ONLY */
-  configure(name: string | undefined, settings: SubjectSettings): Promise<void> {
+  configure(name: string | undefined, settings: SettingsChange): Promise<void> {
     return this.#change(() => {
       if (!('mode' in settings)) this.#refuseReadOnly(name);
       const change =
         name === undefined
-          ? { head: { ...this.#store.head, ...settings } }
-          : { subject: { ...this.#subject(name), ...settings } };
+          ? { head: withSettings(this.#store.head, settings) }
+          : { subject: withSettings(this.#subject(name), settings) };
       return { result: undefined, change };
     });
   }
@@ -278,4 +280,10 @@ export class SchemaRegistry {
     // the last version takes the subject's settings along
     return { subject: versions.length === 0 ? { name: subject.name, versions } : { ...subject, versions }, remove };
   }
+}
+
+function withSettings<Row extends SubjectSettings>(row: Row, change: SettingsChange): Row {
+  const fields = Object.entries({ ...row, ...change }).filter(([, value]) => value !== undefined);
+  // only optional settings can be undefined
+  return Object.fromEntries(fields) as Row;
 }

@@ -20,10 +20,10 @@ export type SchemaMode = (typeof SCHEMA_MODES)[number];
 
 /** Of one subject, or the defaults of all. */
 export interface SubjectSettings {
-  readonly compatibility?: Compatibility | undefined;
+  readonly compatibility?: Compatibility;
   /** A schema that differs from a version only in spelling is that version. */
-  readonly normalize?: boolean | undefined;
-  readonly mode?: SchemaMode | undefined;
+  readonly normalize?: boolean;
+  readonly mode?: SchemaMode;
 }
 
 export interface SchemaReference {

@@ -4,6 +4,7 @@
  */
 import {
   type Clock,
+  countWhile,
   FollowedRows,
   type Logger,
   type Meta,
@@ -13,7 +14,6 @@ import {
   sleep,
 } from '@robustmq/core';
 import { digestOf } from '../access/rows.ts';
-import { lowerBound } from './lower-bound.ts';
 import type { StoredSchema, Subject, SubjectSettings } from './schema.ts';
 
 export interface StoreOptions {
@@ -228,7 +228,7 @@ export class SchemaStore {
   }
 
   #indexOf(name: string): number {
-    return lowerBound(this.names, (other) => other < name);
+    return countWhile(this.names.length, (at) => (this.names[at] ?? name) < name);
   }
 }
 

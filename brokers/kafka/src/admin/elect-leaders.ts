@@ -1,6 +1,6 @@
 import type { Topic } from '@robustmq/core';
+import { wouldAllow } from '@robustmq/core/internal';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
-import { wouldAllow } from '../api/authorized-operations.ts';
 import { byPartition, isFailure, topicFor } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
 import { electLeadersRequest, electLeadersResponse } from '../schema/elect-leaders.ts';

@@ -1,5 +1,5 @@
+import { wouldAllow } from '@robustmq/core/internal';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
-import { wouldAllow } from '../api/authorized-operations.ts';
 import { clusterBrokers } from '../api/cluster-brokers.ts';
 import { ERRORS } from '../error-codes.ts';
 import { listConfigResourcesRequest, listConfigResourcesResponse } from '../schema/list-config-resources.ts';

@@ -1,7 +1,8 @@
 import { filteredName, topicInTenant } from '@robustmq/broker-common';
 import { isStorageError, type Topic } from '@robustmq/core';
+import { wouldAllow } from '@robustmq/core/internal';
 import { type Api, CHANGES_AT_ONCE, defineApi, NO_RESPONSE, type RequestContext } from '../api/api.ts';
-import { authorizedOperations, wouldAllow } from '../api/authorized-operations.ts';
+import { authorizedOperations } from '../api/authorized-operations.ts';
 import { autoCreate } from '../api/changes.ts';
 import { clusterBrokers } from '../api/cluster-brokers.ts';
 import { isFailure, type TopicRef } from '../api/partition.ts';

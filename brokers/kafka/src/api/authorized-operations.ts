@@ -1,4 +1,5 @@
-import type { Authorizer, Operation, Principal, Resource } from '@robustmq/core';
+import type { Operation, Resource } from '@robustmq/core';
+import { wouldAllow } from '@robustmq/core/internal';
 import type { RequestContext } from './api.ts';
 
 /** What of ours stands behind each of Kafka's operations, by its bit. */
@@ -23,14 +24,6 @@ const BITS: { readonly [R in 'topic' | 'group' | 'cluster']: readonly number[] }
   group: [3, 6, 8, 10, 11],
   cluster: [5, 7, 8, 9, 10, 11, 12],
 };
-
-/** Where nothing will be done. */
-export function wouldAllow(
-  authorizer: Authorizer,
-  ...question: [principal: Principal, operation: Operation, resource: Resource]
-): boolean {
-  return authorizer.wouldAllow?.(...question) ?? authorizer.authorize(...question);
-}
 
 /** What the client may do, as KIP-430 tells it. */
 export function authorizedOperations(

@@ -1,5 +1,5 @@
+import { wouldAllow } from '@robustmq/core/internal';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
-import { wouldAllow } from '../api/authorized-operations.ts';
 import { isFailure } from '../api/partition.ts';
 import { coordinatorFailure } from '../coordinator/failure.ts';
 import { ERRORS } from '../error-codes.ts';

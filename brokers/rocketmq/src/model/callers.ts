@@ -2,6 +2,7 @@
  * Who asks, and what they may do. RocketMQ signs requests with a secret that the server has to keep, and a user's password is not kept. So a user has a secret key in
  * the settings, or its password travels, as with SASL PLAIN, in a field that every client sends unchanged.
  */
+
 import { createHash } from 'node:crypto';
 import { ANONYMOUS, type Peer, setNewest } from '@robustmq/broker-common';
 import {
@@ -14,6 +15,7 @@ import {
   type Resource,
   sleep,
 } from '@robustmq/core';
+import { wouldAllow } from '@robustmq/core/internal';
 import { RocketError } from '../errors.ts';
 import { checkGroup, retryingGroupOf, topicNameOf } from './names.ts';
 import type { Caller, Credentials } from './port.ts';
@@ -83,10 +85,7 @@ export class Callers {
 
   /** Where nothing is refused: for listings. */
   may({ principal }: Caller, operation: Operation, resource: Resource): boolean {
-    const { authorizer } = this.#ctx;
-    return (
-      authorizer.wouldAllow?.(principal, operation, resource) ?? authorizer.authorize(principal, operation, resource)
-    );
+    return wouldAllow(this.#ctx.authorizer, principal, operation, resource);
   }
 
   /** Writes the audit line of a change that has been made. */
