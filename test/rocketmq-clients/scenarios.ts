@@ -14,6 +14,7 @@ import type { Broker } from './broker.ts';
 /** What each shows, and what every client answers. */
 export const SCENARIOS = {
   fields: ['body, tag, keys, properties and id arrive', 'grüße new k1+k2 eu same id'],
+  system: ['a consumer gets the system properties', 'DefaultCluster DefaultRegion true'],
   sends: ['asynchronous, one way, in a batch, compressed', 'async, batch 1, batch 2, compressed, one way'],
   invisible: ['a simple consumer gets again what it has not acknowledged', 'job 1, job 2'],
   pull: ['a pull consumer goes on at its offset', 'first at 0, second at 1'],
@@ -61,7 +62,7 @@ export const CLIENTS: readonly Client[] = [
     ...{
       name: 'java4',
       protocol: 'remoting',
-      scenarios: [...COMMON, 'sends', 'pull', 'rebalance', 'request', 'lookup', 'create', 'mqadmin'],
+      scenarios: [...COMMON, 'system', 'sends', 'pull', 'rebalance', 'request', 'lookup', 'create', 'mqadmin'],
     },
     command: (home) => java('Java4', home),
   },

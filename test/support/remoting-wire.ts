@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { dial } from './dial.ts';
+import { eventually } from './wait.ts';
 
 export interface Command {
   /** Of a request what is asked; of an answer 0, or why not. */
@@ -122,8 +123,9 @@ export function messagesOf(bytes: Buffer): WireMessage[] {
 /** Makes topics of four queues, and groups that give a message one more try, on the broker that a name server knows. */
 export async function prepare(nameServer: number, topics: readonly string[], groups: readonly string[]): Promise<void> {
   const names = new RemotingWire(nameServer);
-  const { body } = await names.must(CODES.cluster);
-  const broker = new RemotingWire(Number(/127\.0\.0\.1:(\d+)/.exec(`${body}`)?.[1]));
+  const brokerPort = async () => Number(/127\.0\.0\.1:(\d+)/.exec(`${(await names.must(CODES.cluster)).body}`)?.[1]);
+  // Apache's broker registers with the name server after it has started
+  const broker = new RemotingWire(await eventually(brokerPort));
   for (const topic of topics) await broker.setTopic(topic, 4);
   // Node's client knows no other kind
   const groupRetryPolicy = { type: 'EXPONENTIAL', exponentialRetryPolicy: { initial: 1000, max: 2000, multiplier: 2 } };

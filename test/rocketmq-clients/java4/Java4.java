@@ -58,6 +58,7 @@ public final class Java4 extends Scenarios implements TransactionListener {
     awaitRoute(name);
     return switch (scenario) {
       case "fields" -> fields();
+      case "system" -> system();
       case "sends" -> sends();
       case "pull" -> pull();
       case "tags" -> filtered(MessageSelector.byTag("red || blue"));
@@ -83,6 +84,12 @@ public final class Java4 extends Scenarios implements TransactionListener {
       } catch (MQClientException error) {
         if (tries == 10) throw error;
       }
+  }
+
+  private String system() throws Exception {
+    producer.send(message("plain"));
+    listen(name, ALL, got -> heard.add(String.join(" ", got.getProperty("CLUSTER"), got.getProperty("MSG_REGION"), got.getProperty("TRACE_ON"))));
+    return sorted(1);
   }
 
   private String fields() throws Exception {

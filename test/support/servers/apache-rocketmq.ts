@@ -33,7 +33,7 @@ const START_MS = 300_000;
 /** A broker by other people, which acknowledges what is on its disk. */
 export async function startApacheRocketMq({ settings, flags }: Options): Promise<ApacheRocketMq> {
   const [grpc = 0, remoting = 0] = await freePorts(2);
-  const brokerPort = await brokerPortBetweenFreeOnes();
+  const brokerPort = await freeBrokerPort();
   const home = await mkdtemp(join(tmpdir(), 'robust-rocketmq-'));
   const namesrvAddr = `127.0.0.1:${remoting}`;
   const write = (file: string, values: object): Promise<void> => {
@@ -85,10 +85,10 @@ export async function startApacheRocketMq({ settings, flags }: Options): Promise
   throw new Error(`Apache RocketMQ did not start:\n${log}`);
 }
 
-/** The broker also listens two below its port (the VIP channel) and one above it (replication). */
-async function brokerPortBetweenFreeOnes(): Promise<number> {
+/** The broker also listens two below its port (the VIP channel). */
+async function freeBrokerPort(): Promise<number> {
   for (;;) {
-    const [first = 0, , port = 0, last] = await freePorts(4);
-    if (last === first + 3) return port;
+    const [below = 0, , port = 0] = await freePorts(3);
+    if (port === below + 2) return port;
   }
 }

@@ -5,7 +5,9 @@ import { CLUSTER_NAME } from './request.ts';
 
 /** Their length is a signed 16-bit number. */
 const MAX_BYTES = 32_767;
-const CLUSTER = property('CLUSTER', CLUSTER_NAME);
+/** Apache's broker adds these to every message, with these values by default. */
+const BROKER_PROPERTIES =
+  property('CLUSTER', CLUSTER_NAME) + property('MSG_REGION', 'DefaultRegion') + property('TRACE_ON', 'true');
 const NO_KEYS: readonly string[] = [];
 const NO_PROPERTIES: ReadonlyMap<string, string> = new Map();
 
@@ -80,6 +82,8 @@ export function toOutgoing(text: string, body: Uint8Array, flag: number, envelop
       // of the request, or what the broker or a consumer has noted on a message that is now sent on
       case 'WAIT':
       case 'CLUSTER':
+      case 'MSG_REGION':
+      case 'TRACE_ON':
       case 'REAL_TOPIC':
       case 'REAL_QID':
       case 'MIN_OFFSET':
@@ -120,7 +124,7 @@ function numberIn(name: string, value: string): number {
 
 /** Other protocols can store what this text cannot hold: such properties are left out. Of two with one name clients keep the later. */
 export function propertiesOf(message: Stored, more: string): string {
-  let own = more + CLUSTER + property('UNIQ_KEY', message.id);
+  let own = more + BROKER_PROPERTIES + property('UNIQ_KEY', message.id);
   own = withRoom(own, property('TAGS', message.tag));
   own = withRoom(own, property('RETRY_TOPIC', message.originalTopic));
   own = withRoom(own, property('__SHARDINGKEY', message.messageGroup));

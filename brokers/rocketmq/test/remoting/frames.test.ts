@@ -80,5 +80,12 @@ test('what other protocols store cannot break or forge the properties of a messa
   const both = Array(2).fill({ ...message, ...where });
   const [, second] = messagesIn(encodeStored(both, { storeHost: new StoreHost('::1', 1), language: 'JAVA' }));
   expect(second).toMatchObject({ topic: where.topic, offset: where.offset, locator: `${where.locator}` });
-  expect(second?.properties).toEqual({ plain: 'yes', last: '', CLUSTER: 'DefaultCluster', UNIQ_KEY: 'ID' });
+  expect(second?.properties).toEqual({
+    plain: 'yes',
+    last: '',
+    CLUSTER: 'DefaultCluster',
+    MSG_REGION: 'DefaultRegion',
+    TRACE_ON: 'true',
+    UNIQ_KEY: 'ID',
+  });
 });
