@@ -1,0 +1,87 @@
+/** The steps of a scenario. A step whose client is not connected is skipped, unless it connects. */
+export type Step = Connect | Leave | Subscribe | Unsubscribe | Publish | Hold | Release | Idle;
+
+export type QoS = 0 | 1 | 2;
+
+/** `narrow` has a small receive maximum. The workers share one subscription and have no other. */
+export type ClientName = 'ann' | 'bob' | 'narrow' | 'worker1' | 'worker2';
+
+export const SHARED_FILTER = 'b/+';
+
+export function isWorker(client: string): boolean {
+  return client.startsWith('worker');
+}
+
+export interface Message {
+  readonly topic: string;
+  readonly qos: QoS;
+  readonly retain?: boolean;
+  readonly hasProperties?: boolean;
+}
+
+export interface Connect {
+  readonly do: 'connect';
+  readonly client: ClientName;
+  readonly version: 4 | 5;
+  readonly clean: boolean;
+  /** Whether the session outlives the connection. In MQTT 3.1.1 this is the opposite of `clean`. */
+  readonly kept: boolean;
+  /** The delay is longer than any scenario. */
+  readonly will?: Message & { readonly isDelayed?: boolean };
+  readonly receiveMaximum?: number;
+  readonly usesAliases?: boolean;
+  /** An open connection of this client is taken over, unless it is reset just before. */
+  readonly resets?: boolean;
+  /** If its earlier connection leaves a will, it publishes to the same name at once. */
+  readonly announces?: boolean;
+}
+
+export interface Leave {
+  readonly do: 'leave';
+  readonly client: ClientName;
+  /** MQTT 3.1.1 drops the link instead of `with will`. */
+  readonly how: 'disconnect' | 'with will' | 'drop';
+  /** A new session expiry interval in the DISCONNECT. The step lasts until it has passed. */
+  readonly expiry?: 0 | 1;
+}
+
+export interface Subscribe {
+  readonly do: 'subscribe';
+  readonly client: ClientName;
+  readonly filter: string;
+  readonly qos: QoS;
+  /** No Local, Retain As Published and Retain Handling. */
+  readonly options?: { readonly nl: boolean; readonly rap: boolean; readonly rh: number };
+  readonly identifier?: number;
+}
+
+export interface Unsubscribe {
+  readonly do: 'unsubscribe';
+  readonly client: ClientName;
+  readonly filter: string;
+}
+
+export interface Publish extends Message {
+  readonly do: 'publish';
+  readonly client: ClientName;
+  /** `burst`: three without waiting. `empty`: no payload. `expiring`: the step lasts until the message has expired. */
+  readonly kind?: 'burst' | 'empty' | 'expiring';
+  /** QoS 2: the PUBLISH is sent again before its PUBREL. An interrupt that follows falls between the two. */
+  readonly isRepeated?: boolean;
+}
+
+/** From now on the client withholds PUBACK and PUBREC, or PUBCOMP, also on later connections. */
+export interface Hold {
+  readonly do: 'hold';
+  readonly client: ClientName;
+  readonly answersTo: 'publish' | 'pubrel';
+}
+
+export interface Release {
+  readonly do: 'release';
+  readonly client: ClientName;
+}
+
+export interface Idle {
+  readonly do: 'idle';
+}
