@@ -1,5 +1,5 @@
 /** AMQP 0-9-1 and 1.0 over the shards of a node. */
-import { checkListeners } from '@robustmq/broker-common';
+import { Bridge, checkListeners } from '@robustmq/broker-common';
 import { BROKER_API_VERSION, type BrokerDefinition, defineBroker } from '@robustmq/core';
 import { AmqpBroker } from './broker.ts';
 import { managementRoutes } from './management/routes.ts';
@@ -20,6 +20,8 @@ const amqp: BrokerDefinition<AmqpSettings> = defineBroker<AmqpSettings>({
   checkConfig: ({ listeners }) => checkListeners(listeners),
   open: async (ctx) => {
     const hosts = await openVirtualHosts<AmqpSettings>(ctx, openQueueStore);
+    const bridge = Bridge.of(ctx.storage);
+    if (bridge !== undefined) (await import('./bridge/join.ts')).joinBridge(ctx, hosts.topology, bridge);
     const broker = await AmqpBroker.open(ctx, hosts);
     broker.routes = managementRoutes({ ctx, hosts, connections: () => broker.connections });
     return broker;

@@ -71,6 +71,7 @@ export * from './net/tcp-listener.ts';
 export { needsCertificate, readTlsFiles, watchTlsFiles } from './net/tls-files.ts';
 export { certifiedName } from './net/tls-handshake.ts';
 export { type Steps, TurnBudget } from './net/turn-budget.ts';
+export * from './publish/bridge.ts';
 export * from './publish/publisher.ts';
 export type { QueueDetails, QueuePosition, QueueSummary, Settlement } from './queue/commands.ts';
 export { deadLetterTopicOf, type History as DeadLetterHistory, toDeadLetter } from './queue/dead-letter.ts';

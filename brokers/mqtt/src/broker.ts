@@ -33,6 +33,7 @@ import {
   type StorageAdapter,
 } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
+import { withBridge } from './bridge.ts';
 import { REASON } from './codec/reason-codes.ts';
 import { Connection, TAKEN_OVER } from './connection.ts';
 import { targetName } from './delayed.ts';
@@ -111,20 +112,23 @@ export class MqttBroker implements Broker {
       return bytes;
     });
     const traffic = countTraffic(metrics);
-    const publishing = new Publishing(
+    const direct = new Publishing(
       new TopicRouter(storage, mapping, ctx.authorizer),
       publisher,
       retained,
       unroutable,
       ctx.later,
     );
-    publishing.schemas = ctx.schemas;
+    direct.schemas = ctx.schemas;
+    const mayPublish = (principal: Principal, name: string): boolean =>
+      this.#services.authorize(principal, 'write', name);
+    const publishing = withBridge({ ctx, publishing: direct, mapping, mayPublish });
     const cluster = ctx.nodes && { nodes: ctx.nodes, node: ctx.node.id, broker: ctx.instance };
     const sessions = new SessionHost({
       ...{ storage, clock, random: ctx.random, logger, metrics },
       cluster,
       wills: {
-        mayPublish: (author, name) => this.#services.authorize(author, 'write', name),
+        mayPublish,
         publish: (will, author) => publishing.publishWill(will, author),
       },
     });

@@ -492,9 +492,10 @@ export class Connection implements SessionPort, Deadline {
 
   /** MQTT 5 has a word for a message that nobody waited for. */
   #successOf(topic: string): number {
-    const { feed, sessions } = this.#services;
-    // on other nodes there may be some
-    if (this.session.version !== 5 || sessions.isCluster || feed.hasSubscriber(topic)) return REASON.success;
+    const { feed, sessions, publishing } = this.#services;
+    // on other nodes, or in AMQP, there may be some
+    if (this.session.version !== 5 || sessions.isCluster || publishing.isBridged || feed.hasSubscriber(topic))
+      return REASON.success;
     return isDelayedName(topic) ? REASON.success : REASON.noMatchingSubscribers;
   }
 

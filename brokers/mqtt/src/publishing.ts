@@ -23,6 +23,11 @@ export interface Sender {
   readonly shards?: Set<Shard>;
 }
 
+/** What connections publish through: {@link Publishing}, or the bridge to AMQP around it. */
+export interface PublishPath extends Pick<Publishing, 'publish' | 'publishWill' | 'prepare' | 'settled' | 'drain'> {
+  readonly isBridged?: boolean;
+}
+
 /** A message's way from a session into a shard. */
 export class Publishing {
   /** Without it topics take any payload. */
@@ -96,6 +101,12 @@ export class Publishing {
     } catch (error) {
       throw asStorageError(error, message.topic);
     }
+  }
+
+  /** Queues what {@link prepare} returned. Until this has resolved, nothing that came behind it may be published. */
+  store({ shard, record }: Publish, from: PublishSink, token: number, name: string): Promise<void> {
+    const sink = token === 0 ? undefined : from;
+    return this.#whenReserved(Promise.resolve(), shard, record, sizeBound(record), sink, token, name);
   }
 
   /** It is routed and checked now, as if it were not delayed. */
@@ -173,10 +184,8 @@ export class Publishing {
       from.published(token, asStorageError(error, message.topic), message.topic);
       return;
     }
-    const { shard, record } = checked;
-    sender.shards?.add(shard);
-    const sink = token === 0 ? undefined : from;
-    await this.#whenReserved(Promise.resolve(), shard, record, sizeBound(record), sink, token, message.topic);
+    sender.shards?.add(checked.shard);
+    await this.store(checked, from, token, message.topic);
   }
 
   async #whenReserved(
@@ -214,7 +223,7 @@ function refusalOf(topic: Topic, record: RecordToWrite, bytes: number): StorageE
   return intakeRefusal(topic);
 }
 
-function asStorageError(error: unknown, name: string): StorageError {
+export function asStorageError(error: unknown, name: string): StorageError {
   if (isStorageError(error)) return error;
   const why = error instanceof Error ? `: ${error.message}` : '';
   return new StorageError('IO_ERROR', `the topic could not be created${why}`, {

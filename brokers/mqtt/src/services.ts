@@ -1,7 +1,7 @@
 import type { ClusterGroups, DeadlineSweep, FewATurn, LiveFeed, Queues, SharedGroups } from '@robustmq/broker-common';
 import type { Clock, Logger, Login, MemoryShare, Principal, QuotaMeter, StorageAdapter } from '@robustmq/core';
 import type { Connection } from './connection.ts';
-import type { Publishing } from './publishing.ts';
+import type { PublishPath } from './publishing.ts';
 import type { Retained } from './retained.ts';
 import type { SessionHost } from './session/session-host.ts';
 import type { MqttSettings } from './settings.ts';
@@ -15,7 +15,7 @@ export interface MqttServices {
   readonly memory: MemoryShare;
   readonly logger: Logger;
   readonly feed: LiveFeed;
-  readonly publishing: Publishing;
+  readonly publishing: PublishPath;
   readonly shared: SharedGroups | ClusterGroups;
   readonly queues: Queues;
   readonly retained: Pick<Retained, 'find' | 'isUsed'>;

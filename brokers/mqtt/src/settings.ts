@@ -20,6 +20,8 @@ export interface MqttSettings {
   readonly publishRetryMs: number;
   readonly catchAll: string;
   readonly mappings: readonly MappingRule[];
+  readonly amqpVirtualHost?: string;
+  readonly amqpFilters?: readonly string[];
 }
 
 export const settingsSchema: JsonSchema = {
@@ -125,6 +127,18 @@ export const settingsSchema: JsonSchema = {
       pattern: '^[A-Za-z0-9._-]{1,249}$',
       default: 'mqtt',
       description: 'Topic for MQTT names that no mapping matches and no topic is named after.',
+    },
+    amqpVirtualHost: {
+      type: 'string',
+      minLength: 1,
+      maxLength: 255,
+      description: 'Connects MQTT with the exchange amq.topic of this AMQP virtual host, such as /. Off unless set.',
+    },
+    amqpFilters: {
+      type: 'array',
+      items: { type: 'string' },
+      description:
+        'Topic filters: a message from amq.topic goes to MQTT only if one matches its MQTT name. All messages do unless set.',
     },
     mappings: {
       type: 'array',

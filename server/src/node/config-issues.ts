@@ -8,7 +8,8 @@ export function configIssues(config: Config): ConfigIssue[] {
   const issues = unusable(config);
   // a rule with an unset variable is reported once, with that cause
   const isReported = (issue: ConfigIssue): boolean => issues.some(({ path }) => path.startsWith(`${issue.path}.`));
-  return [...issues, ...[...accessRuleIssues(config), ...mappingIssues(config)].filter((issue) => !isReported(issue))];
+  const more = [...accessRuleIssues(config), ...mappingIssues(config), ...bridgeIssues(config)];
+  return [...issues, ...more.filter((issue) => !isReported(issue))];
 }
 
 /** For the log of a node that starts or reloads its configuration. */
@@ -47,6 +48,17 @@ function mappingIssues(config: Config): ConfigIssue[] {
       const hint = 'The first mapping that matches wins: put this one before it';
       return [issueAt(config, ['brokers', name, 'mappings', index], message, hint)];
     });
+  });
+}
+
+/** MQTT messages wait for the AMQP broker to join the bridge, so a node with such an issue does not start. */
+export function bridgeIssues(config: Config): ConfigIssue[] {
+  return config.brokers.flatMap(({ name, definition, config: settings }, index) => {
+    if (definition.name !== 'mqtt' || settings.amqpVirtualHost === undefined) return [];
+    const next = config.brokers.slice(index + 1).find((other) => other.definition.name === 'amqp');
+    if (next !== undefined) return [];
+    const hint = `Add brokers.amqp after brokers.${name}, or remove this setting`;
+    return [issueAt(config, ['brokers', name, 'amqpVirtualHost'], 'needs the AMQP broker', hint)];
   });
 }
 

@@ -30,7 +30,7 @@ import {
   TopicUsage,
   traitsOf,
 } from '@robustmq/core';
-import type { Config, ConfiguredBroker, ConfiguredEngine } from '@robustmq/core/config';
+import { type Config, ConfigError, type ConfiguredBroker, type ConfiguredEngine } from '@robustmq/core/config';
 import type { Beginning, MetaMember } from '@robustmq/meta';
 import { accessOf, reportingAuthorizer } from '../access/access.ts';
 import { AuditLog } from '../access/audit-log.ts';
@@ -49,6 +49,7 @@ import { NodeSnapshots } from '../snapshot/node-snapshots.ts';
 import { VERSION } from '../version.ts';
 import { brokerMeta } from './broker-meta.ts';
 import { clusterIdOf, clusterSecretOf } from './cluster-id.ts';
+import { bridgeIssues } from './config-issues.ts';
 import { type DataDirectory, openDataDirectory, refuseOtherCluster } from './data-directory.ts';
 import { DeletionWatch } from './deletion-watch.ts';
 import { refuseSecondCluster } from './empty-disk.ts';
@@ -104,6 +105,8 @@ export async function startNode(
   config: Config,
   world: NodeWorld = { logger: createLogger(config.log) },
 ): Promise<RunningNode> {
+  const [unbridged] = bridgeIssues(config);
+  if (unbridged !== undefined) throw new ConfigError([unbridged]);
   const machineClock = world.clock ?? systemClock;
   const random = world.random ?? systemRandom;
   const { logger } = world;

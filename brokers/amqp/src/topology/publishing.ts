@@ -27,20 +27,24 @@ const COPY_OVERHEAD_BYTES = 1024;
 /** Queues work on new messages in microtasks. A fanout lets those run after so many queues, so that their time counts. */
 const QUEUES_PER_MICROTASK = 64;
 
-interface Routed {
+export interface Routed {
   readonly message: Message;
   readonly queues: readonly KnownQueue[];
   readonly delayMs: number;
   /** Of the queues' schemas. */
   readonly checks: Promise<unknown> | undefined;
+  /** Stores the copy for MQTT subscribers, as a queue's `enqueue` does. */
+  readonly toMqtt?: (sink: PublishSink, token: number) => Promise<void> | undefined;
 }
+
+export type AddMqtt = (visitor: Visitor, routed: Routed, passed: ReadonlySet<KnownExchange>) => Routed;
 
 /** The messages of one connection on their way into queues, in order. Most get there within the call. */
 export class Publishing {
   /** Resolves when all messages so far are with their queues; undefined while they are. */
   settled: Promise<void> | undefined;
   readonly #visitor: Visitor;
-  readonly #replies: DirectReplies;
+  readonly #replies: DirectReplies | undefined;
   readonly #budget: TurnBudget;
   /** Whether the last message is still being routed, which takes longer than one turn of the event loop. */
   #isRouting = false;
@@ -51,7 +55,7 @@ export class Publishing {
   #freshAt = Number.NEGATIVE_INFINITY;
   #catchingUp: Promise<void> | undefined;
 
-  constructor(visitor: Visitor, replies: DirectReplies) {
+  constructor(visitor: Visitor, replies?: DirectReplies) {
     this.#visitor = visitor;
     this.#replies = replies;
     this.#budget = new TurnBudget(visitor.ctx.clock);
@@ -83,6 +87,18 @@ export class Publishing {
       if (typeof result === 'string' || result instanceof AmqpError) sink.published(token, result);
       else await this.#enqueue(result, sink, token);
     });
+  }
+
+  /** For a message from MQTT, which the bridge has routed. Checks the queues' schemas, and returns the step that stores it. */
+  async prepare(
+    message: Message,
+    queues: readonly KnownQueue[],
+  ): Promise<(sink: PublishSink) => Promise<void> | undefined> {
+    for (const queue of queues) {
+      const wait = this.#checkSchema(queue, message) ?? this.#budget.turn();
+      if (wait !== undefined) await wait;
+    }
+    return (sink) => this.#enqueue({ message, queues, delayMs: 0, checks: undefined }, sink, 0);
   }
 
   #inTurn(bytes: number, work: () => Promise<void>): Promise<void> | undefined {
@@ -119,7 +135,7 @@ export class Publishing {
         if (field !== undefined && field.value.length > MAX_CC_KEYS)
           throw failed(`the header ${name} may have ${MAX_CC_KEYS} routing keys, not ${field.value.length}`);
       }
-    if (replyTo !== REPLY_TO) return message;
+    if (replyTo !== REPLY_TO || this.#replies === undefined) return message;
     return { ...message, properties: { ...message.properties, replyTo: this.#replies.addressOf(channel) } };
   }
 
@@ -144,7 +160,7 @@ export class Publishing {
         'ACCESS_REFUSED',
         `cannot publish to internal ${named('exchange', exchange.name, host.name)}`,
       );
-    const { queues, forbidden }: Destinations =
+    const { queues, forbidden, passed }: Destinations =
       exchange === undefined
         ? { queues: [] }
         : yield* route(visitor.topology.catalog, host, exchange, message, visitor.mayWrite);
@@ -171,7 +187,9 @@ export class Publishing {
       }
       if (++steps < queues.length && (check !== undefined || steps % STEPS_PER_YIELD === 0)) yield;
     }
-    return { message: stored, queues, delayMs: delayOf(exchange, message), checks };
+    const routed = { message: stored, queues, delayMs: delayOf(exchange, message), checks };
+    const { addMqtt } = visitor.topology;
+    return addMqtt === undefined || passed === undefined ? routed : addMqtt(visitor, routed, passed);
   }
 
   #checkSchema({ identity, resource, queue }: KnownQueue, message: Message): Promise<void> | undefined {
@@ -192,6 +210,7 @@ export class Publishing {
   }
 
   #enqueue(routed: Routed, sink: PublishSink, token: number): Promise<void> | undefined {
+    if (routed.toMqtt !== undefined) return this.#enqueueWithMqtt(routed, sink, token);
     const [first] = routed.queues;
     if (first === undefined) {
       const { topology, host } = this.#visitor;
@@ -200,6 +219,13 @@ export class Publishing {
     }
     if (routed.queues.length === 1) return this.#enqueueIn(first, routed, sink, token);
     return this.#budget.run(this.#fanOut(routed, sink, token)) ?? undefined;
+  }
+
+  async #enqueueWithMqtt({ toMqtt, ...routed }: Routed, sink: PublishSink, token: number): Promise<void> {
+    if (routed.queues.length === 0) return toMqtt?.(sink, token);
+    const both = new AllQueues(sink, 2, () => {});
+    await toMqtt?.(both, token);
+    await this.#enqueue(routed, both, token);
   }
 
   *#fanOut(routed: Routed, sink: PublishSink, token: number): Steps<undefined> {

@@ -14,6 +14,8 @@ export interface Destinations {
   readonly queues: readonly KnownQueue[];
   /** The first queue on its way that the sender may not write to. */
   readonly forbidden?: KnownQueue;
+  /** The exchanges on its way; may be left out for the default exchange. */
+  readonly passed?: ReadonlySet<KnownExchange>;
 }
 
 type MayWrite = (resource: Resource) => boolean;
@@ -55,7 +57,7 @@ export function* route(
     const alternate = isRouted || exchange.alternate === undefined ? undefined : host.exchanges.get(exchange.alternate);
     if (alternate !== undefined) exchanges.add(alternate);
   }
-  return { queues: [...queues] };
+  return { queues: [...queues], passed: exchanges };
 }
 
 /** Only its own connection can bind an exclusive queue, which thereby accepts whoever may write to that exchange. */

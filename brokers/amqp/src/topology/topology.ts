@@ -27,6 +27,7 @@ import { type SavedTable, saveTable } from './fields.ts';
 import { MemoryEntries } from './memory-entries.ts';
 import { NameLocks } from './name-locks.ts';
 import { Peers } from './peers.ts';
+import type { AddMqtt } from './publishing.ts';
 import { hostGone, inUse } from './refusals.ts';
 import { type Change, DELETES_AT_ONCE, HEAD, Rows } from './rows.ts';
 import { SharedCommits } from './shared-commits.ts';
@@ -54,6 +55,8 @@ export class Topology {
   readonly catalog: Catalog;
   readonly store: QueueStore;
   readonly delays: Delays;
+  /** Set if the node has a bridge to MQTT. */
+  addMqtt: AddMqtt | undefined;
   readonly #ctx: BrokerContext;
   readonly #meta: Meta;
   readonly #rows: Rows;

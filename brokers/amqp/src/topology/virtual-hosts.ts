@@ -1,4 +1,4 @@
-import { ANONYMOUS } from '@robustmq/broker-common';
+import { ANONYMOUS, Bridge } from '@robustmq/broker-common';
 import { type BrokerContext, type Principal, RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { VirtualHosts } from '../model/port.ts';
@@ -39,6 +39,8 @@ export async function openVirtualHosts<Config extends object>(
   try {
     await topology.open();
     for (const name of ctx.config.virtualHosts ?? []) await topology.addHost(name);
+    const bridged = Bridge.of(ctx.storage)?.virtualHost;
+    if (bridged !== undefined) await topology.addHost(bridged);
   } catch (error) {
     await close();
     throw error;

@@ -1,6 +1,8 @@
 /** A delivery as a receiver with 1.0 gets it. Header and annotations are the broker's to write; the bare message of a sender with 1.0 stays as it was. */
+import { REPLY_TOPIC_HEADER, TOPIC_EXCHANGE } from '../bridge/names.ts';
 import type { Message, Properties } from '../model/message.ts';
 import type { Delivery } from '../model/port.ts';
+import { bytesOf } from '../v091/codec/text.ts';
 import { endOf } from './bounds.ts';
 import { fromFieldValue, isSymbol, timestampOf } from './field-values.ts';
 import { ENCODED_BODY } from './read-message.ts';
@@ -105,6 +107,13 @@ function sectionStart(code: number, type: number, size: number): Buffer {
   return start;
 }
 
+/** The response topic of a message from MQTT is a routing key of `amq.topic`. */
+function replyAddressOf({ replyTo, headers }: Properties): string | undefined {
+  const key = headers?.get(REPLY_TOPIC_HEADER);
+  if (replyTo === undefined || key?.type !== 'S' || Buffer.from(key.value).toString() !== replyTo) return replyTo;
+  return `/exchanges/${TOPIC_EXCHANGE}/${encodeURIComponent(replyTo)}`;
+}
+
 function propertiesOf(properties: Properties): Typed {
   const symbol = (text: string | undefined): Typed | undefined =>
     text !== undefined && isSymbol(text) ? types.wrap_symbol(text) : undefined;
@@ -114,7 +123,7 @@ function propertiesOf(properties: Properties): Typed {
     optional(properties.userId, (user) => types.wrap_binary(Buffer.from(user))),
     undefined, // to
     undefined, // subject
-    optional(properties.replyTo, types.wrap_string),
+    optional(replyAddressOf(properties), types.wrap_string),
     optional(properties.correlationId, idOf),
     symbol(properties.contentType),
     symbol(properties.contentEncoding),
@@ -125,6 +134,7 @@ function propertiesOf(properties: Properties): Typed {
 }
 
 function idOf(id: string): Typed {
+  if (/\p{Surrogate}/u.test(id)) return types.wrap_binary(bytesOf(id));
   const uuid = URN.exec(id)?.[1];
   return uuid === undefined ? types.wrap_string(id) : types.wrap_uuid(Buffer.from(uuid.replaceAll('-', ''), 'hex'));
 }

@@ -119,4 +119,4 @@ export class ByteReader {
 
 /** Those that were found to be right. */
 const topicNames = new KnownTexts();
-const UNFIT = /[\p{Cc}\p{Noncharacter_Code_Point}]/u;
+export const UNFIT: RegExp = /[\p{Cc}\p{Noncharacter_Code_Point}]/u;

@@ -1,0 +1,12 @@
+import type { Bridge } from '@robustmq/broker-common';
+import type { BrokerContext } from '@robustmq/core';
+import type { AmqpSettings } from '../settings.ts';
+import type { Topology } from '../topology/topology.ts';
+import { FromMqtt } from './from-mqtt.ts';
+import { addMqtt } from './to-mqtt.ts';
+
+/** Connects `amq.topic` of the bridge's virtual host with MQTT, in both directions. */
+export function joinBridge(ctx: BrokerContext<AmqpSettings>, topology: Topology, bridge: Bridge): void {
+  topology.addMqtt = (visitor, routed, passed) => addMqtt(bridge, visitor, routed, passed);
+  bridge.join((principal) => new FromMqtt(ctx, topology, bridge, principal));
+}

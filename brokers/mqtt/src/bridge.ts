@@ -1,0 +1,261 @@
+/** The MQTT side of the bridge to AMQP's `amq.topic`. */
+import {
+  type AmqpSender,
+  Bridge,
+  type BridgeCopy,
+  filterMatches,
+  LogLimit,
+  type Message,
+  type MqttEnd,
+  type Publish,
+  type PublishSink,
+  type TopicMapping,
+  topicFilterProblem,
+  topicNameProblem,
+} from '@robustmq/broker-common';
+import {
+  type BrokerContext,
+  type Counter,
+  type Logger,
+  type Principal,
+  RobustError,
+  type Shard,
+  StorageError,
+} from '@robustmq/core';
+import { UNFIT } from './codec/byte-reader.ts';
+import { isDelayed } from './delayed.ts';
+import { asStorageError, type Publishing, type PublishPath, type Sender } from './publishing.ts';
+import type { MqttSettings } from './settings.ts';
+
+interface BridgeOptions {
+  readonly ctx: BrokerContext<MqttSettings>;
+  readonly publishing: Publishing;
+  readonly mapping: TopicMapping;
+  mayPublish(principal: Principal, name: string): boolean;
+}
+
+/** Without `amqpVirtualHost` this returns `publishing` itself. */
+export function withBridge(options: BridgeOptions): PublishPath {
+  const { ctx, publishing } = options;
+  const { amqpVirtualHost } = ctx.config;
+  if (amqpVirtualHost === undefined) return publishing;
+  return new BridgedPublishing(ctx, publishing, Bridge.create(ctx.storage, amqpVirtualHost, mqttEnd(options)));
+}
+
+/** @throws INVALID_ARGUMENT */
+export function checkAmqpFilters(filters: readonly string[] = []): void {
+  for (const [at, filter] of filters.entries()) {
+    const problem = topicFilterProblem(filter);
+    if (problem !== undefined)
+      throw new RobustError('INVALID_ARGUMENT', `amqpFilters[${at}] ${problem}`, {
+        hint: 'Use an MQTT topic filter such as commands/#',
+      });
+  }
+}
+
+/** Messages from AMQP go straight to `Publishing`, so they never cross back. */
+function mqttEnd({ ctx, publishing, mapping, mayPublish }: BridgeOptions): MqttEnd {
+  const { amqpFilters = ['#'] } = ctx.config;
+  const counts = new Counts(ctx, 'mqtt');
+  return {
+    accepts: (name) =>
+      !name.startsWith('$') &&
+      topicNameProblem(name) === undefined &&
+      !UNFIT.test(name) &&
+      amqpFilters.some((filter) => filterMatches(filter, name)),
+    topicOf: (name) => mapping.destination(name, (topic) => ctx.storage.topic(topic)?.internal === false).topic,
+    prepare: async (message, principal) => {
+      const name = message.topic;
+      try {
+        if (!mayPublish(principal, name)) {
+          const cause = new RobustError('NOT_AUTHORIZED', `${principal.name} may not publish to ${name}`);
+          throw new StorageError('IO_ERROR', cause.message, { cause, outcome: 'none' });
+        }
+        const checked = await publishing.prepare(message, { principal });
+        return counts.counted(name, {
+          store: (done) => publishing.store(checked, { published: (_, error) => done(error) }, 1, name),
+        });
+      } catch (error) {
+        throw counts.refused(name, error);
+      }
+    },
+  };
+}
+
+/** Stores a message in its topic and in the AMQP queues that it is routed to. Both sides check it before either stores it. */
+class BridgedPublishing implements PublishPath {
+  readonly isBridged = true;
+  readonly #publishing: Publishing;
+  readonly #bridge: Bridge;
+  readonly #counts: Counts;
+  readonly #senders = new WeakMap<PublishSink, AmqpSender>();
+  /** One promise for each crossing message, until both sides have answered. */
+  readonly #crossing = new Set<Promise<unknown>>();
+
+  constructor(ctx: BrokerContext, publishing: Publishing, bridge: Bridge) {
+    this.#publishing = publishing;
+    this.#bridge = bridge;
+    this.#counts = new Counts(ctx, 'amqp');
+  }
+
+  publish(message: Message, sender: Sender, from: PublishSink, token: number): Promise<void> | undefined {
+    const copy = this.#prepareCopy(message, sender.principal, from);
+    if (copy === undefined) return this.#publishing.publish(message, sender, from, token);
+    return this.#track(this.#cross(copy, message, sender, from, token));
+  }
+
+  async publishWill(will: Message, principal: Principal | undefined): Promise<void> {
+    const copy = this.#prepareCopy(will, principal, undefined);
+    if (copy === undefined) return this.#publishing.publishWill(will, principal);
+    // a token asks for an answer, also with QoS 0
+    await new Promise<void>((resolve) => {
+      void this.#track(this.#cross(copy, will, { principal }, { published: () => resolve() }, 1));
+    });
+  }
+
+  /** The AMQP copy is stored first: once the packet id is stored with the record, a repeated PUBLISH is ignored. */
+  prepare(message: Message, sender: Sender): Promise<Publish> {
+    const preparing = this.#prepareCopy(message, sender.principal, undefined);
+    if (preparing === undefined) return this.#publishing.prepare(message, sender);
+    const storeCopy = async (): Promise<Publish> => {
+      const copy = await preparing;
+      const checked = await this.#publishing.prepare(message, sender);
+      const error = copy && (await new Promise<StorageError | undefined>((resolve) => void copy.store(resolve)));
+      if (error !== undefined) throw error;
+      return checked;
+    };
+    return this.#track(storeCopy());
+  }
+
+  settled(shards: Iterable<Shard>): Promise<void> {
+    return this.#publishing.settled(shards);
+  }
+
+  async drain(): Promise<void> {
+    while (this.#crossing.size > 0) await Promise.allSettled(this.#crossing);
+    await this.#publishing.drain();
+  }
+
+  /** Undefined, at once or later, if the message does not cross. */
+  #prepareCopy(
+    message: Message,
+    principal: Principal | undefined,
+    from: PublishSink | undefined,
+  ): Promise<BridgeCopy | undefined> | undefined {
+    if (principal === undefined || isDelayed(message)) return undefined;
+    let amqp = from && this.#senders.get(from);
+    if (amqp === undefined) {
+      amqp = this.#bridge.senderFor(principal);
+      // the node is still starting, and the bindings are not known yet
+      if (amqp === undefined) return this.#bridge.joined.then(() => this.#prepareCopy(message, principal, from));
+      if (from !== undefined) this.#senders.set(from, amqp);
+    }
+    return amqp.prepare(message)?.then(
+      (copy) => copy && this.#counts.counted(message.topic, copy),
+      (error: unknown) => Promise.reject(this.#counts.refused(message.topic, error)),
+    );
+  }
+
+  /** Resolves when both sides have queued the message. Never rejects. */
+  async #cross(
+    preparing: Promise<BridgeCopy | undefined>,
+    message: Message,
+    sender: Sender,
+    from: PublishSink,
+    token: number,
+  ): Promise<void> {
+    const name = message.topic;
+    let copy: BridgeCopy | undefined;
+    let checked: Publish;
+    try {
+      copy = await preparing;
+      checked = await this.#publishing.prepare(message, sender);
+    } catch (error) {
+      from.published(token, asStorageError(error, name), name);
+      return;
+    }
+    sender.shards?.add(checked.shard);
+    const answers = new Answers(from, token === 0 ? 1 : 2); // the topic does not answer for QoS 0
+    void this.#track(answers.complete);
+    await this.#publishing.store(checked, answers, token, name);
+    if (copy === undefined) answers.published(token, undefined, name);
+    else await copy.store((error) => answers.published(token, error, name));
+  }
+
+  #track<T>(work: Promise<T>): Promise<T> {
+    const forget = (): boolean => this.#crossing.delete(work);
+    this.#crossing.add(work);
+    work.then(forget, forget);
+    return work;
+  }
+}
+
+/** Answers the publisher after the last side has answered, with the first error. */
+class Answers implements PublishSink {
+  readonly complete: Promise<void>;
+  readonly #from: PublishSink;
+  #left: number;
+  #error: StorageError | undefined;
+  #onComplete: (() => void) | undefined;
+
+  constructor(from: PublishSink, count: number) {
+    this.#from = from;
+    this.#left = count;
+    this.complete = new Promise((resolve) => (this.#onComplete = resolve));
+  }
+
+  published(token: number, error: StorageError | undefined, name: string): void {
+    this.#error ??= error;
+    if (--this.#left > 0) return;
+    this.#onComplete?.();
+    if (token !== 0 || this.#error !== undefined) this.#from.published(token, this.#error, name);
+  }
+}
+
+/** Counts the messages of one direction, and logs a refusal once a minute for each reason. */
+class Counts {
+  readonly #to: string;
+  readonly #logger: Logger;
+  readonly #limit: LogLimit;
+  readonly #stored: Counter;
+  readonly #refused: Counter;
+
+  constructor({ metrics, logger, clock }: BrokerContext, to: 'mqtt' | 'amqp') {
+    this.#to = to;
+    this.#logger = logger;
+    this.#limit = new LogLimit(clock);
+    this.#stored = metrics.counter(
+      'robust_bridge_messages_total',
+      'Messages that crossed between MQTT and amq.topic, by the protocol that stored them',
+      { to },
+    );
+    this.#refused = metrics.counter(
+      'robust_bridge_refused_total',
+      'Messages between MQTT and amq.topic that the receiving side refused',
+      { to },
+    );
+  }
+
+  counted(name: string, copy: BridgeCopy): BridgeCopy {
+    return {
+      store: (done) =>
+        copy.store((error) => {
+          if (error === undefined) this.#stored.value++;
+          else this.refused(name, error);
+          done(error);
+        }),
+    };
+  }
+
+  refused(name: string, cause: unknown): StorageError {
+    const error = asStorageError(cause, name);
+    this.#refused.value++;
+    const fields = this.#limit.admit(error.code, '');
+    if (fields !== undefined)
+      this.#logger.warn(
+        { ...fields, to: this.#to, topic: name.slice(0, 200), why: error.message },
+        'a message could not cross between MQTT and AMQP',
+      );
+    return error;
+  }
+}
