@@ -1,3 +1,4 @@
+import { shardOf } from '@robustmq/broker-common';
 import { encodeBatch } from '@robustmq/core';
 import { fetchOne, produceTo } from '../../brokers/kafka/test/support/requests.ts';
 import { APIS, connectKafka } from './kafka-client.ts';
@@ -80,6 +81,15 @@ const records = [
     prepare: ownTopic,
     start: ({ client, topic, topicId }) =>
       longPoll(() => client.call('Fetch', fetchOne(topic, 0, { topicId, maxWaitMs: 60_000 })).then(recordsIn)),
+  },
+  {
+    way: 'Fetch, of __consumer_offsets',
+    needs: ['read topic __consumer_offsets', 'describe group', 'describe topic t-shared'],
+    prepare: ownOffset,
+    async use({ client, group }) {
+      const request = fetchOne('__consumer_offsets', 0, { partition: shardOf(Buffer.from(group), 16) });
+      mustShow(recordsIn(await client.call('Fetch', request, BY_NAME)), group);
+    },
   },
   api('ListOffsets', ['describe topic'], (a) => ({ topics: partition(a.topic, { timestamp: -1 }) })),
   api('OffsetForLeaderEpoch', ['describe topic'], ({ topic }) => ({

@@ -2,6 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, inject, onTestFinished, test } from 'vitest';
+import { eventually } from '../support/wait.ts';
 import { startJava } from './clients.ts';
 import type { Program } from './program.ts';
 
@@ -92,6 +93,43 @@ describe('the tools of Apache Kafka', () => {
     expect(await read()).toEqual(['line 1', 'line 2']);
     await kafkaTool('kafka-consumer-groups', [...at, '--delete', ...group]);
     expect(await kafkaTool('kafka-consumer-groups', [...at, '--list'])).not.toMatch(/^tool-group$/m);
+  });
+
+  test('kafka-console-consumer decodes the commits, members and tombstones in __consumer_offsets', async () => {
+    const group = 'tool-monitored';
+    await produce('tool-watched', 'a', 'b');
+    const words = ['--topic', 'tool-watched', '--from-beginning', '--max-messages', '2', '--group', group];
+    await kafkaTool('kafka-console-consumer', [...at, ...words, '--consumer-property', 'client.id=watched']);
+    await kafkaTool('kafka-consumer-groups', [...at, '--delete', '--group', group]);
+    const decoded = async (formatter: string) => {
+      const printed = await kafkaTool('kafka-console-consumer', [
+        ...[...at, '--topic', '__consumer_offsets', '--from-beginning', '--timeout-ms', '2000'],
+        ...['--formatter', `org.apache.kafka.tools.consumer.${formatter}`],
+      ]);
+      const records = printed.match(/\{"key":.*?(\}\}\}|"value":null\})/g) ?? [];
+      return records.map((json) => JSON.parse(json)).filter(({ key }) => key.data.group === group);
+    };
+    // it stops when nothing has come for a while, which on a busy machine may be before the first record
+    const untilDeleted = (formatter: string) =>
+      eventually(
+        () => decoded(formatter),
+        (records) => records.at(-1)?.value === null,
+      );
+    const key = { data: { group, topic: 'tool-watched', partition: 0 } };
+    expect((await untilDeleted('OffsetsMessageFormatter')).slice(-2)).toMatchObject([
+      { key, value: { data: { offset: 2, metadata: '', commitTimestamp: expect.closeTo(Date.now(), -6) } } },
+      { key, value: null },
+    ]);
+    const member = { clientId: 'watched', clientHost: '/127.0.0.1', rebalanceTimeout: 300_000, sessionTimeout: 45_000 };
+    const states = (await untilDeleted('GroupMetadataMessageFormatter')).map(({ value }) => value?.data).slice(-3);
+    expect(states).toMatchObject([
+      { protocolType: 'consumer', generation: 1, protocol: 'range', members: [member] },
+      { protocolType: 'consumer', generation: 2, protocol: null, leader: null, members: [] },
+      undefined,
+    ]);
+    const [{ memberId, subscription, assignment }] = states[0].members;
+    expect(states[0].leader).toBe(memberId);
+    for (const bytes of [subscription, assignment]) expect(atob(bytes)).toContain('tool-watched');
   });
 
   test('kafka-log-dirs says how large a topic is', async () => {

@@ -1,6 +1,6 @@
 import type { Operation, Topic } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
-import { isFailure, topicFor } from '../api/partition.ts';
+import { isFailure, topicOrOffsetsFor } from '../api/partition.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 
@@ -24,7 +24,7 @@ export function resourceFor(
       return failure('INVALID_REQUEST', 'configs cannot be altered for all topics at once');
     if (!TOPIC_NAME.test(resourceName))
       return failure('INVALID_TOPIC_EXCEPTION', `${JSON.stringify(resourceName)} is no topic name`);
-    const topic = topicFor(context, operation, { name: resourceName, topicId: ZERO_UUID });
+    const topic = topicOrOffsetsFor(context, operation, { name: resourceName, topicId: ZERO_UUID });
     if (isFailure(topic)) return topic;
     return topic.internal && operation === 'alter-configs'
       ? failure('INVALID_TOPIC_EXCEPTION', `the broker keeps its own state in ${resourceName}`)

@@ -5,6 +5,7 @@ import { reportChange } from '../api/changes.ts';
 import { clusterBrokers } from '../api/cluster-brokers.ts';
 import { isFailure } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
+import { findOffsetsTopic } from '../offsets-topic/offsets-topic.ts';
 import { createTopicsRequest, createTopicsResponse } from '../schema/create-topics.ts';
 import type { Decoded } from '../schema/table.ts';
 import { failure, failureOf, type KafkaFailure } from '../storage-errors.ts';
@@ -42,7 +43,8 @@ async function create(wanted: Wanted, validateOnly: boolean, context: RequestCon
   if (!services.authorizer.authorize(principal, 'create', { type: 'topic', name: wanted.name }))
     return failure('TOPIC_AUTHORIZATION_FAILED', `${principal.name} may not create topic ${wanted.name}`);
   const name = topicInTenant(principal, wanted.name);
-  if (storage.topic(name) !== undefined) return failure('TOPIC_ALREADY_EXISTS', `topic ${wanted.name} exists already`);
+  if ((storage.topic(name) ?? findOffsetsTopic(storage, { name, topicId: ZERO_UUID })) !== undefined)
+    return failure('TOPIC_ALREADY_EXISTS', `topic ${wanted.name} exists already`);
   const other = collidingTopic(wanted.name, context);
   if (other !== undefined)
     return failure('INVALID_TOPIC_EXCEPTION', `${wanted.name} collides with ${clientName(principal, other)}`);

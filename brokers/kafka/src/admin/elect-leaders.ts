@@ -1,8 +1,9 @@
 import type { Topic } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
-import { byPartition, isFailure, topicFor } from '../api/partition.ts';
+import { byPartition, isFailure, topicOrOffsetsFor } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
+import { unfiltered } from '../filtered/filtered-topics.ts';
 import { electLeadersRequest, electLeadersResponse } from '../schema/elect-leaders.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { clientName } from '../tenant.ts';
@@ -23,7 +24,8 @@ export const electLeaders: Api = defineApi({
     const asked = topicPartitions ?? (refused === undefined ? await leaderless(context) : []);
     const replicaElectionResults = await byPartition(context, asked, {
       partitionsOf: ({ partitions }) => partitions,
-      find: ({ topic: name }) => refused ?? topicFor(context, 'describe', { name, topicId: ZERO_UUID }),
+      find: ({ topic: name }) =>
+        refused ?? unfiltered(topicOrOffsetsFor(context, 'describe', { name, topicId: ZERO_UUID })),
       answer(partitionId: number, found) {
         const { code, message } = isFailure(found) ? found : outcome(found, partitionId, electionType, context);
         return { partitionId, errorCode: code, errorMessage: message };

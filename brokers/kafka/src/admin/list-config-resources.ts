@@ -2,6 +2,7 @@ import { wouldAllow } from '@robustmq/core/internal';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { clusterBrokers } from '../api/cluster-brokers.ts';
 import { ERRORS } from '../error-codes.ts';
+import { listedTopics } from '../offsets-topic/offsets-topic.ts';
 import { listConfigResourcesRequest, listConfigResourcesResponse } from '../schema/list-config-resources.ts';
 import { clientName } from '../tenant.ts';
 import { type ConfigResource, RESOURCE_TYPES } from './config-resource.ts';
@@ -35,7 +36,7 @@ export const listConfigResources: Api = defineApi({
 function resources(context: RequestContext): readonly ConfigResource[] {
   const { services, principal } = context;
   const { storage, authorizer } = services;
-  const topics = [...storage.topics()].flatMap((topic) => {
+  const topics = [...listedTopics(storage)].flatMap((topic) => {
     const name = clientName(principal, topic);
     const isVisible = name !== undefined && wouldAllow(authorizer, principal, 'describe', { type: 'topic', name });
     return isVisible ? [{ resourceName: name, resourceType: RESOURCE_TYPES.topic }] : [];

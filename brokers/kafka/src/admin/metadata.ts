@@ -9,6 +9,8 @@ import { isFailure, type TopicRef } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
 import { isFiltered, unfiltered } from '../filtered/filtered-topics.ts';
 import { readableTopic } from '../filtered/readable-topic.ts';
+import { isView } from '../filtered/topic-view.ts';
+import { GROUPS_TOPIC, listedTopics, OFFSETS_TOPIC } from '../offsets-topic/offsets-topic.ts';
 import { metadataRequest, metadataResponse } from '../schema/metadata.ts';
 import { type Decoded, listOf } from '../schema/table.ts';
 import { failure, failureOf, type KafkaFailure } from '../storage-errors.ts';
@@ -62,7 +64,7 @@ function needsCluster(request: Request, context: RequestContext): boolean {
 
 async function all(request: Request, context: RequestContext) {
   const { storage, authorizer } = context.services;
-  const answers = await context.pace.map(storage.topics(), (topic) => {
+  const answers = await context.pace.map(listedTopics(storage), (topic) => {
     const name = clientName(context.principal, topic);
     return name !== undefined && wouldAllow(authorizer, context.principal, 'describe', { type: 'topic', name })
       ? describe(topic, request, context)
@@ -92,6 +94,7 @@ async function findOrCreate(ref: TopicRef, request: Request, context: RequestCon
   const name = ref.name ?? '';
   // a reader through a filter creates nothing, and waits for its topic
   if (filteredName(name) !== undefined) return found;
+  if (name === OFFSETS_TOPIC) return request.allowAutoTopicCreation ? createOffsetsTopic(ref, context) : found;
   if (!request.allowAutoTopicCreation) {
     const canBe = services.storage.createTopic(topicInTenant(principal, name), { validateOnly: true });
     return canBe.then(
@@ -104,10 +107,22 @@ async function findOrCreate(ref: TopicRef, request: Request, context: RequestCon
   try {
     return await autoCreate(name, context);
   } catch (error) {
-    const told = failureOf(error, logger);
-    // a client asks again for a topic without a leader, and gives up on most other codes
-    return RETRIED.has(told.error) ? failure('LEADER_NOT_AVAILABLE', told.message) : told;
+    return creationFailure(error, context);
   }
+}
+
+/** A lag monitor may start before the first group. It needs no permission to create topics, just as that group does not. */
+function createOffsetsTopic(ref: TopicRef, context: RequestContext): Promise<Topic | KafkaFailure> {
+  return context.services.storage.internalTopic(GROUPS_TOPIC).then(
+    () => readableTopic(context, 'describe', ref),
+    (error: unknown) => creationFailure(error, context),
+  );
+}
+
+function creationFailure(error: unknown, { logger }: RequestContext): KafkaFailure {
+  const told = failureOf(error, logger);
+  // a client asks again for a topic without a leader, and gives up on most other codes
+  return RETRIED.has(told.error) ? failure('LEADER_NOT_AVAILABLE', told.message) : told;
 }
 
 const RETRIED: ReadonlySet<string> = new Set([
@@ -127,12 +142,12 @@ function refusal({ name, topicId }: TopicRef, told: KafkaFailure, { services, ve
 /** Nothing of a shard is looked at for this but what is in memory: a topic may have thousands that nobody uses. */
 function describe(found: Topic, request: Request, context: RequestContext) {
   const topic = unfiltered(found);
-  const name = clientName(context.principal, topic) ?? '';
+  const name = clientName(context.principal, isFiltered(found) ? topic : found) ?? '';
   const replicas = new NominalReplicas(topic, context.services);
   return {
     errorCode: ERRORS.NONE,
     name: isFiltered(found) ? found.name : name,
-    topicId: isFiltered(found) ? found.uuid : topic.id,
+    topicId: isView(found) ? found.uuid : topic.id,
     isInternal: topic.internal,
     partitions: listOf(topic.shards, (index) => partition(topic, index, replicas, context)),
     topicAuthorizedOperations: request.includeTopicAuthorizedOperations

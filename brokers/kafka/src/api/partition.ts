@@ -1,5 +1,8 @@
 import { filteredName } from '@robustmq/broker-common';
 import type { Operation, Pace, Shard, Topic } from '@robustmq/core';
+import { isFiltered } from '../filtered/filtered-topics.ts';
+import { isView } from '../filtered/topic-view.ts';
+import { findOffsetsTopic } from '../offsets-topic/offsets-topic.ts';
 import { failure, failureOf, type KafkaFailure } from '../storage-errors.ts';
 import { clientName, findTopic } from '../tenant.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
@@ -13,9 +16,15 @@ export interface TopicRef {
 
 /** The topic that a request names, if the client may do `operation` on it. Names are authorized before they are looked up. */
 export function topicFor(context: RequestContext, operation: Operation, ref: TopicRef): Topic | KafkaFailure {
+  const found = topicOrOffsetsFor(context, operation, ref);
+  return isView(found) ? failure('INVALID_TOPIC_EXCEPTION', `${found.name} is internal, and can only be read`) : found;
+}
+
+/** As {@link topicFor}, for requests that also serve `__consumer_offsets`. Its shards are those of the view's source. */
+export function topicOrOffsetsFor(context: RequestContext, operation: Operation, ref: TopicRef): Topic | KafkaFailure {
   const { services, principal } = context;
   const byId = ref.topicId !== ZERO_UUID;
-  const topic = findTopic(services.storage, principal, ref);
+  const topic = findTopic(services.storage, principal, ref) ?? findOffsetsTopic(services.storage, ref);
   const name = byId ? topic && clientName(principal, topic) : ref.name;
   if (typeof name === 'string' && !services.authorizer.authorize(principal, operation, { type: 'topic', name }))
     return failure('TOPIC_AUTHORIZATION_FAILED', `${principal.name} may not ${operation} topic ${name}`);
@@ -27,8 +36,9 @@ export function topicFor(context: RequestContext, operation: Operation, ref: Top
     : failure('UNKNOWN_TOPIC_OR_PARTITION', `no topic is named ${ref.name}`);
 }
 
-/** For a topic that was found before a wait. */
-export function refusalToRead({ services, principal }: RequestContext, topic: Topic): KafkaFailure | undefined {
+/** For a topic that was found before a wait. A filtered topic has the permissions of its source. */
+export function refusalToRead({ services, principal }: RequestContext, found: Topic): KafkaFailure | undefined {
+  const topic = isFiltered(found) ? found.source : found;
   const name = clientName(principal, topic) ?? topic.name;
   if (services.authorizer.authorize(principal, 'read', { type: 'topic', name })) return undefined;
   return failure('TOPIC_AUTHORIZATION_FAILED', `${principal.name} may not read topic ${name}`);

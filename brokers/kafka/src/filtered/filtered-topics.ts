@@ -3,6 +3,7 @@
  * a hash that is the same on every node, and a node remembers which names it has given ids for. One that meets an unknown id asks the others; where nobody knows
  * it, after a restart, the client hears UNKNOWN_TOPIC_ID and asks for the name again.
  */
+
 import { hash } from 'node:crypto';
 import {
   decodeValue,
@@ -13,14 +14,13 @@ import {
   setNewest,
 } from '@robustmq/broker-common';
 import type { Nodes, RobustError, StorageAdapter, Topic } from '@robustmq/core';
+import { findOffsetsTopic } from '../offsets-topic/offsets-topic.ts';
 import { readUuid } from '../wire/uuid.ts';
+import { isView, type TopicView } from './topic-view.ts';
 
 /** Its `id` is what committed offsets are kept under: that of `source` and the rest of the name, so that it ends with its source. */
-export interface FilteredTopic extends Topic {
-  readonly source: Topic;
+export interface FilteredTopic extends TopicView {
   readonly filter: RecordFilter;
-  /** The topic id that clients see. */
-  readonly uuid: string;
 }
 
 /** Names that are remembered, and stretches without a match. */
@@ -42,6 +42,8 @@ export class FilteredTopics {
   /** By UUID. */
   readonly #known = new Map<string, Known>();
   readonly #passed = new Map<string, number>();
+  readonly #audiences = new WeakMap<object, number>();
+  #audienceCount = 0;
   #unserve: (() => void) | undefined;
 
   constructor(
@@ -91,6 +93,14 @@ export class FilteredTopics {
     return Promise.allSettled(others.map(({ id }) => ask(id)));
   }
 
+  /** A number that keeps the skipped stretches of one audience apart from those of others. */
+  audienceId(audience: object | undefined): number {
+    if (audience === undefined) return 0;
+    const id = this.#audiences.get(audience) ?? ++this.#audienceCount;
+    this.#audiences.set(audience, id);
+    return id;
+  }
+
   /** Where to read on for a client that asks for `from` of this log; further on where nothing was found to match before. */
   passed(log: string, from: number): number {
     return this.#passed.get(`${from} ${log}`) ?? from;
@@ -108,21 +118,21 @@ export class FilteredTopics {
 }
 
 export function isFiltered(topic: object): topic is FilteredTopic {
-  return 'source' in topic;
+  return 'filter' in topic;
 }
 
-/** The real topic, for what is the same with and without a filter: partitions, leaders, offsets. */
+/** The real topic, for what is the same in a view and its source: partitions, leaders, offsets. */
 export function unfiltered<Found extends object>(found: Found): Found | Topic {
-  return isFiltered(found) ? found.source : found;
+  return isView(found) ? found.source : found;
 }
 
 /** By the id that committed offsets are kept under: the topic, and the name by which it was read. */
 export function committedIn(
-  storage: Pick<StorageAdapter, 'topicById'>,
+  storage: Pick<StorageAdapter, 'topic' | 'topicById'>,
   id: string,
 ): { readonly topic: Topic; readonly name: string } | undefined {
   const { source = id, suffix = '' } = filteredName(id) ?? {};
-  const topic = storage.topicById(source);
+  const topic = storage.topicById(source) ?? findOffsetsTopic(storage, { topicId: source });
   return topic && { topic, name: topic.name + suffix };
 }
 

@@ -1,7 +1,7 @@
 import { filteredName, RecordFilter } from '@robustmq/broker-common';
 import { type Operation, RobustError, type Topic } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
-import { isFailure, type TopicRef, topicFor } from '../api/partition.ts';
+import { isFailure, type TopicRef, topicFor, topicOrOffsetsFor } from '../api/partition.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { findTopic } from '../tenant.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
@@ -18,7 +18,7 @@ export function readableTopic(
   const name = (byId ? filtered.nameOf(ref.topicId) : ref.name) ?? '';
   const parts = filteredName(name);
   if (parts === undefined || findTopic(storage, context.principal, ref) !== undefined)
-    return topicFor(context, operation, ref);
+    return topicOrOffsetsFor(context, operation, ref);
   const source = topicFor(context, operation, { name: parts.source, topicId: ZERO_UUID });
   const found = isFailure(source) ? (problemOf(parts.filter) ?? source) : filtered.of(source, name);
   if (found instanceof RobustError) {

@@ -11,6 +11,7 @@ import {
 } from '@robustmq/core';
 import type { ErrorName } from '../error-codes.ts';
 import { committedIn } from '../filtered/filtered-topics.ts';
+import { OFFSETS_TOPIC, offsetsTopic } from '../offsets-topic/offsets-topic.ts';
 import type { GroupCoordinator } from './ask.ts';
 import { assignedPartitions, CONSUMER } from './consumer-protocol.ts';
 import type { DescribedGroup } from './describe-groups.ts';
@@ -47,6 +48,7 @@ export function consumerGroups(groups: GroupCoordinator, storage: StorageAdapter
         if (filtered !== undefined) new RecordFilter(filtered.filter); // throws where it is none
         return {
           topicId: topic.id + (filtered?.suffix ?? ''),
+          topic: topic.name,
           partition: shard,
           offset,
           leaderEpoch: -1,
@@ -139,7 +141,7 @@ async function withEnd(
   storage: StorageAdapter,
   position: GroupPosition,
 ): Promise<ConsumerGroupDetails['positions'][number]> {
-  const topic = topicReadAs(storage, position.topic);
+  const topic = position.topic === OFFSETS_TOPIC ? offsetsTopic(storage)?.source : topicReadAs(storage, position.topic);
   try {
     const offsets = topic && (await storage.shard(topic, position.shard).offsets());
     return { ...position, end: offsets?.committed, ...(offsets && { lag: lagFrom(position.offset, offsets) }) };

@@ -10,6 +10,7 @@ import {
   answerJoin,
   answerSync,
   completeIfAllJoined,
+  fitOneBatch,
   heard,
   joined,
   notJoined,
@@ -204,8 +205,15 @@ function rename({ id, storedHead: head, storedMembers, storedInstances }: Group,
   if (head === null || before === undefined || stored?.generation !== head.generation) return;
   const { clientId, clientHost, sessionTimeoutMs, rebalanceTimeoutMs } = member;
   const renamed = { ...stored, clientId, clientHost, sessionTimeoutMs, rebalanceTimeoutMs };
-  turn.records.push(memberRecord(id, before, null), memberRecord(id, member.id, renamed));
+  const own = [memberRecord(id, before, null), memberRecord(id, member.id, renamed)];
+  // `__consumer_offsets` builds a group's record from the member rows in the batch of its head
+  const others = [...storedMembers]
+    .filter(([other, { generation }]) => other !== before && generation === head.generation)
+    .map(([other, row]) => memberRecord(id, other, row));
+  const isWhole = fitOneBatch([...others, ...own]);
+  turn.records.push(...(isWhole ? others : []), ...own);
   if (head.leader === before) turn.records.push(headRecord(id, { ...head, leader: member.id }));
+  else if (isWhole) turn.records.push(headRecord(id, head));
 }
 
 /** Metadata also says what a member had before, which is no reason for a rebalance. */

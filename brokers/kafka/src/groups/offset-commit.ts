@@ -2,6 +2,7 @@ import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { isFailure } from '../api/partition.ts';
 import { coordinatorFailure } from '../coordinator/failure.ts';
 import { ERRORS, type ErrorName } from '../error-codes.ts';
+import { isFiltered } from '../filtered/filtered-topics.ts';
 import { readableTopic } from '../filtered/readable-topic.ts';
 import { offsetCommitRequest, offsetCommitResponse } from '../schema/offset-commit.ts';
 import type { Decoded, Encodable } from '../schema/table.ts';
@@ -56,7 +57,9 @@ export async function commitOffsets(
       if (isFailure(topic)) return topic.error;
       const { partitionIndex: partition, committedOffset: offset, committedLeaderEpoch: leaderEpoch } = asked;
       if (partition < 0 || partition >= topic.shards) return 'UNKNOWN_TOPIC_OR_PARTITION';
-      return { topicId: topic.id, partition, offset, leaderEpoch, metadata: asked.committedMetadata ?? '' };
+      const metadata = asked.committedMetadata ?? '';
+      const source = isFiltered(topic) ? topic.source : topic;
+      return { topicId: topic.id, topic: source.name, partition, offset, leaderEpoch, metadata };
     });
   });
   const offsets = found.flat().filter((one) => typeof one === 'object');
@@ -121,7 +124,8 @@ export function inSteps(group: string, offsets: readonly Offset[]): readonly (re
   let bytes = STEP_BYTES;
   for (const offset of offsets) {
     // a character takes six bytes at worst, as an escape in JSON
-    const more = RECORD_BYTES + 3 * (group.length + offset.topicId.length) + 6 * offset.metadata.length;
+    const names = 3 * (group.length + offset.topicId.length) + (offset.topic?.length ?? 0);
+    const more = RECORD_BYTES + names + 6 * offset.metadata.length;
     if (bytes + more > STEP_BYTES) {
       steps.push([]);
       bytes = 0;

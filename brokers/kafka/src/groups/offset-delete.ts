@@ -9,8 +9,7 @@ import { ZERO_UUID } from '../wire/uuid.ts';
 import { ask, groupFor } from './ask.ts';
 import { CONSUMER } from './consumer-protocol.ts';
 import type { Groups } from './groups.ts';
-import { MAX_TOMBSTONES, type Position } from './offsets.ts';
-import { offsetRecord } from './records.ts';
+import { MAX_TOMBSTONES, type Position, tombstoneOf } from './offsets.ts';
 import type { Reply, Turn } from './turn.ts';
 
 export const offsetDelete: Api = defineApi({
@@ -98,7 +97,7 @@ export function deleteOffsets(groups: Groups, { group: id, positions, to }: Dele
   for (const { topicId, topic, partition } of positions) {
     if (subscribed.has(topic)) continue;
     groups.pending.supersede(id, { topicId, partition }, turn);
-    if (group.offsets.get(topicId)?.has(partition)) turn.records.push(offsetRecord(id, topicId, partition, null));
+    if (group.offsets.get(topicId)?.has(partition)) turn.records.push(tombstoneOf(group, { topicId, partition }));
   }
   turn.answer(to, { error: 'NONE', subscribed });
 }

@@ -1,9 +1,10 @@
 /** Committed offsets: who may commit, and when they are forgotten. */
+import { filteredName, type StateRecord } from '@robustmq/broker-common';
 import type { ErrorName } from '../error-codes.ts';
 import type { Groups } from './groups.ts';
 import type { Group } from './members.ts';
 import { heard } from './rebalance.ts';
-import { type Committed, memberRecord, offsetRecord, pendingRecord } from './records.ts';
+import { type Committed, memberRecord, offsetRecord, offsetTombstone, pendingRecord } from './records.ts';
 import type { Reply, Turn } from './turn.ts';
 
 export interface Position {
@@ -26,6 +27,8 @@ export interface CommitCommand {
     readonly offset: number;
     readonly leaderEpoch: number;
     readonly metadata: string;
+    /** As {@link Committed.topic}. */
+    readonly topic?: string;
   })[];
   /** An error for each offset, in their order. */
   readonly to: Reply<readonly ErrorName[]>;
@@ -44,10 +47,10 @@ export function commit(groups: Groups, command: CommitCommand, turn: Turn): void
   const member = group.members.get(command.memberId);
   if (member !== undefined) heard(member, turn);
   const { transaction } = command;
-  const errors = command.offsets.map(({ topicId, partition, offset, leaderEpoch, metadata }): ErrorName => {
+  const errors = command.offsets.map(({ topicId, partition, offset, leaderEpoch, metadata, topic }): ErrorName => {
     if (metadata.length > turn.settings.offsetMetadataMaxBytes) return 'OFFSET_METADATA_TOO_LARGE';
     const expiry = command.retentionMs < 0 ? {} : { expiresAt: turn.now + command.retentionMs };
-    const committed = { offset, leaderEpoch, metadata, at: turn.now, ...expiry };
+    const committed = { offset, leaderEpoch, metadata, at: turn.now, ...expiry, ...(topic !== undefined && { topic }) };
     const position = { topicId, partition };
     if (transaction === undefined) {
       groups.pending.supersede(group.id, position, turn);
@@ -134,9 +137,24 @@ export function forget(
     for (const [partition, committed] of partitions) {
       if (!isGone(topicId, partition, committed)) continue;
       if (turn.records.length >= MAX_TOMBSTONES) return false;
-      turn.records.push(offsetRecord(group.id, topicId, partition, null));
+      turn.records.push(tombstoneOf(group, { topicId, partition }));
     }
   return true;
+}
+
+/**
+ * Deletes a committed offset. `__consumer_offsets` has topic names in its keys, so the tombstone does not name a topic
+ * that was recreated and has a newer commit: readers would drop that commit.
+ */
+export function tombstoneOf({ id, offsets }: Group, position: Position): StateRecord {
+  const { topicId, partition } = position;
+  const { topic, at = 0 } = offsets.get(topicId)?.get(partition) ?? {};
+  const isReplaced = [...offsets].some(([otherId, partitions]) => {
+    const other = partitions.get(partition);
+    if (other === undefined || other.topic !== topic || other.at <= at) return false;
+    return filteredName(otherId)?.suffix === filteredName(topicId)?.suffix;
+  });
+  return offsetTombstone(id, position, isReplaced ? undefined : topic);
 }
 
 /** Forgets rows of members who are gone. @returns as {@link forget} */

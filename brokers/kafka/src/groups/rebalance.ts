@@ -73,14 +73,19 @@ function completeJoin(group: Group, turn: Turn): void {
 export function assign(group: Group, assignments: ReadonlyMap<string, Uint8Array>, turn: Turn): void {
   for (const member of group.members.values()) member.assignment = Buffer.from(assignments.get(member.id) ?? NOTHING);
   const rows = [...group.members.values()].map((member) => rowOf(group, member));
-  const bytes = rows.reduce((sum, { key, value }) => sum + Buffer.byteLength(key) + (value?.length ?? 0), 0);
-  const isStored = bytes <= MAX_GROUP_BYTES;
+  const isStored = fitOneBatch(rows);
   if (isStored) {
     group.phase = 'Stable';
     turn.records.push(...rows, headOf(group));
   }
   for (const member of group.members.values())
     answerSync(group, member, isStored ? 'NONE' : 'UNKNOWN_SERVER_ERROR', turn);
+}
+
+export function fitOneBatch(rows: readonly StateRecord[]): boolean {
+  return (
+    rows.reduce((sum, { key, value }) => sum + Buffer.byteLength(key) + (value?.length ?? 0), 0) <= MAX_GROUP_BYTES
+  );
 }
 
 /** Rows of members count only with the head that names their generation: those of members who are gone may wait for the next round that tidies up. */

@@ -12,6 +12,8 @@ import { type RowCodec, rowCodec } from '@robustmq/core';
 import { expectNumbers, SEPARATOR, unknownRecord } from '../coordinator/records.ts';
 import type { Position } from './offsets.ts';
 
+const TOPIC_HEADER = 'topic';
+
 export interface StoredHead {
   readonly generation: number;
   readonly protocolType: string;
@@ -42,6 +44,8 @@ export interface Committed {
   readonly at: number;
   /** When an old client said how long it is kept. */
   readonly expiresAt?: number;
+  /** The topic's name without a filter, for the tombstone after the topic is deleted. Older builds did not store it. */
+  readonly topic?: string;
 }
 
 /** An offset of a transaction that has not ended. */
@@ -73,6 +77,21 @@ export function offsetRecord(
 ): StateRecord {
   const key = ['o', group, topicId, partition].join(SEPARATOR);
   return { key, value: committed && offsetCodec.encode(committed) };
+}
+
+/** With `topic`, readers of `__consumer_offsets` get the tombstone even after the topic is deleted. */
+export function offsetTombstone(
+  group: string,
+  { topicId, partition }: Position,
+  topic: string | undefined,
+): StateRecord {
+  const record = offsetRecord(group, topicId, partition, null);
+  return topic === undefined ? record : { ...record, headers: [{ key: TOPIC_HEADER, value: Buffer.from(topic) }] };
+}
+
+export function topicOfTombstone({ headers }: StateRecord): string | undefined {
+  const name = headers?.find(({ key }) => key === TOPIC_HEADER)?.value;
+  return name ? Buffer.from(name).toString() : undefined;
 }
 
 export function pendingRecord(

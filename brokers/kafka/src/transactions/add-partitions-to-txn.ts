@@ -1,6 +1,6 @@
 import type { Topic } from '@robustmq/core';
 import { type Api, defineApi } from '../api/api.ts';
-import { isFailure, topicFor } from '../api/partition.ts';
+import { isFailure, topicOrOffsetsFor } from '../api/partition.ts';
 import type { ErrorName } from '../error-codes.ts';
 import { addPartitionsToTxnRequest, addPartitionsToTxnResponse } from '../schema/add-partitions-to-txn.ts';
 import type { KafkaFailure } from '../storage-errors.ts';
@@ -19,7 +19,7 @@ export const addPartitionsToTxn: Api = defineApi({
     const topics = request.v3AndBelowTopics.map(({ name, partitions }) => ({
       name,
       partitions,
-      topic: isFailure(found) ? found : topicFor(context, 'write', { name, topicId: ZERO_UUID }),
+      topic: isFailure(found) ? found : topicOrOffsetsFor(context, 'write', { name, topicId: ZERO_UUID }),
     }));
     const isRefused = topics.some(({ topic, partitions }) => partitions.some((index) => refusalOf(topic, index)));
     const participants = { partitions: byTopicId(topics), groups: [] };

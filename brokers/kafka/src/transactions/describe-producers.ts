@@ -1,7 +1,8 @@
 import type { Shard } from '@robustmq/core';
 import { type Api, defineApi } from '../api/api.ts';
-import { byPartition, isFailure, shardFor, topicFor } from '../api/partition.ts';
+import { byPartition, isFailure, shardFor, topicOrOffsetsFor } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
+import { unfiltered } from '../filtered/filtered-topics.ts';
 import { describeProducersRequest, describeProducersResponse } from '../schema/describe-producers.ts';
 import { failureOf } from '../storage-errors.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
@@ -15,7 +16,7 @@ export const describeProducers: Api = defineApi({
   async handle(request, context) {
     const topics = await byPartition(context, request.topics, {
       partitionsOf: ({ partitionIndexes }) => partitionIndexes,
-      find: ({ name }) => topicFor(context, 'read', { name, topicId: ZERO_UUID }),
+      find: ({ name }) => unfiltered(topicOrOffsetsFor(context, 'read', { name, topicId: ZERO_UUID })),
       async answer(partitionIndex: number, topic) {
         const shard = isFailure(topic) ? topic : shardFor(context, topic, partitionIndex);
         const found = isFailure(shard)

@@ -1,0 +1,47 @@
+/**
+ * `__consumer_offsets` is a read-only view of `__groups`, with the same partitions, leaders and offsets. Nothing is
+ * stored under its name or id, so a request that does not know the view cannot reach the records behind it.
+ */
+import type { StorageAdapter, Topic } from '@robustmq/core';
+import type { TopicRef } from '../api/partition.ts';
+import type { TopicView } from '../filtered/topic-view.ts';
+import { ZERO_UUID } from '../wire/uuid.ts';
+
+export const OFFSETS_TOPIC = '__consumer_offsets';
+export const GROUPS_TOPIC = '__groups';
+
+type Topics = Pick<StorageAdapter, 'topic'>;
+
+const views = new WeakMap<Topic, TopicView>();
+
+/** As in Kafka, there is none until a client has used a group or asked for the topic. */
+export function offsetsTopic(storage: Topics): TopicView | undefined {
+  const source = storage.topic(GROUPS_TOPIC);
+  if (source === undefined) return undefined;
+  let view = views.get(source);
+  if (view === undefined) {
+    const id = siblingId(source.id);
+    view = { ...source, name: OFFSETS_TOPIC, id, uuid: id, source };
+    views.set(source, view);
+  }
+  return view;
+}
+
+/** The view, if that is what the request names. */
+export function findOffsetsTopic(storage: Topics, { name, topicId }: TopicRef): TopicView | undefined {
+  if (topicId === ZERO_UUID) return name === OFFSETS_TOPIC ? offsetsTopic(storage) : undefined;
+  const view = offsetsTopic(storage);
+  return view?.id === topicId ? view : undefined;
+}
+
+/** All topics that Kafka clients see. */
+export function* listedTopics(storage: StorageAdapter): Generator<Topic> {
+  yield* storage.topics();
+  const view = offsetsTopic(storage);
+  if (view !== undefined) yield view;
+}
+
+/** The UUID with its last bit flipped: every node derives the same one without asking another. */
+function siblingId(uuid: string): string {
+  return uuid.slice(0, -1) + (Number.parseInt(uuid.slice(-1), 16) ^ 1).toString(16);
+}

@@ -1,0 +1,268 @@
+import { shardOf } from '@robustmq/broker-common';
+import { decodeRecords, forEachBatch, isControl, systemClock } from '@robustmq/core';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { upkeep } from '../../../../core/src/shard/upkeep.ts';
+import { openNode } from '../../../../core/test/storage/harness.ts';
+import { committedIn } from '../../src/filtered/filtered-topics.ts';
+import { consumerGroups } from '../../src/groups/consumer-groups.ts';
+import { subscription } from '../groups/group-script.ts';
+import { CoreClient } from '../support/core-client.ts';
+import { fetchOne, produceTo } from '../support/requests.ts';
+import { nameOf, Producer } from '../transactions/producer.ts';
+import { lineOf } from './decode.ts';
+
+const OFFSETS = '__consumer_offsets';
+const partitionOf = (group) => shardOf(Buffer.from(group), 16);
+const partition = partitionOf('g');
+/** Another group in the partition of `g`. */
+const OTHER = Array.from({ length: 200 }, (_, i) => `other-${i}`).find((group) => partitionOf(group) === partition);
+
+let storage = null;
+let client = null;
+let clock = null;
+
+beforeEach(async () => {
+  clock = { shift: 0, ...systemClock, wall: () => systemClock.wall() + clock.shift };
+  ({ storage } = await openNode({ clock, tuning: { maintenanceIntervalMs: 3_600_000, deleteGraceMs: 0 } }));
+  await storage.createTopic('t', { overrides: { shards: 2 } });
+  client = new CoreClient({ settings: { groupInitialRebalanceDelayMs: 0 } }, { storage, clock });
+});
+
+afterEach(async () => {
+  await client.coordinators.release();
+  await storage.close();
+});
+
+const connect = (authorize) => new CoreClient({ authorize }, { storage, clock, coordinators: client.coordinators });
+
+const metadata = async (topics, allowAutoTopicCreation = false) =>
+  (await client.call(3, 12, { topics, allowAutoTopicCreation })).topics;
+
+async function commit(groupId, committedOffset, { name = 't', version = 8, ...more } = {}) {
+  const topics = [{ name, partitions: [{ partitionIndex: 0, committedOffset, committedMetadata: '' }] }];
+  const answer = await client.call(8, version, { groupId, topics, ...more });
+  expect(answer.topics[0].partitions[0].errorCode).toBe(0);
+}
+
+async function fetched(offset, { from = client, version = 12, ...options } = {}) {
+  const { responses } = await from.call(1, version, fetchOne(OFFSETS, offset, { partition, ...options }));
+  const { records: bytes, errorCode, highWatermark } = responses[0].partitions[0];
+  const records = [];
+  let next = offset;
+  forEachBatch(bytes, (header, at) => {
+    next = header.baseOffset + header.lastOffsetDelta + 1;
+    if (!isControl(header)) records.push(...decodeRecords(bytes, {}, at));
+  });
+  return { error: nameOf(errorCode), records, lines: records.map(lineOf), next, highWatermark };
+}
+
+/** Reads as a consumer does, which must get to the end whatever is left out. */
+async function lines(options = {}) {
+  const all = [];
+  for (let offset = 0; ; ) {
+    const { error, lines, next, highWatermark } = await fetched(offset, options);
+    expect(error).toBe('NONE');
+    all.push(...lines);
+    if (next === highWatermark) return all;
+    expect(next).toBeGreaterThan(offset);
+    offset = next;
+  }
+}
+
+function join(instance, memberId = '', from = client) {
+  const protocols = [{ name: 'range', metadata: subscription('t') }];
+  const timeouts = { sessionTimeoutMs: 60_000, rebalanceTimeoutMs: 60_000 };
+  const member = { groupId: 'g', memberId, groupInstanceId: instance };
+  return from.call(11, 5, { ...member, ...timeouts, protocolType: 'consumer', protocols });
+}
+
+/** The static members `a`, which leads, and `b`, in generation 2. */
+async function twoMembers() {
+  const { memberId } = await join('a');
+  const second = join('b', '', connect());
+  const heartbeat = async () => (await client.call(12, 0, { groupId: 'g', generationId: 1, memberId })).errorCode;
+  await expect.poll(async () => nameOf(await heartbeat())).toBe('REBALANCE_IN_PROGRESS');
+  const { generationId, members } = await join('a', memberId);
+  await second;
+  const assignments = members.map((one) => ({ ...one, assignment: Buffer.from(one.groupInstanceId.toUpperCase()) }));
+  await client.call(14, 3, { groupId: 'g', generationId, memberId, groupInstanceId: 'a', assignments });
+}
+
+async function tidy() {
+  const topics = { nameOf: (id) => committedIn(storage, id)?.name };
+  // a deleted topic's offsets go in the second round
+  for (let round = 0; round < 2; round++)
+    await client.services.groups.request('g', (to) => ({ type: 'tidy', topics, to }));
+}
+
+it('appears on request, as an internal compacted topic with an id of its own', async () => {
+  const named = [{ name: OFFSETS, topicId: '' }];
+  expect(nameOf((await metadata(named))[0].errorCode)).toBe('UNKNOWN_TOPIC_OR_PARTITION');
+  const [topic] = await metadata(named, true);
+  expect(topic).toMatchObject({ errorCode: 0, name: OFFSETS, isInternal: true, partitions: { length: 16 } });
+  const all = await metadata(null);
+  expect(all).toContainEqual(topic);
+  expect(new Set(all.map(({ topicId }) => topicId)).size).toBe(all.length);
+  expect(await metadata([{ name: null, topicId: topic.topicId }])).toEqual([topic]);
+  expect(storage.topic(OFFSETS)).toBeUndefined();
+
+  await commit('g', 5);
+  expect(await lines({ version: 17, topicId: topic.topicId })).toEqual(['g t-0 at 5']);
+  const latest = await client.call(2, 1, {
+    replicaId: -1,
+    topics: [{ name: OFFSETS, partitions: [{ partitionIndex: partition, timestamp: -1 }] }],
+  });
+  expect(latest.topics[0].partitions[0]).toMatchObject({ errorCode: 0, offset: 1 });
+  const resources = [{ resourceType: 2, resourceName: OFFSETS, configurationKeys: ['cleanup.policy'] }];
+  expect((await client.call(32, 1, { resources })).results).toMatchObject([{ configs: [{ value: 'compact' }] }]);
+  const producers = await client.call(61, 0, { topics: [{ name: OFFSETS, partitionIndexes: [partition] }] });
+  expect(producers.topics[0].partitions).toMatchObject([{ errorCode: 0, activeProducers: [] }]);
+});
+
+it('refuses every change', async () => {
+  await commit('g', 5);
+  const configs = [{ name: 'retention.ms', configOperation: 0, value: '1' }];
+  const resources = [{ resourceType: 2, resourceName: OFFSETS, configs }];
+  const topics = (more) => ({ topics: [{ name: OFFSETS, ...more }], timeoutMs: 1000, validateOnly: false });
+  const errorOf = async (...request) =>
+    nameOf(Number(/"errorCode":(\d+)/.exec(JSON.stringify(await client.call(...request)))[1]));
+  for (const request of [
+    [0, 9, produceTo(OFFSETS)],
+    [20, 1, { topicNames: [OFFSETS], timeoutMs: 1000 }],
+    [21, 1, topics({ partitions: [{ partitionIndex: partition, offset: 1 }] })],
+    [33, 1, { resources, validateOnly: false }],
+    [44, 1, { resources, validateOnly: false }],
+    [37, 1, topics({ count: 17, assignments: null })],
+  ])
+    expect(await errorOf(...request), `API ${request[0]}`).toBe('INVALID_TOPIC_EXCEPTION');
+  const create = topics({ numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] });
+  expect(await errorOf(19, 2, create)).toBe('TOPIC_ALREADY_EXISTS');
+  expect(await lines()).toEqual(['g t-0 at 5']);
+});
+
+it('has commits under the name that was read, and their tombstones', async () => {
+  await commit('g', 1);
+  await commit('g', 2, { name: 't?region=eu' });
+  await commit('g', 3, { version: 2, retentionTimeMs: 60_000 });
+  await client.call(47, 0, { groupId: 'g', topics: [{ name: 't', partitions: [{ partitionIndex: 0 }] }] });
+  await client.call(42, 0, { groupsNames: ['g'] });
+  expect(await lines({ partitionMaxBytes: 1 })).toEqual([
+    'g t-0 at 1',
+    'g t?region=eu-0 at 2',
+    'g t-0 at 3, expires',
+    'g t-0 deleted',
+    'g t?region=eu-0 deleted',
+  ]);
+});
+
+it('a group can commit its position in it', async () => {
+  await commit('g', 1);
+  await commit('g', 0, { name: OFFSETS });
+  await tidy();
+  expect((await client.call(9, 7, { groupId: 'g', topics: null })).topics).toMatchObject([{}, { name: OFFSETS }]);
+  const { positions } = await consumerGroups(client.services.groups, storage).describe('g');
+  expect(positions).toContainEqual({
+    topic: OFFSETS,
+    shard: 0,
+    offset: 0,
+    end: expect.any(Number),
+    lag: expect.any(Number),
+  });
+});
+
+it('a deleted topic leaves a tombstone, unless the group has committed in a new topic of that name', async () => {
+  await commit('g', 1);
+  await commit(OTHER, 2);
+  await storage.deleteTopic('t');
+  await storage.createTopic('t');
+  clock.shift += 1000;
+  await commit(OTHER, 3);
+  await tidy();
+  expect(await lines()).toEqual([`${OTHER} t-0 at 3`, 'g t-0 deleted']);
+});
+
+it.each([0, 1])('a transactional commit appears when it counts, at isolation level %i', async (isolationLevel) => {
+  const producer = new Producer((...request) => client.call(...request));
+  await producer.init();
+  for (const [offset, isCommitted] of [
+    [1, false],
+    [2, true],
+  ]) {
+    expect([await producer.addGroup(), await producer.commitOffset(offset)]).toEqual(['NONE', 'NONE']);
+    expect(await lines({ isolationLevel })).toEqual([]);
+    await producer.end(isCommitted);
+    await expect.poll(() => producer.offset()).toBe(isCommitted ? 2 : -1);
+  }
+  expect(await lines({ isolationLevel })).toEqual(['g t-0 at 2']);
+});
+
+it('a group record lists all members, also from the middle of a batch and when a static member returns', async () => {
+  await twoMembers();
+  const { records } = await fetched(0);
+  expect((await fetched(records[0].offset)).lines).toEqual(['g generation 2 [a:A b:B]']);
+  const returned = [await join('b'), await join('a')];
+  expect(await lines()).toEqual(Array(3).fill('g generation 2 [a:A b:B]'));
+  const newest = Buffer.from((await fetched(0)).records.at(-1).value);
+  for (const { memberId } of returned) expect(newest.includes(memberId)).toBe(true);
+});
+
+it('compaction keeps the newest commit and the whole group', async () => {
+  await storage.internalTopic('__groups');
+  const topic = await storage.alterTopic('__groups', { segment: { bytes: 4096 } });
+  await twoMembers();
+  await join('a');
+  await join('b');
+  for (let offset = 1; offset <= 200; offset++) await commit(OTHER, offset);
+  await vi.waitFor(async () => {
+    await upkeep(storage.shard(topic, partition).log);
+    expect((await lines()).length).toBeLessThan(100);
+  });
+  const left = await lines();
+  expect(left.filter((line) => line.startsWith('g '))).toEqual(['g generation 2 [a:A b:B]']);
+  expect(left.at(-1)).toBe(`${OTHER} t-0 at 200`);
+});
+
+it('a record that does not fit the format is left out, and blocks nothing', async () => {
+  await client.coordinators.release();
+  client = new CoreClient({ settings: { offsetMetadataMaxBytes: 40_000 } }, { storage, clock });
+  const offsets = [
+    { topicId: storage.topic('t').id, partition: 1, offset: 1, leaderEpoch: -1, metadata: 'm'.repeat(32_768) },
+  ];
+  const committer = { group: 'g', generation: -1, memberId: '', instanceId: null, retentionMs: -1 };
+  expect(await client.services.groups.request('g', (to) => ({ type: 'commit', ...committer, offsets, to }))).toEqual([
+    'NONE',
+  ]);
+  await commit('g', 2);
+  expect(await lines()).toEqual(['g t-0 at 2']);
+});
+
+it('a user gets only the groups and topics that they may describe', async () => {
+  await storage.createTopic('secret');
+  await commit('g', 1);
+  await commit('g', 2, { name: 'secret' });
+  await commit(OTHER, 3);
+  const without = (...names) => connect((_user, _operation, { name }) => !names.includes(name));
+  expect(await lines({ from: without('__groups', 'secret', OTHER) })).toEqual(['g t-0 at 1']);
+  expect(await fetched(0, { from: without(OFFSETS) })).toMatchObject({
+    error: 'TOPIC_AUTHORIZATION_FAILED',
+    lines: [],
+  });
+});
+
+it('what an old client may not see is skipped for it alone', async () => {
+  await commit(OTHER, 1);
+  await commit('g', 2);
+  const options = { version: 4, partitionMaxBytes: 1 };
+  const from = connect((_user, _operation, { name }) => name !== OTHER);
+  expect((await fetched(0, { ...options, from })).lines).toEqual([]);
+  expect((await fetched(0, options)).lines).toEqual([`${OTHER} t-0 at 1`]);
+  expect((await fetched(0, { ...options, from })).lines).toEqual(['g t-0 at 2']);
+});
+
+it('a permission that is revoked while a Fetch waits also covers what it has read already', async () => {
+  await commit('g', 1);
+  let questions = 0;
+  const from = connect((_user, _operation, { name }) => name !== 'g' || questions++ === 0);
+  expect(await fetched(0, { from, minBytes: 100_000, maxWaitMs: 10 })).toMatchObject({ error: 'NONE', lines: [] });
+  expect(questions).toBe(2);
+});
