@@ -2,7 +2,6 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, inject, onTestFinished, test } from 'vitest';
-import { eventually } from '../support/wait.ts';
 import { startJava } from './clients.ts';
 import type { Program } from './program.ts';
 
@@ -101,20 +100,19 @@ describe('the tools of Apache Kafka', () => {
     const words = ['--topic', 'tool-watched', '--from-beginning', '--max-messages', '2', '--group', group];
     await kafkaTool('kafka-console-consumer', [...at, ...words, '--consumer-property', 'client.id=watched']);
     await kafkaTool('kafka-consumer-groups', [...at, '--delete', '--group', group]);
-    const decoded = async (formatter: string) => {
+    const decoded = async (formatter: string, idleMs: number) => {
       const printed = await kafkaTool('kafka-console-consumer', [
-        ...[...at, '--topic', '__consumer_offsets', '--from-beginning', '--timeout-ms', '2000'],
+        ...[...at, '--topic', '__consumer_offsets', '--from-beginning', '--timeout-ms', `${idleMs}`],
         ...['--formatter', `org.apache.kafka.tools.consumer.${formatter}`],
       ]);
       const records = printed.match(/\{"key":.*?(\}\}\}|"value":null\})/g) ?? [];
       return records.map((json) => JSON.parse(json)).filter(({ key }) => key.data.group === group);
     };
     // it stops when nothing has come for a while, which on a busy machine may be before the first record
-    const untilDeleted = (formatter: string) =>
-      eventually(
-        () => decoded(formatter),
-        (records) => records.at(-1)?.value === null,
-      );
+    const untilDeleted = async (formatter: string, idleMs = 1500) => {
+      const records = await decoded(formatter, idleMs);
+      return records.at(-1)?.value === null || idleMs > 20_000 ? records : untilDeleted(formatter, 2 * idleMs);
+    };
     const key = { data: { group, topic: 'tool-watched', partition: 0 } };
     expect((await untilDeleted('OffsetsMessageFormatter')).slice(-2)).toMatchObject([
       { key, value: { data: { offset: 2, metadata: '', commitTimestamp: expect.closeTo(Date.now(), -6) } } },

@@ -50,7 +50,7 @@ export function groupValue(
       writer.string(id, false);
       writer.string(member.instanceId, false);
       writer.string(member.clientId, false);
-      writer.string(member.clientHost, false);
+      writer.string(`/${member.clientHost}`, false); // as Java prints an address
       writer.int32(member.rebalanceTimeoutMs);
       writer.int32(member.sessionTimeoutMs);
       writer.bytes(Buffer.from(member.metadata, 'base64'), false);
