@@ -1,0 +1,146 @@
+/** Plays one step at a time, then reads back all state, then deletes what the scenario created. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Broker, Interrupt, Transcript } from '../protocol.ts';
+import { Client } from './client.ts';
+import { GROUPS, type Step, TOPICS, TRANSACTIONAL_IDS } from './generator.ts';
+import { commit, deleteGroup, deleteOffset, fetchOffsets, listGroups } from './groups.ts';
+import { deleteRecords, fetch, findOffset, listOffsets } from './logs.ts';
+import { Members } from './members.ts';
+import { Producers } from './producers.ts';
+import { Topics } from './topics.ts';
+
+/** Gives background work a chance to run. No outcome depends on it. */
+const IDLE_MS = 50;
+
+export async function play(steps: readonly (Step | Interrupt)[], broker: Broker): Promise<Transcript> {
+  const client = new Client(broker);
+  const player = new Player(client);
+  const transcript: Record<string, string[]> = {};
+  try {
+    for (const [at, step] of steps.entries()) transcript[`${at} ${JSON.stringify(step)}`] = [await player.take(step)];
+    for await (const step of player.audit()) transcript[`finally ${JSON.stringify(step)}`] = [await player.take(step)];
+    await player.cleanUp();
+    return transcript;
+  } finally {
+    client.disconnect();
+  }
+}
+
+class Player {
+  readonly #client: Client;
+  readonly #topics: Topics;
+  readonly #producers: Producers;
+  readonly #groups: Readonly<Record<string, Members>>;
+
+  constructor(client: Client) {
+    this.#client = client;
+    this.#topics = new Topics(client);
+    this.#producers = new Producers(client);
+    this.#groups = Object.fromEntries(GROUPS.map((group) => [group, new Members(client, group)]));
+  }
+
+  async take(step: Step | Interrupt): Promise<string> {
+    const [client, topics, producers, groups] = [this.#client, this.#topics, this.#producers, this.#groups];
+    switch (step.do) {
+      case 'createTopic':
+        return topics.create(step);
+      case 'deleteTopic':
+        return topics.delete(step.topic);
+      case 'addPartitions':
+        return topics.addPartitions(step);
+      case 'alterConfig':
+        return topics.alterConfig(step);
+      case 'describeTopic':
+        return topics.describe(step.topic);
+      case 'produce':
+      case 'produceInTransaction':
+        return producers.produce(step);
+      case 'resend':
+        return producers.resend(step);
+      case 'initProducer':
+        return producers.init(step.producer, step.keepsId);
+      case 'commitInTransaction':
+        return producers.commitOffset(step, groups[step.group].identity(step.member, step.isStale));
+      case 'endTransaction':
+        return producers.end(step);
+      case 'describeTransaction':
+        return producers.describeTransaction(step.id);
+      case 'describeProducers':
+        return producers.describe(step);
+      case 'fetch':
+        return fetch(client, step);
+      case 'listOffsets':
+        return listOffsets(client, step);
+      case 'deleteRecords':
+        return deleteRecords(client, step);
+      case 'join':
+        return groups[step.group].join(step);
+      case 'heartbeat':
+        return groups[step.group].heartbeat(step);
+      case 'leave':
+        return groups[step.group].leave(step.member, step.isByAdmin);
+      case 'commit':
+        return commit(client, step, groups[step.group].identity(step.member, step.isStale));
+      case 'fetchOffsets':
+        return fetchOffsets(client, step);
+      case 'deleteOffset':
+        return deleteOffset(client, step);
+      case 'describeGroup':
+        return groups[step.group].describe();
+      case 'listGroups':
+        return listGroups(client);
+      case 'deleteGroup':
+        return deleteGroup(client, step.group);
+      case 'reconnect':
+        client.disconnect();
+        return '';
+      case 'idle':
+        return sleep(IDLE_MS, '');
+      case 'interrupt':
+        return this.#interrupt();
+    }
+  }
+
+  /** Steps that read everything back, before and after the open transactions commit. */
+  async *audit(): AsyncGenerator<Step> {
+    yield { do: 'listGroups' };
+    for (const id of TRANSACTIONAL_IDS) yield { do: 'describeTransaction', id };
+    for (const group of GROUPS) yield { do: 'fetchOffsets', group, isAll: false, requireStable: true };
+    yield* this.#auditLogs(0);
+    for (const producer of this.#producers.names())
+      yield { do: 'endTransaction', producer, isCommit: true, isRepeated: false };
+    yield* this.#auditLogs(1);
+    for (const topic of TOPICS) yield { do: 'describeTopic', topic };
+    for (const group of GROUPS) {
+      yield { do: 'describeGroup', group };
+      yield { do: 'fetchOffsets', group, isAll: true, requireStable: true };
+    }
+  }
+
+  async cleanUp(): Promise<void> {
+    for (const [group, members] of Object.entries(this.#groups)) {
+      for (const name of members.names()) await members.leave(name, false);
+      await deleteGroup(this.#client, group);
+    }
+    await this.#topics.discard(TOPICS);
+  }
+
+  async *#auditLogs(isolation: number): AsyncGenerator<Step> {
+    for (const topic of TOPICS)
+      for (let partition = (await this.#topics.partitionCount(topic)) - 1; partition >= 0; partition--) {
+        const { offset } = await findOffset(this.#client, { topic, partition }, -2, isolation);
+        yield { do: 'fetch', topic, partition, offset, isolation, maxBytes: 100_000 };
+        if (isolation === 0) yield { do: 'describeProducers', topic, partition };
+      }
+  }
+
+  async #interrupt(): Promise<string> {
+    const groups = Object.values(this.#groups);
+    // like Kafka, a new coordinator knows only the last completed rebalance
+    for (const members of groups) await members.settle();
+    await this.#client.broker.interrupt();
+    this.#client.disconnect();
+    // this also waits for the coordinators: while one loads, it accepts every heartbeat, as Kafka's does
+    return (await Promise.all(groups.map((members) => members.describe()))).join('; ');
+  }
+}
