@@ -25,6 +25,7 @@ import * as metadata from '../../../brokers/kafka/src/schema/metadata.ts';
 import * as offsetCommit from '../../../brokers/kafka/src/schema/offset-commit.ts';
 import * as offsetDelete from '../../../brokers/kafka/src/schema/offset-delete.ts';
 import * as offsetFetch from '../../../brokers/kafka/src/schema/offset-fetch.ts';
+import * as offsetForLeaderEpoch from '../../../brokers/kafka/src/schema/offset-for-leader-epoch.ts';
 import * as produce from '../../../brokers/kafka/src/schema/produce.ts';
 import * as syncGroup from '../../../brokers/kafka/src/schema/sync-group.ts';
 import type { MessageTable } from '../../../brokers/kafka/src/schema/table.ts';
@@ -59,6 +60,12 @@ export const CreateTopics = api(19, 7, createTopics.createTopicsRequest, createT
 export const DeleteTopics = api(20, 5, deleteTopics.deleteTopicsRequest, deleteTopics.deleteTopicsResponse);
 export const DeleteRecords = api(21, 2, deleteRecords.deleteRecordsRequest, deleteRecords.deleteRecordsResponse);
 export const InitProducerId = api(22, 4, initProducerId.initProducerIdRequest, initProducerId.initProducerIdResponse);
+export const OffsetForLeaderEpoch = api(
+  23,
+  4,
+  offsetForLeaderEpoch.offsetForLeaderEpochRequest,
+  offsetForLeaderEpoch.offsetForLeaderEpochResponse,
+);
 export const AddPartitionsToTxn = api(
   24,
   3,

@@ -31,7 +31,9 @@ export class Client {
   readonly broker: Broker;
   /** Idle connections by port. A request has a connection to itself, because JoinGroup and SyncGroup block theirs. */
   readonly #idle = new Map<number, RawClient[]>();
+  readonly #busy = new Set<RawClient>();
   readonly #ports = new Map<string, number>();
+  #isClosed = false;
 
   constructor(broker: Broker) {
     this.broker = broker;
@@ -61,9 +63,10 @@ export class Client {
       if (route !== 'any' && errorCodes(response).every((code) => code === 0)) this.#ports.set(key, port);
       return response;
     };
-    const isResponse = (outcome: unknown): boolean => typeof outcome !== 'string';
+    const isResponse = (outcome: unknown): boolean => typeof outcome !== 'string' || this.#isClosed;
     const outcome = await eventually(() => attempt().catch(String), isResponse, TIMEOUT_MS, `API ${api.key} at ${key}`);
-    return outcome as Decoded<R>; // a string is a reason to retry
+    if (typeof outcome === 'string') throw new Error(`the client was closed: ${outcome}`);
+    return outcome;
   }
 
   /** Calls each node that the cluster lists. Starts again if one fails, since it may be about to leave the list. */
@@ -82,15 +85,30 @@ export class Client {
     request: Encodable<Q>,
   ): Promise<Decoded<R>> {
     const link = this.#idle.get(port)?.pop() ?? (await RawClient.connect(port));
+    if (this.#isClosed) link.close();
+    this.#busy.add(link);
     link.send(api.key, api.version, request);
-    const frame = await link.frame();
+    const frame = await link.frame().finally(() => this.#busy.delete(link));
     this.#idle.set(port, [...(this.#idle.get(port) ?? []), link]);
     return decodeAnswer(frame, api.key, api.version) as Decoded<R>; // decoded with the table of this key
+  }
+
+  /** 0 for a topic that does not exist. */
+  async partitionCount(topic: string): Promise<number> {
+    const { topics } = await this.call('any', Metadata, metadataOf([this.full(topic)]));
+    return topics[0].partitions.length;
   }
 
   disconnect(): void {
     for (const link of [...this.#idle.values()].flat()) link.close();
     this.#idle.clear();
+  }
+
+  /** Also ends the requests that are waiting. */
+  close(): void {
+    this.#isClosed = true;
+    this.disconnect();
+    for (const link of this.#busy) link.close();
   }
 
   async #locate(route: Route): Promise<number> {

@@ -100,6 +100,8 @@ function kindsOfSteps(random: SeededRandom) {
       isCommit: chance(0.6),
       isRepeated: chance(0.2),
     })),
+    expireTransaction: step('expireTransaction', () => ({ producer: pick(TRANSACTIONAL), recovers: chance(0.5) })),
+    poll: step('poll', () => ({ ...partition(), isolation: below(2) })),
     describeTransaction: step('describeTransaction', () => ({ id: pick(TRANSACTIONAL_IDS) })),
     describeProducers: step('describeProducers', partition),
     fetch: step('fetch', () => ({

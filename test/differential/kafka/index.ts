@@ -9,6 +9,8 @@ const settings = {
   'log.index.size.max.bytes': 4096,
   'log.segment.delete.delay.ms': 1000,
   'log.cleaner.enable': false,
+  'offsets.retention.check.interval.ms': 86_400_000,
+  'transaction.abort.timed.out.transaction.cleanup.interval.ms': 500,
   'log.retention.check.interval.ms': 86_400_000,
 };
 

@@ -2,47 +2,73 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Broker, Interrupt, Transcript } from '../protocol.ts';
 import { Client } from './client.ts';
+import { Consumer } from './consumer.ts';
 import { GROUPS, type Step, TOPICS, TRANSACTIONAL_IDS } from './generator.ts';
-import { commit, deleteGroup, deleteOffset, fetchOffsets, listGroups } from './groups.ts';
-import { deleteRecords, fetch, findOffset, listOffsets } from './logs.ts';
+import { deleteGroup, listGroups } from './groups.ts';
+import { deleteRecords, findOffset, listOffsets } from './logs.ts';
 import { Members } from './members.ts';
+import { Offsets } from './offsets.ts';
 import { Producers } from './producers.ts';
 import { Topics } from './topics.ts';
 
 /** Gives background work a chance to run. No outcome depends on it. */
 const IDLE_MS = 50;
+/** Steps after which a waiting fetch may be due. */
+const WAKING = new Set(['produce', 'produceInTransaction', 'endTransaction', 'deleteTopic']);
 
 export async function play(steps: readonly (Step | Interrupt)[], broker: Broker): Promise<Transcript> {
   const client = new Client(broker);
-  const player = new Player(client);
+  const player = new Player(
+    client,
+    steps.every((step) => step.do !== 'interrupt'),
+  );
   const transcript: Record<string, string[]> = {};
   try {
-    for (const [at, step] of steps.entries()) transcript[`${at} ${JSON.stringify(step)}`] = [await player.take(step)];
-    for await (const step of player.audit()) transcript[`finally ${JSON.stringify(step)}`] = [await player.take(step)];
+    for (const [at, step] of steps.entries()) transcript[`${at} ${JSON.stringify(step)}`] = await player.take(step);
+    for await (const step of player.audit()) transcript[`finally ${JSON.stringify(step)}`] = await player.take(step);
     await player.cleanUp();
     return transcript;
   } finally {
-    client.disconnect();
+    player.close();
   }
 }
 
 class Player {
   readonly #client: Client;
+  readonly #isComparedWithKafka: boolean;
   readonly #topics: Topics;
+  readonly #offsets: Offsets;
+  readonly #consumer: Consumer;
   readonly #producers: Producers;
   readonly #groups: Readonly<Record<string, Members>>;
 
-  constructor(client: Client) {
+  constructor(client: Client, isComparedWithKafka: boolean) {
+    this.#isComparedWithKafka = isComparedWithKafka;
+    this.#offsets = new Offsets(client);
+    this.#consumer = new Consumer(client);
     this.#client = client;
     this.#topics = new Topics(client);
     this.#producers = new Producers(client);
     this.#groups = Object.fromEntries(GROUPS.map((group) => [group, new Members(client, group)]));
   }
 
-  async take(step: Step | Interrupt): Promise<string> {
+  async take(step: Step | Interrupt): Promise<string[]> {
+    const outcome = await this.#take(step);
+    return WAKING.has(step.do) ? [outcome, ...(await this.#consumer.awaitPoll())] : [outcome];
+  }
+
+  close(): void {
+    this.#consumer.stopPolling();
+    this.#client.close();
+  }
+
+  async #take(step: Step | Interrupt): Promise<string> {
     const [client, topics, producers, groups] = [this.#client, this.#topics, this.#producers, this.#groups];
     switch (step.do) {
       case 'createTopic':
+        // an intended difference: Kafka lets a transaction continue in a new topic of the same name
+        if (this.#isComparedWithKafka && (await client.partitionCount(step.topic)) === 0)
+          await producers.commitAllOn(step.topic);
         return topics.create(step);
       case 'deleteTopic':
         return topics.delete(step.topic);
@@ -60,18 +86,24 @@ class Player {
       case 'initProducer':
         return producers.init(step.producer, step.keepsId);
       case 'commitInTransaction':
+        this.#offsets.noteWriter(step, step.producer[0]);
         return producers.commitOffset(step, groups[step.group].identity(step.member, step.isStale));
       case 'endTransaction':
         return producers.end(step);
+      case 'expireTransaction':
+        return producers.expire(step);
+      case 'poll':
+        return this.#consumer.poll(step);
       case 'describeTransaction':
         return producers.describeTransaction(step.id);
       case 'describeProducers':
         return producers.describe(step);
       case 'fetch':
-        return fetch(client, step);
+        return this.#consumer.fetch(step);
       case 'listOffsets':
         return listOffsets(client, step);
       case 'deleteRecords':
+        this.#consumer.stopPolling();
         return deleteRecords(client, step);
       case 'join':
         return groups[step.group].join(step);
@@ -80,11 +112,13 @@ class Player {
       case 'leave':
         return groups[step.group].leave(step.member, step.isByAdmin);
       case 'commit':
-        return commit(client, step, groups[step.group].identity(step.member, step.isStale));
+        return this.#offsets.commit(step, groups[step.group].identity(step.member, step.isStale));
       case 'fetchOffsets':
-        return fetchOffsets(client, step);
+        return this.#offsets.fetch(step);
       case 'deleteOffset':
-        return deleteOffset(client, step);
+        // an intended difference: until the rebalance ends, Kafka counts the subscription of a member that has left
+        await groups[step.group].settle();
+        return this.#offsets.delete(step);
       case 'describeGroup':
         return groups[step.group].describe();
       case 'listGroups':
@@ -127,7 +161,7 @@ class Player {
 
   async *#auditLogs(isolation: number): AsyncGenerator<Step> {
     for (const topic of TOPICS)
-      for (let partition = (await this.#topics.partitionCount(topic)) - 1; partition >= 0; partition--) {
+      for (let partition = (await this.#client.partitionCount(topic)) - 1; partition >= 0; partition--) {
         const { offset } = await findOffset(this.#client, { topic, partition }, -2, isolation);
         yield { do: 'fetch', topic, partition, offset, isolation, maxBytes: 100_000 };
         if (isolation === 0) yield { do: 'describeProducers', topic, partition };

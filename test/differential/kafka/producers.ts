@@ -13,9 +13,9 @@ import {
 } from './apis.ts';
 import { type Client, errorIn, NO_ID, TIMEOUT_MS } from './client.ts';
 import type { Partition, StepOf } from './generator.ts';
-import { offsetsOf } from './groups.ts';
 import { BASE_TIME, timeOf } from './logs.ts';
 import type { Identity } from './members.ts';
+import { offsetsOf } from './offsets.ts';
 
 type ProduceStep = StepOf<'produce' | 'produceInTransaction'>;
 
@@ -35,23 +35,25 @@ const FATAL = /PRODUCER_FENCED|INVALID_PRODUCER_EPOCH|INVALID_TXN_STATE/;
 export class Producers {
   readonly #client: Client;
   readonly #producers = new Map<string, Producer>();
-  /** Producer ids in the order of their allocation. The transcript shows the index. */
-  readonly #ids: number[] = [];
+  /** The epochs of each producer id. Only their order has a meaning, so the transcript shows ranks. */
+  readonly #epochs = new Map<number, number[]>();
   #records = 0;
 
   constructor(client: Client) {
     this.#client = client;
   }
 
-  async init(name: string, keepsId: boolean): Promise<string> {
-    const known = keepsId ? this.#producers.get(name) : undefined;
+  async init(name: string, keepsId: boolean, transactionTimeoutMs = 600_000): Promise<string> {
+    const current = this.#producers.get(name);
+    // an intended difference: Kafka can let a fenced producer take its transactional id back
+    const known = keepsId && current !== undefined && !this.#isFenced(current) ? current : undefined;
     const transaction = transactionOf(name);
     // an idempotent producer raises its epoch without asking
     if (known !== undefined && transaction === undefined)
       return this.#begin(name, known.producerId, known.producerEpoch + 1);
     const response = await this.#client.call(transaction === undefined ? 'any' : { transaction }, InitProducerId, {
       transactionalId: this.#transactionalId(name),
-      transactionTimeoutMs: 600_000,
+      transactionTimeoutMs,
       producerId: known?.producerId,
       producerEpoch: known?.producerEpoch,
     });
@@ -75,7 +77,8 @@ export class Producers {
       producer.added.add(key);
     }
     const sequence = producer.sequences.get(key) ?? 0;
-    const batch = this.#batch(step, { id: producer.producerId, epoch: producer.producerEpoch, sequence });
+    const shape = this.#isFenced(producer) ? 'plain' : step.shape;
+    const batch = this.#batch({ ...step, shape }, { id: producer.producerId, epoch: producer.producerEpoch, sequence });
     const outcome = await this.#send(name, step, batch);
     if (outcome.startsWith('NONE')) {
       producer.sequences.set(key, sequence + step.times.length);
@@ -90,12 +93,15 @@ export class Producers {
     if (sent.length === 0) return 'skipped';
     const again = sent[back % sent.length];
     this.#client.disconnect();
-    return await this.#send(name, again, again.batch);
+    // Kafka reports a time of append for every duplicate, also on a topic that uses the producer's times
+    return (await this.#send(name, again, again.batch)).replace(/@\w+/, '');
   }
 
   async commitOffset(step: StepOf<'commitInTransaction'>, identity: Identity): Promise<string> {
     const { producer: name, group } = step;
-    const { producerId, producerEpoch, added } = await this.#producer(name);
+    const producer = await this.#producer(name);
+    if (this.#isFenced(producer) && step.partition >= (await this.#client.partitionCount(step.topic))) return 'skipped';
+    const { producerId, producerEpoch, added } = producer;
     const request = { transactionalId: this.#client.full(name[0]), producerId, producerEpoch, ...identity };
     if (!added.has(group)) {
       const response = await this.#client.call({ transaction: name[0] }, AddOffsetsToTxn, request);
@@ -104,6 +110,28 @@ export class Producers {
     }
     const topics = offsetsOf(this.#client, step);
     return this.#outcome(name, await this.#client.call({ group }, TxnOffsetCommit, { ...request, topics }));
+  }
+
+  /** Lets a transaction time out. Its producer then tries to commit it, or asks for a new epoch. */
+  async expire({ producer: name, recovers }: StepOf<'expireTransaction'>): Promise<string> {
+    await this.init(name, false, 1);
+    const { producerId, producerEpoch, added } = await this.#producer(name);
+    const request = {
+      transactionalId: this.#client.full(name[0]),
+      producerId,
+      producerEpoch,
+      groupId: this.#client.full('g'),
+    };
+    await this.#client.call({ transaction: name[0] }, AddOffsetsToTxn, request);
+    added.add('g');
+    await eventually(
+      () => this.describeTransaction(name[0]),
+      (state) => state.startsWith('CompleteAbort'),
+      TIMEOUT_MS,
+    );
+    return recovers
+      ? await this.init(name, true)
+      : await this.end({ producer: name, isCommit: true, isRepeated: false });
   }
 
   /** Returns once the markers are written. */
@@ -125,7 +153,9 @@ export class Producers {
     const response = await this.#client.call({ transaction }, DescribeTransactions, { transactionalIds });
     if (errorIn(response) !== 'NONE') return errorIn(response);
     const { transactionState, producerId, producerEpoch, topics } = response.transactionStates[0];
-    const own = topics.filter(({ topic }) => topic !== this.#client.short(topic));
+    // Kafka also lists `__consumer_offsets`, and topics that have been deleted
+    const counts = await Promise.all(topics.map(({ topic }) => this.#client.partitionCount(this.#client.short(topic))));
+    const own = topics.filter((_, at) => counts[at] > 0);
     const partitions = own.flatMap(({ topic, partitions }) =>
       partitions.map((index) => `${this.#client.short(topic)}/${index}`),
     );
@@ -142,6 +172,13 @@ export class Producers {
     return `${errorIn(response)} ${producers.toSorted()}`;
   }
 
+  /** Commits the open transactions that include a topic. */
+  async commitAllOn(topic: string): Promise<void> {
+    for (const [producer, { added }] of this.#producers)
+      if ([...added].some((key) => key.startsWith(`${topic}/`)))
+        await this.end({ producer, isCommit: true, isRepeated: false });
+  }
+
   names(): string[] {
     return [...this.#producers.keys()];
   }
@@ -154,7 +191,7 @@ export class Producers {
   }
 
   #begin(name: string, producerId: number, producerEpoch: number): string {
-    if (!this.#ids.includes(producerId)) this.#ids.push(producerId);
+    this.#epochs.set(producerId, [...(this.#epochs.get(producerId) ?? []), producerEpoch]);
     this.#producers.set(name, { producerId, producerEpoch, sequences: new Map(), added: new Set(), sent: [] });
     return this.#label(producerId, producerEpoch);
   }
@@ -200,7 +237,13 @@ export class Producers {
   }
 
   #label(producerId: number, epoch: number): string {
-    return `producer ${this.#ids.indexOf(producerId)} epoch ${epoch}`;
+    const earlier = this.#epochs.get(producerId)?.filter((each) => each < epoch);
+    return `producer ${[...this.#epochs.keys()].indexOf(producerId)} epoch ${earlier?.length}`;
+  }
+
+  /** Which of two errors a request gets is left open, so a fenced producer sends nothing that is wrong otherwise. */
+  #isFenced({ producerId, producerEpoch }: Producer): boolean {
+    return this.#epochs.get(producerId)?.at(-1) !== producerEpoch;
   }
 }
 

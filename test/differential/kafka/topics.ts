@@ -49,11 +49,6 @@ export class Topics {
     return await this.#settle(topic, await this.#alter(RESOURCE.topic, topic, name, isReset ? null : value));
   }
 
-  async partitionCount(topic: string): Promise<number> {
-    const { topics } = await this.#client.call('any', Metadata, metadataOf([this.#client.full(topic)]));
-    return topics[0].partitions.length;
-  }
-
   async describe(topic: string): Promise<string> {
     const response = await this.#client.call(
       'any',
@@ -62,7 +57,7 @@ export class Topics {
     );
     const own = response.results[0].configs.filter(({ configSource }) => configSource === SET_ON_TOPIC);
     const configs = own.map(({ name, value }) => `${name}=${value}`).toSorted();
-    return `${errorIn(response)}, ${await this.partitionCount(topic)} partitions, ${configs}`;
+    return `${errorIn(response)}, ${await this.#client.partitionCount(topic)} partitions, ${configs}`;
   }
 
   async #settle(topic: string, response: unknown): Promise<string> {

@@ -37,9 +37,7 @@ export const deleteRecords: Api = defineApi({
 function topicToTrim(name: string, context: RequestContext): Topic | KafkaFailure {
   const topic = topicFor(context, 'delete', { name, topicId: ZERO_UUID });
   if (isFailure(topic)) return topic;
-  if (topic.internal) return failure('INVALID_TOPIC_EXCEPTION', `the broker keeps its own state in ${name}`);
-  // with its beginning the newest record of a key would go
-  return topic.settings.cleanup === 'compact' ? failure('POLICY_VIOLATION', `${name} is compacted`) : topic;
+  return topic.internal ? failure('INVALID_TOPIC_EXCEPTION', `the broker keeps its own state in ${name}`) : topic;
 }
 
 /** @returns the low watermark */
@@ -51,6 +49,8 @@ async function trim(
 ): Promise<number | KafkaFailure> {
   const shard = shardFor(context, topic, index);
   if (isFailure(shard)) return shard;
+  // trimming could remove the newest record of a key
+  if (topic.settings.cleanup === 'compact') return failure('POLICY_VIOLATION', `${topic.name} is compacted`);
   if (offset < HIGH_WATERMARK) return failure('OFFSET_OUT_OF_RANGE', `${offset} is no offset`);
   try {
     const lowWatermark = await shard.trim(offset === HIGH_WATERMARK ? (await shard.offsets()).committed : offset);

@@ -9,7 +9,7 @@ import { ZERO_UUID } from '../wire/uuid.ts';
 import { ask, groupFor } from './ask.ts';
 import { CONSUMER } from './consumer-protocol.ts';
 import type { Groups } from './groups.ts';
-import { MAX_TOMBSTONES, type Position, tombstoneOf } from './offsets.ts';
+import { keepWithoutOffsets, MAX_TOMBSTONES, type Position, tombstoneOf } from './offsets.ts';
 import type { Reply, Turn } from './turn.ts';
 
 export const offsetDelete: Api = defineApi({
@@ -94,6 +94,7 @@ export function deleteOffsets(groups: Groups, { group: id, positions, to }: Dele
   // with metadata that can't be read, it may read any topic
   const read = group.phase === 'Empty' ? new Set<string>() : group.subscriptions();
   const subscribed = new Set(positions.map(({ topic }) => topic).filter((topic) => read?.has(topic) ?? true));
+  keepWithoutOffsets(group, turn);
   for (const { topicId, topic, partition } of positions) {
     if (subscribed.has(topic)) continue;
     groups.pending.supersede(id, { topicId, partition }, turn);

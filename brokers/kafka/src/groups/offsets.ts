@@ -4,7 +4,7 @@ import type { ErrorName } from '../error-codes.ts';
 import type { Groups } from './groups.ts';
 import type { Group } from './members.ts';
 import { heard } from './rebalance.ts';
-import { type Committed, memberRecord, offsetRecord, offsetTombstone, pendingRecord } from './records.ts';
+import { type Committed, headRecord, memberRecord, offsetRecord, offsetTombstone, pendingRecord } from './records.ts';
 import type { Reply, Turn } from './turn.ts';
 
 export interface Position {
@@ -47,6 +47,7 @@ export function commit(groups: Groups, command: CommitCommand, turn: Turn): void
   const member = group.members.get(command.memberId);
   if (member !== undefined) heard(member, turn);
   const { transaction } = command;
+  if (transaction !== undefined) keepWithoutOffsets(group, turn);
   const errors = command.offsets.map(({ topicId, partition, offset, leaderEpoch, metadata, topic }): ErrorName => {
     if (metadata.length > turn.settings.offsetMetadataMaxBytes) return 'OFFSET_METADATA_TOO_LARGE';
     const expiry = command.retentionMs < 0 ? {} : { expiresAt: turn.now + command.retentionMs };
@@ -62,6 +63,12 @@ export function commit(groups: Groups, command: CommitCommand, turn: Turn): void
     return 'NONE';
   });
   turn.answer(command.to, errors);
+}
+
+/** A group that never had members exists by its offsets alone. This keeps it, as an empty group, while it has none. */
+export function keepWithoutOffsets({ id, storedHead, phase }: Group, { records, now }: Turn): void {
+  if (storedHead !== null || phase !== 'Empty') return;
+  records.push(headRecord(id, { generation: 0, protocolType: '', protocol: null, leader: null, emptySince: now }));
 }
 
 function refusalOf(groups: Groups, command: CommitCommand): ErrorName | undefined {
@@ -109,7 +116,6 @@ export function fetchOffsets(
   function* all(): Generator<Position> {
     for (const [topicId, partitions] of offsets ?? [])
       for (const partition of partitions.keys()) yield { topicId, partition };
-    yield* groups.pending.positions(id).filter((position) => committedAt(position) === undefined);
   }
   const found: FetchedOffset[] = [];
   for (const position of positions ?? all()) {

@@ -54,7 +54,8 @@ function tidyGroup(groups: Groups, group: Group, topics: TidyCommand['topics'], 
   forgetMembers(group, turn);
   const { storedHead: head, storedMembers } = group;
   const isOver = group.phase === 'Empty' && group.offsets.size === 0 && storedMembers.size === 0;
-  if (head !== null && isOver && (head.emptySince ?? 0) + EMPTY_MS <= turn.now)
+  const isInTransaction = groups.pending.positions(group.id).length > 0;
+  if (head !== null && isOver && !isInTransaction && (head.emptySince ?? 0) + EMPTY_MS <= turn.now)
     turn.records.push(headRecord(group.id, null));
 }
 
@@ -67,7 +68,8 @@ function expiry(
   const isOver = ({ at, expiresAt }: Committed, since: number): boolean =>
     now >= (expiresAt ?? Math.max(at, since) + settings.offsetsRetentionMs);
   if (group.phase === 'Empty') {
-    const since = group.storedHead?.emptySince ?? 0;
+    // the offsets of a group that never had members count from their commit
+    const since = group.protocolType === '' ? 0 : (group.storedHead?.emptySince ?? 0);
     return (_, committed) => isOver(committed, since);
   }
   const read = group.phase === 'Stable' && group.protocolType === CONSUMER ? group.subscriptions() : undefined;

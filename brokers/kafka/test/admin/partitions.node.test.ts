@@ -77,6 +77,12 @@ describe('DeleteRecords', () => {
     ['an unknown partition', 0, { partitionIndex: 7 }, 'UNKNOWN_TOPIC_OR_PARTITION'],
     ['an unknown topic', 0, { name: 'nope' }, 'UNKNOWN_TOPIC_OR_PARTITION'],
     ['a compacted topic', 0, { name: 'compacted' }, 'POLICY_VIOLATION'],
+    [
+      'an unknown partition of a compacted topic',
+      0,
+      { name: 'compacted', partitionIndex: 7 },
+      'UNKNOWN_TOPIC_OR_PARTITION',
+    ],
     ['a compacted topic with retention', 0, { name: 'both' }, 'NONE'],
     ['an internal topic', 0, { name: '__groups' }, 'INVALID_TOPIC_EXCEPTION'],
   ])('%s', async (_, offset, request, error) => {

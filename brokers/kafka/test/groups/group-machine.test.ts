@@ -297,6 +297,18 @@ describe('committed offsets', () => {
     expect([...group.state]).toEqual([]);
   });
 
+  it('can be deleted without deleting a group that never had members, or extending the retention of the rest', () => {
+    const group = new GroupScript({ offsetsRetentionMs: 5000 });
+    group.commit(1, { topic: 't' });
+    group.commit(2, { topic: 'u' });
+    group.pass(4000);
+    const positions = [{ topicId: 't', topic: 't', partition: 0 }];
+    group.run({ type: 'deleteOffsets', group: 'g', positions, to: { answered() {}, failed() {} } });
+    group.pass(1000);
+    group.tidy('t', 'u');
+    expect([group.committed(), group.state.get('g')?.phase]).toEqual([[], 'Empty']);
+  });
+
   it('go sooner when an old client says so', () => {
     const group = new GroupScript();
     group.commit(1, { retentionMs: 1000 });

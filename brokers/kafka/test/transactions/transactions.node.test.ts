@@ -225,3 +225,23 @@ it.each([
   await expect.poll(() => producer.add(2)).toBe('NONE');
   expect([await producer.offset(), await committedValues(shard(2))]).toEqual([2, []]);
 });
+
+it('a group that has only the offsets of an open transaction exists, and deleting it or them discards them', async () => {
+  const topics = [{ name: 't', partitions: [{ partitionIndex: 0 }] }];
+  await write('a', 1);
+  expect((await call(16, 4, { statesFilter: [] })).groups).toMatchObject([{ groupId: 'g', groupState: 'Empty' }]);
+  expect(nameOf((await call(47, 0, { groupId: 'g', topics })).errorCode)).toBe('NONE');
+  await producer.commitOffset(2, [1]);
+  expect(await producer.offset(0)).toBe(-1);
+  expect(nameOf((await call(42, 2, { groupsNames: ['g'] })).results[0].errorCode)).toBe('NONE');
+  await producer.end(true);
+  expect([await producer.offset(0), await producer.offset(1)]).toEqual([-1, -1]);
+});
+
+it('a request for all offsets of a group leaves out partitions that only an open transaction has', async () => {
+  await write('a', 1);
+  expect(await call(9, 7, { groupId: 'g', topics: null, requireStable: true })).toMatchObject({
+    errorCode: 0,
+    topics: [],
+  });
+});
