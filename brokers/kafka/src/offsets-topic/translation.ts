@@ -81,6 +81,8 @@ export class OffsetsTranslation implements BatchMapper {
     try {
       if (record.kind === 'offset') return this.#commit(group, record, stored);
       const { head } = record;
+      // Kafka stores no metadata for a group that never had members
+      if (head?.generation === 0) return undefined;
       const current = [...(members ?? [])].filter(([, { generation }]) => generation === head?.generation);
       return { key: groupKey(group), value: head && groupValue(head, current, timestamp) };
     } catch (err) {

@@ -152,6 +152,7 @@ it('has commits under the name that was read, and their tombstones', async () =>
     'g t-0 at 3, expires',
     'g t-0 deleted',
     'g t?region=eu-0 deleted',
+    'g deleted',
   ]);
 });
 
