@@ -14,6 +14,7 @@ import type {
   TopicOverrides,
   TopicReplication,
 } from './adapter.ts';
+import type { AppendGuard, AppendRoom } from './append-guard.ts';
 import { Manifests } from './archive/manifests.ts';
 import { type ArchiveStatus, archiveStatusOf, watchArchives } from './archive/status.ts';
 import { Background } from './background.ts';
@@ -32,6 +33,7 @@ import { clusterWarnings, ownProblems } from './cluster/warnings.ts';
 import type { SegmentReader } from './engine.ts';
 import { StorageError } from './errors.ts';
 import { Pace } from './pace.ts';
+import { AppendGuards } from './shard/append-guards.ts';
 import { liveKey } from './shard/chain.ts';
 import { ColdReads } from './shard/cold-reads.ts';
 import { storageCounters } from './shard/counters.ts';
@@ -139,6 +141,7 @@ class NodeStorage implements Storage {
       }),
       counters,
       pause: new SnapshotPause(options.clock),
+      guards: new AppendGuards(),
       cluster,
       signal: this.#stopping.signal,
       lost: (topicId, index) => this.#shards.lost(topicId, index),
@@ -242,6 +245,14 @@ class NodeStorage implements Storage {
 
   isFull({ settings }: Topic): boolean {
     return this.#environment.engines.get(settings.engine)?.health.status === 'full';
+  }
+
+  guardAppends(topic: Topic, guard: AppendGuard): () => void {
+    return this.#environment.guards.add(topic, guard);
+  }
+
+  roomIn(topic: Topic): Promise<AppendRoom> | undefined {
+    return this.#environment.guards.of(topic)?.room();
   }
 
   outlivesNode({ settings }: Topic): boolean {

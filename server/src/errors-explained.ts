@@ -457,6 +457,14 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
     means: `A record without a key was sent to a compacted topic, where it could never be replaced. ${NONE}.`,
     todo: 'Send a key with each record, or set `cleanup` of the topic to `delete`.',
   },
+  PRIORITY_MISMATCH: {
+    means: `The topic holds an AMQP queue with priorities, and a record was sent to the shard of another priority. ${NONE}.`,
+    todo: 'Send the record to the partition whose number is its header `robust.amqp.priority`, or to partition 0 without that header.',
+  },
+  QUEUE_FULL: {
+    means: `The topic holds an AMQP queue with \`x-overflow: reject-publish\`, which has no room for the batch. ${NONE}.`,
+    todo: 'Send it again when the queue has been consumed. A batch must not be larger than the limit of the queue.',
+  },
   SCHEMA_MISMATCH: {
     means: `A record does not fit the schema that its topic names. ${NONE}.`,
     todo: 'The message says which part does not fit. Send what fits, or register a version that allows it.',

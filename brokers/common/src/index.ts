@@ -97,6 +97,7 @@ export { hasSchema, subjectOf } from './schemas/topic-subjects.ts';
 export * from './topics/mapping.ts';
 export * from './topics/names.ts';
 export * from './topics/partitioner.ts';
+export { priorityShardOf } from './topics/priority-shard.ts';
 export * from './topics/router.ts';
 export * from './topics/tenancy.ts';
 export * from './topics/trie.ts';

@@ -3,7 +3,7 @@ import { REASON } from './codec/reason-codes.ts';
 
 /** What an MQTT 5 client hears whose message could not be stored. */
 export function publishReason(error: unknown): number {
-  if (isStorageError(error, 'DISK_FULL', 'BACKPRESSURE', 'BATCH_TOO_LARGE')) return REASON.quotaExceeded;
+  if (isStorageError(error, 'DISK_FULL', 'BACKPRESSURE', 'BATCH_TOO_LARGE', 'QUEUE_FULL')) return REASON.quotaExceeded;
   if (isStorageError(error, 'TOPIC_UNKNOWN', 'TOPIC_INVALID')) return REASON.topicNameInvalid;
   if (isStorageError(error, 'SCHEMA_MISMATCH')) return REASON.payloadFormatInvalid;
   if (isStorageError(error) && error.cause instanceof RobustError && error.cause.code === 'NOT_AUTHORIZED')

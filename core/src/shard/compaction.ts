@@ -10,6 +10,7 @@ import type { SegmentRow } from './chain.ts';
 import { appendedFrom, runs } from './grouping.ts';
 import { mostAge } from './homes.ts';
 import type { ShardLog } from './log.ts';
+import { heldFrom } from './retention.ts';
 import { type RewriteOptions, readRows, rewrite } from './rewrite.ts';
 
 /** Keys of one pass: 24 bytes of memory each, and half as much again while the map grows. */
@@ -112,12 +113,15 @@ function splitWhere<Place>(rows: readonly SegmentRow[], placeOf: (row: SegmentRo
 /**
  * From the log's start up to the newest segment, which is left out: what follows that one is folded from its batches. With what is LOST, which
  * holds nothing and parts the groups: a tombstone may only go when all that lies before it has been written again, on either side.
- * None while a segment waits to be recovered; and nothing from the first record on that is too young, or of an open transaction.
+ * None while a segment waits to be recovered; and nothing from the first record on that is too young, held, or of an open transaction.
  */
 function compactable(log: ShardLog): readonly SegmentRow[] {
   const lagMs = log.topic.settings.minCompactionLagMs;
   const oldEnough = deletionTime(log.environment.clock) - lagMs;
-  const young = log.rows.findIndex((row) => (lagMs > 0 && row.appendMaxTs > oldEnough) || !log.isDecided(row));
+  const held = heldFrom(log);
+  const young = log.rows.findIndex(
+    (row) => (lagMs > 0 && row.appendMaxTs > oldEnough) || row.end > held || !log.isDecided(row),
+  );
   // recovery drops an open segment that is empty
   const isFollowed = log.open !== undefined && log.open.row.base !== log.committed;
   const canWait = log.open === undefined && log.topic.settings.maxCompactionLagMs === undefined;

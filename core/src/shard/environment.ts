@@ -6,6 +6,7 @@ import type { SnapshotPause } from '../snapshot/pause.ts';
 import type { EngineInstance, StorageOptions, StorageTuning } from '../storage-options.ts';
 import type { Deadlines } from '../wait/deadlines.ts';
 import type { Counter } from '../world.ts';
+import type { AppendGuards } from './append-guards.ts';
 import type { SegmentRow } from './chain.ts';
 import type { ColdReads } from './cold-reads.ts';
 import type { ReaderCache } from './reader-cache.ts';
@@ -18,6 +19,7 @@ export interface ShardEnvironment extends Omit<StorageOptions, 'tuning' | 'polic
   readonly coldReads: ColdReads;
   readonly counters: ShardCounters;
   readonly pause: SnapshotPause;
+  readonly guards: AppendGuards;
   /** `undefined`: there is one node, and everything is its own. */
   readonly cluster: Cluster | undefined;
   /** False for a segment that the newest manifest of its archive still names. */

@@ -13,6 +13,7 @@ import type { SegmentRow } from './chain.ts';
 import { asStorageError } from './failure.ts';
 import { keptUntil, nextMove } from './homes.ts';
 import type { ShardLog } from './log.ts';
+import { heldFrom } from './retention.ts';
 import { type RewriteOptions, rewrite } from './rewrite.ts';
 
 /** What is on its way, for people. */
@@ -118,6 +119,7 @@ function withoutExpired(log: ShardLog, rows: readonly SegmentRow[]): Pick<Rewrit
   const { settings } = log.topic;
   const last = rows.at(-1);
   if ((settings.messageTtlMs ?? -1) < 0 || settings.cleanup !== 'delete' || last === undefined) return {};
+  if (last.end > heldFrom(log)) return {};
   // recovery drops an open segment that is empty, and folds the state of producers from the batches of the one before
   const isFollowed = last.end < log.committed;
   if (!isFollowed && last.endState === undefined) return {};

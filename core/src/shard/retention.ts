@@ -1,8 +1,10 @@
 /** The front of a shard: where its log begins, and what may go behind that. */
+import type { TopicSettings } from '../adapter.ts';
 import { leaveDeletion } from '../cluster/drops.ts';
 import { deletionTime } from '../deletion-clock.ts';
 import { StorageError } from '../errors.ts';
 import { ShardState } from '../fold/shard-state.ts';
+import { holdOn } from '../topics/hold.ts';
 import type { SegmentRow } from './chain.ts';
 import type { ShardLog } from './log.ts';
 import { leaveOffsetGap } from './offset-gap.ts';
@@ -36,6 +38,22 @@ export async function trimTo(log: ShardLog, before: number): Promise<number> {
 export function expiredRows(log: ShardLog, wall: number): SegmentRow[] {
   const { cleanup, retention } = log.topic.settings;
   if (cleanup === 'compact') return leadingBelow(log, log.logStart);
+  const held = heldFrom(log);
+  return rowsBeyond(log, retention, wall).filter((row) => row.end <= held);
+}
+
+/** No setting of the topic may remove a record at or above this offset. Infinity if the topic has no hold. */
+export function heldFrom(log: ShardLog): number {
+  const hold = holdOn(log.topic);
+  if (hold === undefined) return Number.POSITIVE_INFINITY;
+  const from =
+    hold.retention === undefined
+      ? hold.from?.[log.index]
+      : rowsBeyond(log, hold.retention, deletionTime(log.environment.clock)).at(-1)?.end;
+  return Math.max(from ?? 0, log.logStart);
+}
+
+function rowsBeyond(log: ShardLog, retention: TopicSettings['retention'], wall: number): SegmentRow[] {
   const open = log.open?.stats.bytes ?? 0;
   let bytes = log.rows.reduce((sum, row) => sum + row.bytes, open);
   const expired: SegmentRow[] = [];

@@ -1,4 +1,4 @@
-import { hasSchema, intakeRefusal, shardOf } from '@robustmq/broker-common';
+import { hasSchema, intakeRefusal, priorityShardOf, shardOf } from '@robustmq/broker-common';
 import {
   encodeBatchPaced,
   Pace,
@@ -90,7 +90,10 @@ async function append(context: AdminContext, topic: Topic, records: readonly Rec
     await pace.turn();
     const written = fromJson(record, now);
     // without a key any shard will do: all of a request go to one, the next request to the next
-    const index = record.shard ?? (written.key === null ? anyShard : shardOf(written.key, topic.shards));
+    const index =
+      record.shard ??
+      priorityShardOf(topic, written) ??
+      (written.key === null ? anyShard : shardOf(written.key, topic.shards));
     const batch = byShard.get(index);
     if (batch === undefined) byShard.set(index, [written]);
     else batch.push(written);

@@ -1,5 +1,6 @@
 import { deadLetterAuthorAnnotation, requestedMessageBytes } from '@robustmq/broker-common';
 import {
+  holdOn,
   type JsonSchema,
   type SegmentInfo,
   type Shard,
@@ -59,6 +60,8 @@ export interface TopicJson extends Pick<Topic, 'name' | 'id' | 'internal' | 'set
   readonly shardCount: number;
   /** Where a Kafka client asked for more than the engine allows. `settings.maxMessageBytes` is the effective limit. */
   readonly requestedMaxMessageBytes?: number;
+  /** The queue or stream whose messages no setting of the topic removes. */
+  readonly heldBy?: string;
 }
 
 export interface ShardJson {
@@ -192,9 +195,11 @@ export function checkBody<T>(body: unknown, schema: JsonSchema): T {
 function describeTopic(topic: Topic): TopicJson {
   const { name, id, shards, internal, settings, origins } = topic;
   const requested = requestedMessageBytes(topic);
+  const hold = holdOn(topic);
   return {
     ...{ name, id, shardCount: shards, internal, settings, origins },
     ...(requested !== undefined && { requestedMaxMessageBytes: requested }),
+    ...(hold !== undefined && { heldBy: hold.name }),
   };
 }
 

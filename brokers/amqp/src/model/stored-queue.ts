@@ -19,6 +19,8 @@ export interface QueueStore {
   check(queue: QueueDeclaration): void;
   /** The name of the topic that holds, or would hold, a queue's messages: rules of access speak of it. */
   topicOf(vhost: string, queue: string): string;
+  /** Whether the queue's topic exists, and the queue would override its retention or refuse records of its writers. */
+  restrictsTopic(vhost: string, queue: QueueDeclaration): boolean;
   /** Counts and logs a message that was routed to no queue. */
   unroutable(vhost: string, exchange: string): void;
   /** Makes what holds its messages. Idempotent. */

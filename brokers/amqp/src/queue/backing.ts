@@ -1,10 +1,11 @@
 /** The two sides of a queue's dispatcher: where its messages lie, and what the node gives it. */
 import type { Publisher, Queues, TurnBudget } from '@robustmq/broker-common';
-import type { BrokerContext, Counter, MemoryShare } from '@robustmq/core';
+import type { BrokerContext, MemoryShare } from '@robustmq/core';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import type { QueueIdentity, QueueSurroundings } from '../model/stored-queue.ts';
 import type { DeathReason } from './death.ts';
+import type { LateClaims } from './late-claims.ts';
 import type { Item, Line } from './line.ts';
 import type { Losses } from './losses.ts';
 import type { QueueRules } from './rules.ts';
@@ -21,8 +22,8 @@ export interface Shared
   readonly unfinished: { weight: number };
   /** For deliveries, expiry and dead letters. */
   readonly budget: TurnBudget;
-  readonly refusedLetters: Counter;
   readonly losses: Losses;
+  readonly claims: LateClaims;
   readonly keepAcknowledgedMs: number;
 }
 

@@ -3,12 +3,11 @@ import type { Steps } from '@robustmq/broker-common';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { DeadLetterTarget } from '../model/stored-queue.ts';
-import { NOBODY, type QueueSpec, type Shared } from './backing.ts';
+import { NOBODY } from './backing.ts';
 
 /** Dead letters of a queue that may wait before no further message expires or is pushed out. */
 export const MAX_DYING = 2000;
 const RETRY_MS = 1000;
-const WARN_EVERY_MS = 60_000;
 
 /** When a letter that has failed is tried again. A queue with many retries at most one per ms. */
 export function retryDelayMs(waiting: number): number {
@@ -22,28 +21,4 @@ export function* enqueueLetter(message: Message, targets: readonly DeadLetterTar
 
 export function isRefusal(error: unknown): error is AmqpError {
   return error instanceof AmqpError && error.reply === 'ACCESS_REFUSED';
-}
-
-/** Counts and logs the dead letters of one queue that the user of its route has no permission for. */
-export class RefusedLetters {
-  readonly #shared: Shared;
-  readonly #spec: QueueSpec;
-  #warnedAt = Number.NEGATIVE_INFINITY;
-
-  constructor(shared: Shared, spec: QueueSpec) {
-    this.#shared = shared;
-    this.#spec = spec;
-  }
-
-  /** `isNew`: false for a retry, which is not counted again. */
-  report(error: AmqpError, isNew: boolean): void {
-    const { clock, logger, refusedLetters } = this.#shared;
-    if (isNew) refusedLetters.value++;
-    if (clock.monotonic() - this.#warnedAt < WARN_EVERY_MS) return;
-    this.#warnedAt = clock.monotonic();
-    logger.warn(
-      { queue: this.#spec.identity.name, why: error.message },
-      'a dead letter is refused: the user who set up the route lacks a permission. Restore it, or declare the queue again as another user',
-    );
-  }
 }

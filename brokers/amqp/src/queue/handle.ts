@@ -1,5 +1,5 @@
 /** A node's way to a queue. It follows the queue from one serving node to the next, and takes its consumers along. */
-import { type RecordToWrite, RobustError, sleep, type Topic } from '@robustmq/core';
+import { isStorageError, type RecordToWrite, RobustError, StorageError, sleep, type Topic } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { Consumer, PublishSink, QueueCounts, Subscription } from '../model/port.ts';
@@ -11,9 +11,11 @@ import { InFlight } from './in-flight.ts';
 import { LogBacking } from './log-backing.ts';
 import { LogWriter } from './log-writer.ts';
 import { MemoryBacking } from './memory-backing.ts';
+import { QueueGuard } from './queue-guard.ts';
 import { Relay } from './relay.ts';
-import { consumerTimeoutIn } from './rules.ts';
-import { refusesWhenFull, ServedQueue } from './served.ts';
+import { countsAt } from './remote-counts.ts';
+import { consumerTimeoutIn, refusesWhenFull } from './rules.ts';
+import { ServedQueue } from './served.ts';
 import { Stream } from './stream.ts';
 import { topicNameOf } from './topics.ts';
 
@@ -44,6 +46,7 @@ export class QueueHandle implements StoredQueue {
   readonly #attached = new Set<Attached>();
   #topic: Topic | undefined;
   #unfollow: (() => void) | undefined;
+  #unguard: (() => void) | undefined;
   #server: Server | undefined;
   #stopping: Promise<unknown> = Promise.resolve();
   #isAttaching = false;
@@ -76,15 +79,19 @@ export class QueueHandle implements StoredQueue {
     this.#unfollow?.();
     this.#unfollow = undefined;
     this.#topic = topic;
+    this.#guard(topic);
     this.#use(topic && this.#spec.rules.type === 'stream' ? new Stream(shared, this.#spec, topic, writer) : undefined);
-    if (topic === undefined || this.#spec.rules.type === 'stream') return;
+    if (topic === undefined) return;
+    const isStream = this.#spec.rules.type === 'stream';
     this.#unfollow = shared.storage.follow(topic, {
       gained: ({ index }) => {
-        if (index === 0)
+        if (index !== 0) return;
+        shared.claims.ensure(topic, this.#spec, () => !this.#isClosed);
+        if (!isStream)
           this.#use(new ServedQueue(shared, this.#spec, new LogBacking(shared, this.#spec, topic, writer)));
       },
       lost: ({ index }) => {
-        if (index === 0) this.#use(undefined);
+        if (index === 0 && !isStream) this.#use(undefined);
       },
     });
   }
@@ -145,6 +152,7 @@ export class QueueHandle implements StoredQueue {
   close(): void {
     const attached = [...this.#attached];
     this.stop();
+    this.#guard(undefined);
     for (const { consumer } of attached) consumer.cancelled();
   }
 
@@ -156,6 +164,35 @@ export class QueueHandle implements StoredQueue {
     this.#unfollow?.();
     this.#use(undefined);
     this.#closed(this.#stopping.then(() => {}));
+  }
+
+  #guard(topic: Topic | undefined): void {
+    const { rules } = this.#spec;
+    this.#unguard?.();
+    if (topic === undefined || (rules.maxPriority === 0 && !refusesWhenFull(rules))) return;
+    const guard = new QueueGuard(this.#shared, this.#spec, () => this.#countsForGuard());
+    this.#unguard = this.#shared.storage.guardAppends?.(topic, guard);
+  }
+
+  /** Unlike {@link counts} it does not wait for messages in flight, which wait for the guard. */
+  async #countsForGuard(): Promise<QueueCounts> {
+    const { id, name } = this.#spec.identity;
+    try {
+      const server = this.#reach();
+      if (server === undefined) throw new Moved('no node serves it');
+      if (!(server instanceof Relay)) return await server.counts();
+      // a node of an earlier release answers only through the relay
+      return await countsAt(this.#shared, server.node, id).catch((error: unknown) =>
+        isStorageError(error, 'NOT_SUPPORTED') ? server.counts() : Promise.reject(error),
+      );
+    } catch (cause) {
+      const details = { cause, retryable: !this.#isClosed };
+      throw new StorageError(
+        this.#isClosed ? 'CLOSED' : 'NODE_DOWN',
+        `the queue '${name}' cannot be counted now`,
+        details,
+      );
+    }
   }
 
   #use(server: Server | undefined): void {

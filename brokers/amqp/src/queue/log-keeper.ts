@@ -10,19 +10,19 @@ import {
   type QueueAdvance,
   type Steps,
 } from '@robustmq/broker-common';
-import { type Shard, StorageError, sleep, type Timer } from '@robustmq/core';
+import { StorageError, sleep, type Timer } from '@robustmq/core';
 import type { DeadLetterTarget } from '../model/stored-queue.ts';
 import { toRecord } from '../record/record.ts';
 import type { QueueSpec, Shared } from './backing.ts';
-import { enqueueLetter, isRefusal, MAX_DYING, RefusedLetters, retryDelayMs } from './dead-letters.ts';
+import { enqueueLetter, isRefusal, MAX_DYING, retryDelayMs } from './dead-letters.ts';
 import { type DeadLetter, type DeathReason, deadLetterOf } from './death.ts';
 import { stopped } from './dispatcher.ts';
 import type { Item } from './line.ts';
 import type { LogLine } from './log-line.ts';
-import { retainedFrom } from './retention.ts';
 import { rulesOf } from './rules.ts';
 import { TargetRoom } from './target-room.ts';
-import { isMadeFor, progressOf, shardFor, topicNameOf } from './topics.ts';
+import { isMadeFor, moveHold } from './topic-claim.ts';
+import { progressOf, shardFor, topicNameOf } from './topics.ts';
 
 /** Between two writes of a busy queue. */
 const PAUSE_MS = 20;
@@ -34,6 +34,8 @@ const MAX_DYING_WEIGHT = 16 * 1024 * 1024;
 const BURY_BYTES = 1024 * 1024;
 /** Letters of one write, which is prepared in one turn of the event loop. */
 const BURY_COUNT = 500;
+/** How often the hold follows the queue if acknowledged messages are kept for ever. */
+const MOVE_HOLD_MS = 600_000;
 const MAX_SLEEP_MS = 3_600_000;
 
 interface Dying {
@@ -53,7 +55,6 @@ export class LogKeeper {
   readonly #changed: () => void;
   readonly #progress: DispatchedQueue;
   readonly #dying = new Map<Item, Dying>();
-  readonly #refused: RefusedLetters;
   #dyingWeight = 0;
   /** Changes that the log may not have got: they go before any others. */
   readonly #unsure = new Map<LogLine, QueueAdvance>();
@@ -67,7 +68,6 @@ export class LogKeeper {
     this.#shared = shared;
     this.#spec = spec;
     this.#lines = lines;
-    this.#refused = new RefusedLetters(shared, spec);
     this.#changed = changed;
     this.#progress = progressOf(shared, spec.identity);
     this.#trimLater([], shared.clock.monotonic());
@@ -186,7 +186,7 @@ export class LogKeeper {
         bytes += item.weight * letters.length;
       } catch (error) {
         dying.notBefore = now + retryDelayMs(this.#dying.size);
-        if (isRefusal(error)) this.#refused.report(error, !dying.wasRefused);
+        if (isRefusal(error)) this.#shared.losses.letterRefused(this.#spec.identity, error, !dying.wasRefused);
         else this.#failed(error);
         dying.wasRefused ||= isRefusal(error);
       }
@@ -239,9 +239,10 @@ export class LogKeeper {
   /** What was done at `since` goes when it has been kept for long enough. */
   #trimLater(floors: readonly number[], since: number): void {
     const { clock, keepAcknowledgedMs } = this.#shared;
-    if (this.#isStopped || keepAcknowledgedMs < 0) return;
+    if (this.#isStopped) return;
+    const keepMs = keepAcknowledgedMs < 0 ? MOVE_HOLD_MS : keepAcknowledgedMs;
     // the first floors are those that the lines are loaded with
-    const leftMs = floors.length === 0 ? RETRY_MS : since + keepAcknowledgedMs - clock.monotonic();
+    const leftMs = floors.length === 0 ? RETRY_MS : since + keepMs - clock.monotonic();
     this.#trimTimer = clock.timer(Math.min(Math.max(leftMs, RETRY_MS), MAX_SLEEP_MS), () => {
       if (leftMs > MAX_SLEEP_MS) this.#trimLater(floors, since);
       else void this.#trim(floors);
@@ -250,21 +251,21 @@ export class LogKeeper {
 
   /** Never rejects. */
   async #trim(floors: readonly number[]): Promise<void> {
-    for (const [at, floor] of floors.entries()) {
-      const shard = this.#lines[at]?.shard;
-      if (floor > 0 && !this.#isStopped && shard !== undefined)
-        await this.#trimShard(shard, floor).catch((error: unknown) => this.#failed(error));
-    }
+    await this.#release(floors).catch((error: unknown) => this.#failed(error));
     const reached = this.#lines.map(({ floor }) => floor);
     this.#trimLater(reached, this.#shared.clock.monotonic());
   }
 
-  async #trimShard(shard: Shard, floor: number): Promise<void> {
-    const { identity } = this.#spec;
-    const limit = isMadeFor(shard.topic, identity)
-      ? floor
-      : await retainedFrom(shard, identity, this.#shared.clock.wall());
-    if (limit > 0) await shard.trim(Math.min(floor, limit));
+  /** The queue trims its own topic. In any other, the topic's settings decide what becomes of finished messages. */
+  async #release(floors: readonly number[]): Promise<void> {
+    const { storage, keepAcknowledgedMs } = this.#shared;
+    const topic = storage.topicById(this.#lines[0]?.shard.topic.id ?? '');
+    if (topic === undefined || this.#isStopped) return;
+    if (keepAcknowledgedMs < 0 || !isMadeFor(topic, this.#spec.identity))
+      return await moveHold(storage, topic, this.#spec, floors);
+    for (const [at, floor] of floors.entries())
+      if (floor > 0 && !this.#isStopped)
+        await this.#lines[at]?.shard.trim(floor).catch((error: unknown) => this.#failed(error));
   }
 
   #failed(err: unknown): void {

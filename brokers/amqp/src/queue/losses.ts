@@ -10,6 +10,8 @@ export class Losses {
   readonly #refused: Counter;
   readonly #discarded: Counter;
   readonly #unroutable: Counter;
+  readonly #refusedLetters: Counter;
+  readonly #refusedAppends: Counter;
 
   constructor({ clock, logger, metrics }: Pick<BrokerContext, 'clock' | 'logger' | 'metrics'>) {
     this.#logger = logger;
@@ -26,6 +28,32 @@ export class Losses {
       'robust_amqp_messages_unroutable_total',
       'Messages that were routed to no queue',
     );
+    this.#refusedLetters = metrics.counter(
+      'robust_amqp_dead_letters_refused_total',
+      'Dead letters that were refused because the user who set up their route lacks a permission',
+    );
+    this.#refusedAppends = metrics.counter(
+      'robust_amqp_appends_refused_total',
+      'Appends to the topic of a queue that were refused because the queue was full or a priority did not match the shard',
+    );
+  }
+
+  /** `isNew`: false for a retry, which is not counted again. */
+  letterRefused({ id, vhost, name }: QueueIdentity, error: Error, isNew: boolean): void {
+    if (isNew) this.#refusedLetters.value++;
+    const fields = this.#limit.admit('letter', id);
+    if (fields === undefined) return;
+    this.#logger.warn(
+      { ...fields, vhost, queue: name, why: error.message },
+      'a dead letter is refused: the user who set up the route lacks a permission. Restore it, or declare the queue again as another user',
+    );
+  }
+
+  appendRefused({ id, vhost, name }: QueueIdentity, error: Error): void {
+    this.#refusedAppends.value++;
+    const fields = this.#limit.admit('append', id);
+    if (fields !== undefined)
+      this.#logger.info({ ...fields, vhost, queue: name, why: error.message }, 'an AMQP queue has refused records');
   }
 
   refused({ id, vhost, name }: QueueIdentity): void {

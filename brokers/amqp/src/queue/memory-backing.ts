@@ -4,7 +4,7 @@ import { type Message, sizeInMemory } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import { copyOf, ttlOf } from '../record/record.ts';
 import type { Backing, QueueSpec, Shared } from './backing.ts';
-import { enqueueLetter, isRefusal, MAX_DYING, RefusedLetters, retryDelayMs } from './dead-letters.ts';
+import { enqueueLetter, isRefusal, MAX_DYING, retryDelayMs } from './dead-letters.ts';
 import { type DeadLetter, type DeathReason, deadLetterOf } from './death.ts';
 import { Fifo } from './fifo.ts';
 import { ITEM_BYTES, type Item, Line } from './line.ts';
@@ -29,7 +29,6 @@ export class MemoryBacking implements Backing {
   /** Messages whose dead letters are to be sent, and those whose letters wait for a permission. */
   readonly #dying = new Fifo<Dying>();
   readonly #held: Dying[] = [];
-  readonly #refused: RefusedLetters;
   #retry: Timer | undefined;
   #isSending = false;
   #changed = (): void => {};
@@ -40,7 +39,6 @@ export class MemoryBacking implements Backing {
   constructor(shared: Shared, spec: QueueSpec) {
     this.#shared = shared;
     this.#spec = spec;
-    this.#refused = new RefusedLetters(shared, spec);
     this.lines = Array.from({ length: spec.rules.maxPriority + 1 }, () => new Line());
   }
 
@@ -143,7 +141,7 @@ export class MemoryBacking implements Backing {
       try {
         letter = yield* deadLetterOf(item.message, reason, this.#spec, surroundings, clock.wall());
       } catch (err) {
-        if (isRefusal(err)) this.#refused.report(err, !dying.wasRefused);
+        if (isRefusal(err)) this.#shared.losses.letterRefused(this.#spec.identity, err, !dying.wasRefused);
         else logger.error({ err, queue: this.#spec.identity.name }, 'a dead letter could not be routed');
         this.#hold(dying);
         yield;

@@ -70,6 +70,11 @@ export function rulesOf(queue: QueueDeclaration & { readonly vhost?: string }): 
   };
 }
 
+/** Whether only the node that serves the queue can tell if it takes a message. */
+export function refusesWhenFull({ type, overflow, maxLength, maxBytes }: QueueRules): boolean {
+  return type !== 'stream' && overflow !== 'drop-head' && Math.min(maxLength, maxBytes) < NEVER;
+}
+
 /** Of a queue or a consumer. What is no positive integer has no effect: stored queues may have anything under this name. */
 export function consumerTimeoutIn(table: FieldTable): number | undefined {
   const ms = wholeIn(table.get('x-consumer-timeout')) ?? 0;

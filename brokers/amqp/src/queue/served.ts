@@ -2,11 +2,11 @@ import type { Steps } from '@robustmq/broker-common';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import type { Backing, QueueSpec, Shared } from './backing.ts';
-import { enqueueLetter, isRefusal, RefusedLetters } from './dead-letters.ts';
+import { enqueueLetter, isRefusal } from './dead-letters.ts';
 import { deadLetterOf } from './death.ts';
 import { Dispatcher, type Server } from './dispatcher.ts';
 import { ITEM_BYTES } from './line.ts';
-import { NEVER, type QueueRules } from './rules.ts';
+import { refusesWhenFull } from './rules.ts';
 
 /** Of messages that wait to be let in, before their publishers have to wait. */
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;
@@ -17,16 +17,10 @@ interface Applicant {
   readonly token: number;
 }
 
-/** Whether only the node that serves the queue can tell if it takes a message. */
-export function refusesWhenFull({ type, overflow, maxLength, maxBytes }: QueueRules): boolean {
-  return type !== 'stream' && overflow !== 'drop-head' && Math.min(maxLength, maxBytes) < NEVER;
-}
-
 /** A dispatcher with its way in. Where a full queue refuses messages they are let in by turns, each against an exact count. */
 export class ServedQueue extends Dispatcher implements Server {
   readonly #shared: Shared;
   readonly #spec: QueueSpec;
-  readonly #refusedLetters: RefusedLetters;
   #waiting: Applicant[] = [];
   #waitingBytes = 0;
   #turn: Promise<void> | undefined;
@@ -35,7 +29,6 @@ export class ServedQueue extends Dispatcher implements Server {
     super(shared, spec, backing);
     this.#shared = shared;
     this.#spec = spec;
-    this.#refusedLetters = new RefusedLetters(shared, spec);
   }
 
   enqueue(message: Message, sink: PublishSink, token: number): Promise<void> | undefined {
@@ -98,7 +91,7 @@ export class ServedQueue extends Dispatcher implements Server {
         const letter = yield* deadLetterOf(message, 'maxlen', this.#spec, surroundings, clock.wall());
         if (letter !== undefined) yield* enqueueLetter(letter.message, letter.targets);
       } catch (err) {
-        if (isRefusal(err)) this.#refusedLetters.report(err, true);
+        if (isRefusal(err)) this.#shared.losses.letterRefused(this.#spec.identity, err, true);
         else logger.error({ err, queue: this.#spec.identity.name }, 'a dead letter could not be routed');
       }
       yield;

@@ -5,9 +5,12 @@ import type { QueueIdentity, QueueStore, QueueSurroundings, StoredQueue } from '
 import type { AmqpSettings } from '../settings.ts';
 import type { Shared } from './backing.ts';
 import { QueueHandle } from './handle.ts';
+import { LateClaims } from './late-claims.ts';
 import { Losses } from './losses.ts';
 import { serveRelays } from './relay-host.ts';
+import { serveCounts } from './remote-counts.ts';
 import { rulesOf } from './rules.ts';
+import { wouldRestrict } from './topic-claim.ts';
 import { createTopic, destroyTopic, progressOf, topicNameOf } from './topics.ts';
 
 /** Of records that wait for one shard. */
@@ -28,7 +31,7 @@ class Store implements QueueStore {
   readonly #byTopic = new Map<string, QueueHandle>();
   readonly #stopping = new Map<string, Promise<void>>();
   readonly #over = new AbortController();
-  readonly #unserve: () => void;
+  readonly #unserve: readonly (() => void)[];
 
   constructor(ctx: BrokerContext<StoreSettings>, surroundings: QueueSurroundings) {
     const { config, metrics } = ctx;
@@ -46,11 +49,8 @@ class Store implements QueueStore {
       queueMemory,
       unfinished: { weight: 0 },
       budget: new TurnBudget(ctx.clock),
-      refusedLetters: metrics.counter(
-        'robust_amqp_dead_letters_refused_total',
-        'Dead letters that were refused because the user who set up their route lacks a permission',
-      ),
       losses: new Losses(ctx),
+      claims: new LateClaims(ctx),
       keepAcknowledgedMs: config.keepAcknowledgedMs,
     };
     metrics.gauge(
@@ -58,7 +58,9 @@ class Store implements QueueStore {
       'Bytes of messages in AMQP queues that lie in memory',
       () => queueMemory.used,
     );
-    this.#unserve = serveRelays(this.#shared, (id) => this.#handles.get(id)?.served);
+    this.#unserve = [serveRelays, serveCounts].map((serve) =>
+      serve(this.#shared, (id) => this.#handles.get(id)?.served),
+    );
     this.#watch().catch((err: unknown) => {
       if (!this.#over.signal.aborted) ctx.logger.error({ err }, 'AMQP queues follow their topics no more');
     });
@@ -70,6 +72,11 @@ class Store implements QueueStore {
 
   topicOf(vhost: string, queue: string): string {
     return topicNameOf(vhost, queue);
+  }
+
+  restrictsTopic(vhost: string, queue: QueueDeclaration): boolean {
+    const topic = this.#shared.storage.topic(topicNameOf(vhost, queue.name));
+    return topic !== undefined && wouldRestrict(topic, rulesOf(queue));
   }
 
   unroutable(vhost: string, exchange: string): void {
@@ -108,7 +115,7 @@ class Store implements QueueStore {
   async close(): Promise<void> {
     if (this.#over.signal.aborted) return;
     this.#over.abort();
-    this.#unserve();
+    for (const unserve of this.#unserve) unserve();
     for (const handle of this.#handles.values()) handle.stop();
     await Promise.all(this.#stopping.values());
     await this.#shared.publisher.drain();

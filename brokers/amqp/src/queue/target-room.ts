@@ -1,8 +1,7 @@
 import type { Steps } from '@robustmq/broker-common';
 import type { DeadLetterTarget } from '../model/stored-queue.ts';
 import type { DeadLetter } from './death.ts';
-import { rulesOf } from './rules.ts';
-import { refusesWhenFull } from './served.ts';
+import { refusesWhenFull, rulesOf } from './rules.ts';
 
 interface Room {
   count: number;

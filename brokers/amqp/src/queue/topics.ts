@@ -7,11 +7,9 @@ import type { Message } from '../model/message.ts';
 import type { QueueIdentity } from '../model/stored-queue.ts';
 import { bytesOf } from '../v091/codec/text.ts';
 import type { QueueSpec, Shared } from './backing.ts';
-import { restoreRetention, retentionOf, suspendRetention } from './retention.ts';
 import { NEVER, rulesOf } from './rules.ts';
+import { claim, claimOf, isMadeFor, MADE_FOR, release, retentionOf } from './topic-claim.ts';
 
-/** On a topic that was made for a queue: the id of that queue. */
-const MADE_FOR = 'amqp.queue';
 /** Begins the names that are derived, and no other queue's. */
 const DERIVED = 'amqp-';
 const MIN_SEGMENT_BYTES = 1024 * 1024;
@@ -26,11 +24,6 @@ export function topicNameOf(vhost: string, queue: string): string {
   const host = /^[\w-]{1,64}$/.test(vhost) && !vhost.includes('--') ? vhost : `--${tag(vhost, 24)}`;
   const isShort = /^[\w.-]{1,140}$/.test(queue) && !queue.includes('--');
   return `${DERIVED}${host}.${isShort ? queue : `${legal(queue).slice(0, 140)}--${tag(queue, 24)}`}`;
-}
-
-/** Else it was there before, and outlives the queue. */
-export function isMadeFor(topic: Topic, { id }: QueueIdentity): boolean {
-  return topic.annotations?.[MADE_FOR] === id;
 }
 
 export function progressOf({ queues }: Shared, { name, id }: QueueIdentity): DispatchedQueue {
@@ -53,14 +46,13 @@ export async function createTopic(shared: Shared, spec: QueueSpec): Promise<void
       'PRECONDITION_FAILED',
       `the topic ${name} cannot hold queue '${identity.name}': it is for delayed messages, or has fewer shards than the queue has priorities`,
     );
-  if (rules.type === 'stream') await suspendRetention(storage, topic, spec);
-  else await beginIn(shared, spec, topic);
+  await claim(storage, topic, spec, true);
+  if (rules.type !== 'stream') await beginIn(shared, spec, topic);
 }
 
 /** Unless it has begun. A queue in a topic that was there before begins at its end. @throws RESOURCE_ERROR */
 export async function beginIn(shared: Shared, spec: QueueSpec, topic: Topic): Promise<void> {
   const { identity } = spec;
-  if (!isMadeFor(topic, identity)) await suspendRetention(shared.storage, topic, spec);
   const shards = isMadeFor(topic, identity) ? [] : shared.storage.shards(topic);
   const ends = await Promise.all(shards.map(async (shard) => (await shard.offsets()).lastStable));
   if (!(await progressOf(shared, identity).begin(topic, ends)))
@@ -74,20 +66,21 @@ export async function destroyTopic(shared: Shared, identity: QueueIdentity): Pro
   if (topic === undefined) return;
   try {
     if (isMadeFor(topic, identity)) await storage.deleteTopic(topic.name);
-    else await restoreRetention(storage, topic, { identity, rules: rulesOf(identity) });
+    else await release(storage, topic, { identity, rules: rulesOf(identity) });
   } catch (error) {
     if (!isStorageError(error, 'TOPIC_UNKNOWN')) throw error;
   }
 }
 
-function overridesOf({ identity, rules }: QueueSpec): TopicOverrides {
+function overridesOf(spec: QueueSpec): TopicOverrides {
+  const { identity, rules } = spec;
   return {
     shards: rules.maxPriority + 1,
     cleanup: 'delete',
     retention: retentionOf(rules),
     messageTtlMs: -1,
     ...(rules.segmentBytes < NEVER && { segment: { bytes: Math.max(rules.segmentBytes, MIN_SEGMENT_BYTES) } }),
-    annotations: { [MADE_FOR]: identity.id, 'robust.large-messages': 'true' },
+    annotations: { [MADE_FOR]: identity.id, ...claimOf(spec, true, true) },
   };
 }
 

@@ -72,3 +72,12 @@ export function bindingKeyOf(source: string, destination: string, routingKey: st
 export function digestOf(parts: readonly string[]): string {
   return createHash('sha256').update(JSON.stringify(parts)).digest('base64url').slice(0, 22);
 }
+
+/** Whether a queue keeps its messages in memory rather than in a topic. */
+export function isInMemory({
+  exclusive,
+  autoDelete,
+  durable,
+}: Pick<QueueEntry, 'exclusive' | 'autoDelete' | 'durable'>): boolean {
+  return exclusive || (autoDelete && !durable);
+}

@@ -15,7 +15,7 @@ import { argumentsInForce, type KnownExchange, type KnownQueue } from './catalog
 import { deadLetterUserOf } from './dead-letter-route.ts';
 import { checkAlternate, checkBinding, checkSameExchange, checkSameQueue, routingOf } from './declarations.ts';
 import { DirectReplies, isReplyQueue, REPLY_TO } from './direct-replies.ts';
-import { digestOf, type WithPolicy } from './entries.ts';
+import { digestOf, isInMemory, type WithPolicy } from './entries.ts';
 import { textOf } from './fields.ts';
 import { Publishing } from './publishing.ts';
 import { defaultExchange, inUse, locked, named, notFound, reservedName } from './refusals.ts';
@@ -107,6 +107,8 @@ export class Session implements HostSession {
     if (known === undefined) {
       const inForce = { ...declared, arguments: argumentsInForce(declared) };
       visitor.topology.store.check(inForce);
+      if (!isInMemory(declared) && visitor.topology.store.restrictsTopic(visitor.vhost, inForce))
+        visitor.allowRestricting(name);
       const rights = deadLetterRights(inForce);
       for (const right of rights) visitor.allow(...right);
       const user = rights.length > 0 && { deadLetterUser: storedPrincipal(visitor.principal) };

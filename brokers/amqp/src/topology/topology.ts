@@ -18,6 +18,7 @@ import {
   type BindingEntry,
   bindingKeyOf,
   type Entry,
+  isInMemory,
   keyOf,
   type QueueEntry,
   type Routing,
@@ -194,7 +195,7 @@ export class Topology {
         if (known !== undefined) return known;
         this.#checkRoom(tables.arguments);
         if (this.#rows.get(key) !== undefined) await this.#finish(key);
-        else if (exclusive || (autoDelete && !durable)) await this.#addOwn({ ...entry, node: this.#ctx.node.id });
+        else if (isInMemory(declared)) await this.#addOwn({ ...entry, node: this.#ctx.node.id });
         else await this.#rows.commit({ unchanged: [key, ...hostKeys(vhost)], puts: [[key, creating(entry)]] });
       }
     };

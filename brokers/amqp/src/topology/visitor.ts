@@ -43,6 +43,17 @@ export class Visitor {
     if (!this.ctx.authorizer.authorize(this.principal, operation, resource)) throw this.refusal(kind, name);
   }
 
+  /** For a new queue that changes how an existing topic treats its records. @throws ACCESS_REFUSED */
+  allowRestricting(name: string): void {
+    const resource = this.#resourceOf(name);
+    if (this.ctx.authorizer.authorize(this.principal, 'alter-configs', resource)) return;
+    // the advice comes first, since a reply text is cut at 255 bytes
+    throw new AmqpError(
+      'ACCESS_REFUSED',
+      `a queue that overrides the retention of an existing topic, or limits its writers, needs alter-configs on it. Ask for that permission or use another name: ${this.refusal('queue', name).message}`,
+    );
+  }
+
   /** Writes the audit line of a change that has been made. */
   changed(operation: Operation, kind: Kind, name: string, details = ''): void {
     const about = `AMQP ${named(kind, name, this.vhost)}${details}`;

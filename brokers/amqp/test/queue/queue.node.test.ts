@@ -358,29 +358,6 @@ test('a backlog in memory leaves room for other queues, and what is lost is coun
   ]);
 });
 
-test("an earlier topic's retention and expiry apply to acknowledged messages only, until the queue is deleted", async () => {
-  const { declare, storage, store } = await site({ config: { keepAcknowledgedMs: 0 } });
-  await storage.createTopic('q', { overrides: { retention: { ms: 1 }, messageTtlMs: 0 } });
-  const before = storage.topic('q');
-  const q = await declare('q');
-  expect(storage.topic('q').settings.retention).toEqual({ ms: -1, bytes: -1 });
-  await q.putAll('abc');
-  (await q.get()).settle('ack');
-  await expect.poll(async () => (await storage.shard(before, 0).offsets()).logStart, { timeout: 10_000 }).toBe(1);
-  expect(await q.drain()).toEqual(['b', 'c']);
-  await store.destroy(q.identity);
-  expect(storage.topic('q')).toMatchObject({ settings: before.settings, origins: before.origins });
-});
-
-test("a stream keeps and shows its messages whatever an earlier topic's settings say", async () => {
-  const { declare, storage } = await site();
-  await storage.createTopic('s', { overrides: { retention: { ms: 1000 }, messageTtlMs: 0 } });
-  const stream = await declare('s', { 'x-queue-type': 'stream', 'x-max-age': '1h' });
-  expect(storage.topic('s').settings.retention).toEqual({ ms: 3_600_000, bytes: -1 });
-  await stream.put('a', { expiration: '0' });
-  await expect.poll((await stream.consume({ args: { 'x-stream-offset': 'first' } })).bodies).toEqual(['a']);
-});
-
 test.each([{ 'x-max-length': 2 }, { 'x-max-length-bytes': 2 }])(
   'a full queue refuses dead letters, too: %o',
   async (limit) => {

@@ -157,9 +157,18 @@ export class AcrossShards<Out> {
     await this.#note(parts);
     if (!(await this.#each(parts, since, ({ target, records }) => target?.write(records, since + PATIENCE_MS)))) {
       for (const part of parts.values()) this.#abort(part, since);
-      return refuse();
+      const isFull = [...parts.values()].some(({ error }) => isStorageError(error, 'QUEUE_FULL'));
+      return isFull && this.#inFlight.length > 1 ? this.#halve() : refuse();
     }
     if (!this.#isEnded) await this.#decide(parts);
+  }
+
+  /** A queue that has no room for all publications in flight may have room for some. */
+  #halve(): void {
+    const rest = this.#inFlight.slice(this.#inFlight.length >> 1);
+    this.#inFlight = this.#inFlight.slice(0, -rest.length);
+    this.#waiting.unshift(...rest);
+    for (const publication of rest) this.#waitingBytes += bytesOf(publication);
   }
 
   /** @returns whether it went well with all of them; else some have an error. @throws PRODUCER_FENCED: another owner has ended what this one had open */

@@ -1,6 +1,7 @@
 import { RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
 import { mistakeIn } from '../coordinator/target.ts';
 import { shardOf } from '../topics/partitioner.ts';
+import { priorityShardOf } from '../topics/priority-shard.ts';
 import { AuthorCheck } from './author-check.ts';
 import { cronTimes } from './cron.ts';
 import type { Due } from './due-heap.ts';
@@ -8,6 +9,7 @@ import { MAX_PARCELS, type Parcel } from './later-machine.ts';
 import type { Address } from './later-records.ts';
 import { messagesAt, type ReadMessage } from './read-messages.ts';
 import type { ShardPort } from './shard-port.ts';
+import { TopicRooms } from './topic-rooms.ts';
 
 /** Of the messages that are in memory at once, and of one publication; one that is larger goes alone. */
 const READ_BYTES = 2 * 1024 * 1024;
@@ -88,6 +90,7 @@ export class Courier {
     const { run } = this.#port;
     const loads = new Map<Shard, Load>();
     const deleted = new Map<string, Promise<boolean>>();
+    const rooms = new TopicRooms(this.#port.storage);
     for (const one of due) {
       const { offset } = one;
       const message = read.get(offset);
@@ -111,6 +114,8 @@ export class Courier {
           continue;
         }
         const shard = this.#shardOf(topic, message);
+        const reserving = rooms.reserve(topic, message.record);
+        if (reserving !== undefined) await reserving;
         const load = loads.get(shard) ?? { parcels: [], bytes: 0 };
         load.parcels.push({ offset, key, dueAt, record: message.record, nextAfter: repetitionOf(address) });
         load.bytes += message.bytes;
@@ -142,7 +147,8 @@ export class Courier {
 
   /** @throws why the shard would refuse it: then it would take the others along */
   #shardOf(topic: Topic, { address, record }: ReadMessage): Shard {
-    const index = address.shard ?? (record.key === null ? 0 : shardOf(record.key, topic.shards));
+    const index =
+      priorityShardOf(topic, record) ?? address.shard ?? (record.key === null ? 0 : shardOf(record.key, topic.shards));
     const shard = this.#port.storage.shard(topic, index % topic.shards);
     const refusal = shard.unavailable ?? mistakeIn({ shard, record: { ...record, timestamp: 0 } });
     if (refusal !== undefined) throw refusal;

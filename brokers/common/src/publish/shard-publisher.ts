@@ -60,6 +60,8 @@ export class ShardPublisher {
   #pushedCount = 0;
   #settledCount = 0;
   #running = false;
+  /** Of one append. Lowered while a queue refuses batches, since it may have room for a part. */
+  #maxRecords = Number.POSITIVE_INFINITY;
   #wakeRoom: (() => void)[] = [];
   #wakeIdle: (() => void)[] = [];
 
@@ -104,6 +106,13 @@ export class ShardPublisher {
       const { group, appended } = next;
       const result = await appended;
       const error = result instanceof StorageError ? result : undefined;
+      if (error?.code === 'QUEUE_FULL' && error.outcome === 'none' && group.length > 1) {
+        this.#maxRecords = group.length >> 1;
+        this.#waiting = group.concat(this.#waiting);
+        next = this.#launch();
+        continue;
+      }
+      if (error === undefined) this.#maxRecords *= 2;
       // what came meanwhile goes before anybody is told of these: the disk works while they are
       next = error === undefined ? this.#launch() : undefined;
       this.#settle(group, error, result instanceof StorageError ? undefined : result);
@@ -141,7 +150,7 @@ export class ShardPublisher {
     let bytes = 0;
     let count = 0;
     for (const { bytes: own } of this.#waiting) {
-      if (count > 0 && bytes + own > limit) break;
+      if (count > 0 && (bytes + own > limit || count >= this.#maxRecords)) break;
       bytes += own;
       count++;
     }

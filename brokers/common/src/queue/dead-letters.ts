@@ -16,6 +16,7 @@ import { mistakeIn, sizeOf } from '../coordinator/target.ts';
 import { RecordReader } from '../fanout/records-in.ts';
 import { recordsAt } from '../keys/records-at.ts';
 import { shardOf } from '../topics/partitioner.ts';
+import { priorityShardOf } from '../topics/priority-shard.ts';
 import { type Ask, type Dying, type Letter, partsOf } from './commands.ts';
 import { deadLetterTopicOf, type History, historyOf, toDeadLetter, toRetry } from './dead-letter.ts';
 import { checkDeadLetterAuthor } from './dead-letter-author.ts';
@@ -173,7 +174,9 @@ export class DeadLetters {
     const whole = toDeadLetter(message, history, clock.wall());
     const fits = mistakeIn({ shard: storage.shard(target, 0), record: whole }) === undefined;
     const record = fits ? whole : toDeadLetter(message, { ...history, omitted: true }, clock.wall());
-    const shard = record.key === null ? history.shard % target.shards : shardOf(record.key, target.shards);
+    const shard =
+      priorityShardOf(target, record) ??
+      (record.key === null ? history.shard % target.shards : shardOf(record.key, target.shards));
     return { topicId: target.id, shard, record };
   }
 

@@ -11,6 +11,7 @@ import {
 import { reportAutoCreated } from '../access/created-topics.ts';
 import type { Destination, TopicMapping } from './mapping.ts';
 import { shardOf } from './partitioner.ts';
+import { priorityShardOf } from './priority-shard.ts';
 
 export interface Route {
   readonly destination: Destination;
@@ -41,7 +42,8 @@ export class TopicRouter {
   /** By the key, as Kafka's clients do; without a key, by the name. */
   shard(route: Route, record: RecordToWrite): Shard {
     const { topic, destination } = route;
-    return this.#storage.shard(topic, shardOf(record.key ?? Buffer.from(destination.key), topic.shards));
+    const index = priorityShardOf(topic, record) ?? shardOf(record.key ?? Buffer.from(destination.key), topic.shards);
+    return this.#storage.shard(topic, index);
   }
 
   async #createFor(name: string, destination: Destination, client: Principal | undefined): Promise<Topic> {

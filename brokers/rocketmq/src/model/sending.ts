@@ -1,4 +1,4 @@
-import { mistakeIn, shardOf, sizeOf, toDeadLetter } from '@robustmq/broker-common';
+import { mistakeIn, priorityShardOf, shardOf, sizeOf, toDeadLetter } from '@robustmq/broker-common';
 import {
   type DelayedMessage,
   isStorageError,
@@ -156,7 +156,10 @@ export class Sending {
     const id = message.id || newId(ctx.random);
     const record = toRecord({ ...message, id, deliverAt, producerGroup: transaction?.producerGroup }, now);
     const chosen = queue >= 0 ? queue : messageGroup && record.key ? shardOf(record.key, topic.shards) : turn;
-    const shard = topics.shard(topic, queue < FIRST_QUEUES ? chosen % topic.shards : queue);
+    const shard = topics.shard(
+      topic,
+      priorityShardOf(topic, record) ?? (queue < FIRST_QUEUES ? chosen % topic.shards : queue),
+    );
     const mistake = mistakeIn({ shard, record });
     if (mistake !== undefined) throw mistake;
     return {

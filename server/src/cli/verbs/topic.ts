@@ -101,6 +101,7 @@ interface TopicJson {
   readonly settings: { readonly [name: string]: Json };
   readonly origins: Readonly<Record<string, string>>;
   readonly requestedMaxMessageBytes?: number;
+  readonly heldBy?: string;
 }
 
 interface TopicWithShards extends TopicJson {
@@ -323,6 +324,7 @@ function describe(topic: TopicWithShards): string {
   ]);
   return [
     `Topic ${topic.name}, id ${topic.id}\n`,
+    ...(topic.heldBy ? [`Retention, compaction and expiry skip the messages that ${topic.heldBy} still needs.\n`] : []),
     table(['SETTING', 'VALUE', 'FROM'], settings),
     table(['SHARD', 'OWNER', 'START', 'END', 'EPOCH', 'STATE'], shards),
     table(['SHARD', 'BASE', 'END', 'STATE', 'ENGINE', 'EPOCH', 'BYTES', 'SEGMENT'], segments),

@@ -1,0 +1,108 @@
+/**
+ * The annotations by which a queue claims its topic: a hold on the messages that it still needs, and a guard for the
+ * rules that all writers must obey. The topic's own settings stay as they are.
+ */
+import {
+  holdAnnotations,
+  holdOn,
+  type StorageAdapter,
+  type Topic,
+  type TopicOverrides,
+  type TopicSettings,
+} from '@robustmq/core';
+import type { QueueIdentity } from '../model/stored-queue.ts';
+import type { QueueSpec } from './backing.ts';
+import { NEVER, type QueueRules, refusesWhenFull } from './rules.ts';
+
+/** On a topic that was made for a queue: the id of that queue. */
+export const MADE_FOR = 'amqp.queue';
+const GUARDED = 'robust.guarded';
+const LARGE_MESSAGES = 'robust.large-messages';
+const MAX_PRIORITY = 'amqp.max-priority';
+/** Earlier commits replaced the topic's retention, and saved it here. */
+const SUSPENDED = 'amqp.suspended-retention';
+const LIMITS = ['ms', 'bytes'] as const;
+
+type Annotations = NonNullable<TopicOverrides['annotations']>;
+
+/** Else it was there before, and outlives the queue. */
+export function isMadeFor(topic: Topic, { id }: QueueIdentity): boolean {
+  return topic.annotations?.[MADE_FOR] === id;
+}
+
+/** What a queue needs of its topic. */
+export function retentionOf({ type, maxAgeMs, maxBytes }: QueueRules): TopicSettings['retention'] {
+  const limit = (value: number): number => (type !== 'stream' || value === NEVER ? -1 : value);
+  return { ms: limit(maxAgeMs), bytes: limit(maxBytes) };
+}
+
+/** Whether a new queue would keep records that an existing topic removes, or refuse records that it takes. */
+export function wouldRestrict(topic: Topic, rules: QueueRules): boolean {
+  // another client is declaring the same queue
+  if (topic.annotations?.[MADE_FOR] !== undefined) return false;
+  return refusesWhenFull(rules) || rules.maxPriority > 0 || removesEarly(topic.settings, rules);
+}
+
+/** `isNew`: the queue is being declared. Queues of earlier releases keep taking records in any shard. */
+export function claimOf({ identity, rules }: QueueSpec, isNew: boolean, isOwnTopic: boolean): Annotations {
+  const isStream = rules.type === 'stream';
+  const name = `the AMQP ${isStream ? 'stream' : 'queue'} '${identity.name}'`;
+  const checksPriority = isNew && rules.maxPriority > 0;
+  return {
+    ...holdAnnotations({ id: identity.id, name, ...(isStream && { retention: retentionOf(rules) }) }),
+    [GUARDED]: checksPriority || refusesWhenFull(rules) ? 'true' : null,
+    [MAX_PRIORITY]: checksPriority ? String(rules.maxPriority) : null,
+    ...(isOwnTopic && { [LARGE_MESSAGES]: 'true' }),
+  };
+}
+
+export function isClaimedBy(topic: Topic, { id }: QueueIdentity): boolean {
+  return holdOn(topic)?.id === id;
+}
+
+/** Idempotent. */
+export async function claim(storage: StorageAdapter, topic: Topic, spec: QueueSpec, isNew: boolean): Promise<void> {
+  if (isClaimedBy(topic, spec.identity)) return;
+  const annotations = { ...claimOf(spec, isNew, isMadeFor(topic, spec.identity)), [SUSPENDED]: null };
+  await storage.alterTopic(topic.name, { retention: suspendedRetention(topic, spec), annotations });
+}
+
+/** Idempotent. */
+export async function release(storage: StorageAdapter, topic: Topic, spec: QueueSpec): Promise<void> {
+  const retention = suspendedRetention(topic, spec);
+  if (!isClaimedBy(topic, spec.identity) && Object.keys(retention).length === 0) return;
+  const annotations = { ...holdAnnotations(undefined), [GUARDED]: null, [MAX_PRIORITY]: null, [SUSPENDED]: null };
+  await storage.alterTopic(topic.name, { retention, annotations });
+}
+
+/** Lets the topic's settings apply below `floors`. Writes to Meta only if they would remove something. */
+export async function moveHold(
+  storage: StorageAdapter,
+  topic: Topic,
+  { identity, rules }: QueueSpec,
+  floors: readonly number[],
+): Promise<void> {
+  const hold = holdOn(topic);
+  if (hold?.id !== identity.id || !removesEarly(topic.settings, rules)) return;
+  if (floors.every((floor, shard) => floor === (hold.from?.[shard] ?? 0))) return;
+  await storage.alterTopic(topic.name, { annotations: holdAnnotations({ ...hold, from: floors }) });
+}
+
+function removesEarly({ cleanup, retention, messageTtlMs = -1 }: TopicSettings, rules: QueueRules): boolean {
+  const needed = retentionOf(rules);
+  const isShorter = LIMITS.some(
+    (limit) => retention[limit] >= 0 && (needed[limit] < 0 || retention[limit] < needed[limit]),
+  );
+  return isShorter || cleanup !== 'delete' || messageTtlMs >= 0;
+}
+
+/** The limits to put back. One that an operator has changed since stays. */
+function suspendedRetention(topic: Topic, { identity, rules }: QueueSpec): NonNullable<TopicOverrides['retention']> {
+  const suspended = JSON.parse(topic.annotations?.[SUSPENDED] ?? 'null');
+  if (suspended?.queue !== identity.id) return {};
+  const needed = retentionOf(rules);
+  const untouched = LIMITS.filter((limit) =>
+    [needed[limit], suspended[limit]].includes(topic.settings.retention[limit]),
+  );
+  return Object.fromEntries(untouched.map((limit) => [limit, suspended.own[limit]]));
+}

@@ -1,0 +1,121 @@
+/** A queue's rules against its topic's settings and other writers. */
+import { encodeBatch, holdOn } from '@robustmq/core';
+import { afterEach, expect, test } from 'vitest';
+import { closeSites, site, storeOn } from './site.ts';
+
+afterEach(closeSites);
+
+const REJECT = { 'x-overflow': 'reject-publish' };
+const batchOf = (values, options = {}, headers = []) => [
+  encodeBatch(
+    [...values].map((value) => ({ key: null, value: Buffer.from(value), timestamp: Date.now(), headers })),
+    options,
+  ),
+];
+const codeOf = (appended) =>
+  appended.then(
+    () => 'stored',
+    ({ code }) => code,
+  );
+
+test("an earlier topic's retention and expiry apply to acknowledged messages only, until the queue is deleted", async () => {
+  const { declare, storage, store } = await site({
+    config: { keepAcknowledgedMs: 0 },
+    tuning: { maintenanceIntervalMs: 10 },
+  });
+  const before = await storage.createTopic('q', { overrides: { retention: { ms: 1 }, messageTtlMs: 0 } });
+  const shard = storage.shard(before, 0);
+  const logStart = async () => (await shard.offsets()).logStart;
+  const q = await declare('q');
+  expect(storage.topic('q').settings).toEqual(before.settings);
+  await q.put('a');
+  (await q.get()).settle('ack');
+  await expect.poll(logStart).toBe(1);
+  await q.putAll('bc');
+  await expect.poll(async () => (await shard.segments()).some(({ end }) => end === 3)).toBe(true);
+  expect([await q.ready(), await logStart()]).toEqual([2, 1]);
+  await store.destroy(q.identity);
+  expect(storage.topic('q')).toEqual(before);
+  await expect.poll(logStart).toBe(3);
+});
+
+test("a stream shows its messages whatever an earlier topic's settings say", async () => {
+  const { declare, storage } = await site();
+  await storage.createTopic('s', { overrides: { retention: { ms: 1000 }, messageTtlMs: 0 } });
+  const stream = await declare('s', { 'x-queue-type': 'stream', 'x-max-age': '1h' });
+  expect(holdOn(storage.topic('s')).retention).toEqual({ ms: 3_600_000, bytes: -1 });
+  await stream.put('a', { expiration: '0' });
+  await expect.poll((await stream.consume({ args: { 'x-stream-offset': 'first' } })).bodies).toEqual(['a']);
+});
+
+test('queues of earlier releases get a hold and the larger message limit, unless a limit was set', async () => {
+  const { storage, store } = await site({ defaults: { maxMessageBytes: 8 * 2 ** 20 } });
+  const open = async (name, overrides, args = new Map()) => {
+    await storage.createTopic(name, { overrides });
+    store.open({ name, id: name, vhost: '/', durable: true, arguments: args });
+    await expect.poll(() => holdOn(storage.topic(name))?.id).toBe(name);
+    return storage.topic(name);
+  };
+  const old = await open('old', { annotations: { 'amqp.queue': 'old' } });
+  expect(old.settings.maxMessageBytes).toBe(16 * 2 ** 20);
+  const limited = await open('limited', { maxMessageBytes: 5000, annotations: { 'amqp.queue': 'limited' } });
+  expect(limited.settings.maxMessageBytes).toBe(5000);
+  await open('stream', {}, new Map([['x-queue-type', { type: 'S', value: Buffer.from('stream') }]]));
+  const saved = JSON.stringify({ queue: 'suspended', ms: 9000, bytes: -1, own: { ms: 9000, bytes: null } });
+  const suspended = await open('suspended', {
+    retention: { ms: -1, bytes: -1 },
+    annotations: { 'amqp.suspended-retention': saved },
+  });
+  expect(suspended.settings).toMatchObject({ retention: { ms: 9000 }, maxMessageBytes: 8 * 2 ** 20 });
+  expect(Object.keys(suspended.annotations)).toEqual(['robust.hold']);
+});
+
+test.each([
+  ['x-max-length', 3, ['a', 'b', 'c', 'd', 'e']],
+  ['x-max-length-bytes', 7, ['aa', 'bb', 'cc', 'dd', 'ee']],
+])('concurrent appends fill a queue exactly to its %s', async (limit, value, bodies) => {
+  const { declare, storage } = await site();
+  const q = await declare('q', { ...REJECT, [limit]: value });
+  const shard = storage.shard(storage.topic('q'), 0);
+  const codes = await Promise.all(bodies.map((body) => codeOf(shard.append(batchOf([body], { codec: 'gzip' })))));
+  expect(codes).toEqual(['stored', 'stored', 'stored', 'QUEUE_FULL', 'QUEUE_FULL']);
+  expect(await q.drain()).toEqual(bodies.slice(0, 3));
+});
+
+test('a full queue counts open transactions, and answers a repeated batch as before', async () => {
+  const { declare, storage } = await site();
+  await declare('q', { ...REJECT, 'x-max-length': 2 });
+  const shard = storage.shard(storage.topic('q'), 0);
+  const send = (values, sequence) =>
+    shard.append(batchOf(values, { producer: { id: 7, epoch: 0, sequence }, transactional: true }));
+  await send('ab', 0);
+  expect(await codeOf(send('c', 2))).toBe('QUEUE_FULL');
+  expect(await send('ab', 0)).toMatchObject({ base: 0, duplicate: true });
+  await shard.endTransaction({ producerId: 7, producerEpoch: 0, outcome: 'abort' });
+  expect(await codeOf(shard.append(batchOf('de')))).toBe('stored');
+});
+
+test('the topic of a limited queue takes nothing before AMQP has started, and all once the queue is deleted', async () => {
+  const first = await site();
+  await first.storage.createTopic('q');
+  const { identity } = await first.declare('q', { ...REJECT, 'x-max-length': 1 });
+  await first.store.close();
+  await first.host.close();
+  const { storage } = (await first.world.host({ nodeId: 1 })).node;
+  const shard = storage.shard(storage.topic('q'), 0);
+  await expect(shard.append(batchOf('a'))).rejects.toMatchObject({ code: 'NODE_DOWN', retryable: true });
+  await storeOn({ storage, node: { id: 1 } }).store.destroy(identity);
+  expect(await codeOf(shard.append(batchOf('ab')))).toBe('stored');
+});
+
+test('a record is taken only in the shard of its priority', async () => {
+  const { declare, storage } = await site();
+  const q = await declare('q', { 'x-max-priority': 2 });
+  const send = (index, body, priority) => {
+    const headers = priority === undefined ? [] : [{ key: 'robust.amqp.priority', value: Buffer.from(priority) }];
+    return codeOf(storage.shard(storage.topic('q'), index).append(batchOf(body, {}, headers)));
+  };
+  expect([await send(2, 'x'), await send(0, 'x', '1')]).toEqual(['PRIORITY_MISMATCH', 'PRIORITY_MISMATCH']);
+  await Promise.all([send(0, 'a'), send(1, 'b', '1'), send(2, 'c', '9')]);
+  expect(await q.drain()).toEqual(['c', 'b', 'a']);
+});

@@ -1,0 +1,17 @@
+import type { RecordToWrite, Topic } from '@robustmq/core';
+
+const MAX_PRIORITY = 'amqp.max-priority';
+const PRIORITY_HEADER = 'robust.amqp.priority';
+
+/** The shard that a record must go to if its topic holds an AMQP queue with priorities; undefined for other topics. */
+export function priorityShardOf(
+  { annotations }: Pick<Topic, 'annotations'>,
+  { headers }: Pick<RecordToWrite, 'headers'>,
+): number | undefined {
+  const max = annotations?.[MAX_PRIORITY];
+  if (max === undefined) return undefined;
+  const value = headers?.findLast(({ key }) => key === PRIORITY_HEADER)?.value;
+  const text = value && value.length <= 3 ? String.fromCharCode(...value) : '';
+  const priority = /^\d+$/.test(text) && Number(text) < 256 ? Number(text) : 0;
+  return Math.min(priority, Number(max));
+}

@@ -1,0 +1,55 @@
+import { holdAnnotations } from '@robustmq/core';
+import { encodeBatch } from '@robustmq/core/batch';
+import { expect, onTestFinished, test } from 'vitest';
+import { ShelfWorld } from '../archive/shelf-world.ts';
+
+const REMOVALS = {
+  'retention by age': { retention: { ms: 1 } },
+  'retention by size': { retention: { bytes: 1 } },
+  compaction: { cleanup: 'compact', maxCompactionLagMs: 20 },
+  'expiry in the archive': { messageTtlMs: 1, archive: { to: 'cold' } },
+};
+const holdOf = (extent) => ({ annotations: holdAnnotations(extent && { id: 'q', name: 'q', ...extent }) });
+
+async function open() {
+  const world = await ShelfWorld.open();
+  onTestFinished(() => world.remove());
+  const write = async (topic, values) => {
+    const shard = await world.shard(topic);
+    for (const value of values) {
+      await shard.append([encodeBatch([{ key: Buffer.from('k'), value: Buffer.from(value), timestamp: 1 }])]);
+      await shard.log.rollNow();
+    }
+  };
+  const gone = (topic, record) => expect.poll(() => world.read(topic)).not.toContain(record);
+  return { world, write, gone, storage: world.node.storage };
+}
+
+test.each(Object.entries(REMOVALS))('%s removes records below a hold only', async (_, removal) => {
+  const { world, write, gone, storage } = await open();
+  const holds = { queue: { from: [3] }, stream: { retention: { ms: 3_600_000, bytes: -1 } }, free: undefined };
+  for (const [name, hold] of Object.entries(holds))
+    await storage.createTopic(name, { overrides: { archive: { to: 'none' }, ...removal, ...holdOf(hold) } });
+  await write('stream', 'abc');
+  await write('queue', 'abc');
+  await gone('queue', '0:a');
+  await write('queue', 'def');
+  // the maintenance that reaches the later records has passed the earlier ones
+  await write('free', 'abc');
+  await gone('free', '0:a');
+  expect((await world.read('queue')).slice(-3)).toEqual(['3:d', '4:e', '5:f']);
+  expect(await world.read('stream')).toEqual(['0:a', '1:b', '2:c']);
+});
+
+test('retention continues when a hold is released, or the retention of the hold has passed', async () => {
+  const { write, gone, storage } = await open();
+  for (const [name, after] of [
+    ['released', undefined],
+    ['passed', { retention: { ms: 1, bytes: -1 } }],
+  ]) {
+    await storage.createTopic(name, { overrides: { retention: { ms: 1 }, ...holdOf({}) } });
+    await write(name, 'ab');
+    await storage.alterTopic(name, holdOf(after));
+    await gone(name, '0:a');
+  }
+});

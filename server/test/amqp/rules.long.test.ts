@@ -1,0 +1,186 @@
+/** A queue's rules hold for every protocol, for delayed messages, and through kill -9 and a failover. */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { encodeBatch } from '@robustmq/core';
+import mqtt from 'mqtt';
+import { expect, onTestFinished, test } from 'vitest';
+import { ClusterNodes } from '../../../test/support/cluster-nodes.ts';
+import { KafkaWire } from '../../../test/support/kafka-wire.ts';
+import { CODES, RemotingWire } from '../../../test/support/remoting-wire.ts';
+import { command, portOf, urlOf, withNode } from '../node-fixture.ts';
+import { channelOn, http, PASSWORD, SOON, send, texts } from './clients.ts';
+
+const sets = ['brokers.amqp.port=0'];
+const POLICY_VIOLATION = 44;
+const INVALID_RECORD = 87;
+const QUOTA_EXCEEDED = 0x97;
+const limited = (maxLength, more = {}) => ({ maxLength, overflow: 'reject-publish', ...more });
+
+async function produce(port, topic, partition, value, priority) {
+  const headers = priority === undefined ? [] : [{ key: 'robust.amqp.priority', value: Buffer.from(`${priority}`) }];
+  const batch = encodeBatch([{ key: null, value: Buffer.from(value), timestamp: Date.now(), headers }]);
+  const wire = await KafkaWire.open(port);
+  return (await wire.produce(topic, partition, batch).finally(() => wire.close())).error;
+}
+
+/** Publishes all at once. @returns their reason codes */
+async function publish(node, topic, values) {
+  const client = await mqtt.connectAsync({ host: '127.0.0.1', port: portOf(node, 'mqtt'), protocolVersion: 5 });
+  const reasonOf = (value) =>
+    client.publishAsync(topic, value, { qos: 1 }).then(
+      () => 0,
+      ({ code }) => code,
+    );
+  return await Promise.all([...values].map(reasonOf)).finally(() => client.endAsync(true));
+}
+
+async function delay(channel, queue, values) {
+  await channel.assertExchange('later', 'x-delayed-message', { arguments: { 'x-delayed-type': 'direct' } });
+  await channel.bindQueue(queue, 'later', queue);
+  await Promise.all([...values].map((value) => send(channel, 'later', queue, value, { headers: { 'x-delay': 50 } })));
+}
+
+async function metric(node, name) {
+  const text = await (await fetch(`${urlOf(node)}/metrics`)).text();
+  return Number(new RegExp(`^${name}\\S* (\\d+)`, 'm').exec(text)?.[1]);
+}
+
+async function takeAll(channel, queue, count) {
+  const got = [];
+  await expect.poll(async () => got.push(...(await texts(channel, queue))), SOON).toBe(count);
+  return got;
+}
+
+test('a queue that would change how an existing topic treats its records needs alter-configs', () =>
+  withNode({ sets }, async (node) => {
+    await http(node, 'PUT v1/users/app', { role: 'write', password: PASSWORD });
+    const forever = { ms: -1, bytes: -1 };
+    await http(node, 'POST v1/topics', { name: 'events', settings: { retention: { ms: 60_000 } } });
+    await http(node, 'POST v1/topics', { name: 'compacted', settings: { retention: forever, cleanup: 'compact' } });
+    await http(node, 'POST v1/topics', { name: 'prepared', settings: { retention: forever, shards: 2 } });
+    for (const [name, options] of [
+      ['events', {}],
+      ['events', { arguments: { 'x-queue-type': 'stream' } }],
+      ['compacted', {}],
+      ['prepared', limited(1)],
+      ['prepared', { maxPriority: 1 }],
+    ]) {
+      const app = await channelOn(node, { user: 'app' });
+      await expect(app.assertQueue(name, options)).rejects.toThrow(/403.*needs alter-configs/);
+    }
+    const answer = await http(node, 'PUT queues/%2F/events', { durable: true }, 'app');
+    expect(JSON.stringify(answer.json)).toContain('needs alter-configs');
+    expect((await http(node, 'GET v1/topics/events')).json).not.toHaveProperty('heldBy');
+
+    const app = await channelOn(node, { user: 'app' });
+    await app.assertQueue('prepared');
+    await app.assertQueue('compacted', { exclusive: true });
+    const rule = { effect: 'allow', user: 'app', operations: ['alter-configs'], resource: 'topic', name: 'events' };
+    await http(node, 'POST v1/rules', rule);
+    await app.assertQueue('events');
+    expect((await command(['topic', 'describe', 'events'], { node })).out).toContain("the AMQP queue 'events'");
+  }));
+
+test('a full queue refuses each protocol with its own error, and priorities hold', () =>
+  withNode({ sets: [...sets, 'brokers.rocketmq.port=0', 'brokers.rocketmq.remoting.port=0'] }, async (node) => {
+    const channel = await channelOn(node);
+    await channel.assertQueue('q', limited(5, { maxPriority: 3 }));
+    const kafka = portOf(node, 'kafka');
+    const rocket = new RemotingWire(node.listeners().find(({ protocol }) => /remoting/.test(protocol)).port);
+    onTestFinished(() => rocket.close());
+    const fields = { producerGroup: 'p', topic: 'q', queueId: 3, sysFlag: 0, bornTimestamp: 1, flag: 0 };
+    expect((await rocket.ask(CODES.send, fields, 'rocket')).code).toBe(0);
+    expect(await produce(kafka, 'q', 2, 'no priority')).toBe(INVALID_RECORD);
+    expect(await produce(kafka, 'q', 1, 'kafka', 1)).toBe(0);
+    expect(await publish(node, 'q', 'abcdefgh')).toEqual([0, 0, 0, ...Array(5).fill(QUOTA_EXCEEDED)]);
+    expect(await produce(kafka, 'q', 0, 'full')).toBe(POLICY_VIOLATION);
+    expect(await rocket.ask(CODES.send, fields, 'full')).toMatchObject({ remark: expect.stringContaining('no room') });
+    expect((await http(node, 'POST v1/topics/q/records', { records: [{ value: 'full' }] })).status).toBe(429);
+    expect(await metric(node, 'robust_amqp_appends_refused_total')).toBeGreaterThanOrEqual(9);
+    expect(await texts(channel, 'q')).toEqual(['kafka', 'rocket', 'a', 'b', 'c']);
+  }));
+
+test('delayed messages wait until a full queue has room', () =>
+  withNode({ sets }, async (node) => {
+    const channel = await channelOn(node);
+    await channel.assertQueue('q', limited(3));
+    await delay(channel, 'q', 'abcdefg');
+    await expect.poll(() => metric(node, 'robust_later_postponed_total'), SOON).toBeGreaterThanOrEqual(4);
+    await expect.poll(async () => (await channel.checkQueue('q')).messageCount, SOON).toBe(3);
+    expect((await takeAll(channel, 'q', 7)).sort().join('')).toBe('abcdefg');
+  }));
+
+test('limits, priorities, holds and fair prefetch survive a failover and kill -9 of all nodes', async () => {
+  const folder = await mkdtemp(join(tmpdir(), 'robust-amqp-rules-'));
+  const journal = ['engines.journal.use=journal', 'defaults.engine=journal'];
+  const nodes = new ClusterNodes({ folder, amqp: true, sets: [...journal, 'storage.maintenanceIntervalMs=100'] });
+  onTestFinished(async () => {
+    await nodes.close();
+    await rm(folder, { recursive: true, force: true });
+  });
+  await nodes.begin();
+  const connect = (id) => channelOn({ listeners: () => [{ protocol: 'amqp', port: nodes.portsOf(id).amqp }] });
+  const brief = { retention: { ms: 1 } };
+  for (const name of ['earlier', 'free']) await nodes.admin(1, 'POST', 'topics', { name, settings: brief });
+  const setup = await connect(1);
+  const turns = ['earlier', 'altered'];
+  for (const queue of turns) await setup.assertQueue(queue);
+  await nodes.admin(1, 'PATCH', 'topics/altered', { settings: brief });
+  await setup.assertQueue('full', limited(2, { maxPriority: 1 }));
+  for (const topic of [...turns, 'full']) await nodes.move(topic, 0, 1);
+  await nodes.move('full', 1, 2);
+  for (const queue of turns) for (const n of '123') await send(setup, '', queue, queue[0] + n);
+  await send(setup, '', 'full', 'low');
+  expect(await produce(await nodes.portOf('full', 1), 'full', 1, 'high', 1)).toBe(0);
+  await delay(setup, 'full', 'xy');
+
+  const check = async (id) => {
+    const produceTo = async (topic, shard, priority) =>
+      produce(await nodes.portOf(topic, shard), topic, shard, 'new', priority);
+    await expect.poll(() => produceTo('full', 0), SOON).toBe(POLICY_VIOLATION);
+    await expect.poll(() => produceTo('full', 1, 1), SOON).toBe(POLICY_VIOLATION);
+    expect(await produceTo('full', 1)).toBe(INVALID_RECORD);
+    // retention runs: it empties a topic without a queue
+    await expect.poll(() => produceTo('free', 0), SOON).toBe(0);
+    const size = async (topic) => {
+      const [{ offsets }] = JSON.parse(await nodes.admin(id, 'GET', `topics/${topic}`)).shards;
+      return offsets.committed - offsets.logStart;
+    };
+    await expect.poll(() => size('free'), SOON).toBe(0);
+    for (const topic of turns) await expect.poll(() => size(topic), SOON).toBe(3);
+    const channel = await connect(id);
+    expect((await channel.checkQueue('full')).messageCount).toBe(2);
+    return channel;
+  };
+
+  // the consumers stay connected to node 3 while the node that serves their queues dies
+  const consumer = await check(3);
+  await consumer.prefetch(1, true);
+  const got = [];
+  for (const queue of turns) await consumer.consume(queue, (message) => got.push(message));
+  await expect.poll(() => got.length, SOON).toBe(1);
+  await nodes.node(1).kill();
+  await check(2);
+  await expectTurns(consumer, got);
+
+  await nodes.kill();
+  await Promise.all(nodes.ids.map((id) => nodes.start(id)));
+  const channel = await check(1);
+  const all = await takeAll(channel, 'full', 4);
+  expect([all[0], all[1], ...all.slice(2).sort()]).toEqual(['high', 'low', 'x', 'y']);
+  await channel.prefetch(1, true);
+  const again = [];
+  for (const queue of turns) await channel.consume(queue, (message) => again.push(message));
+  await expectTurns(channel, again);
+}, 180_000);
+
+/** Requeues each delivery, so that both queues always have messages. */
+async function expectTurns(channel, got) {
+  for (let at = 0; at < 12; at++) {
+    await expect.poll(() => got.length, { ...SOON, interval: 5 }).toBe(at + 1);
+    channel.nack(got[at]);
+  }
+  const queues = got.slice(4, 12).map(({ fields }) => fields.routingKey[0]);
+  expect(queues.join('')).toMatch(/^(eaeaeaea|aeaeaeae)$/);
+}
