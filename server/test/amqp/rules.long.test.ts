@@ -169,18 +169,24 @@ test('limits, priorities, holds and fair prefetch survive a failover and kill -9
   const channel = await check(1);
   const all = await takeAll(channel, 'full', 4);
   expect([all[0], all[1], ...all.slice(2).sort()]).toEqual(['high', 'low', 'x', 'y']);
+  await nodes.move('earlier', 0, 1);
+  await nodes.move('altered', 0, 2);
   await channel.prefetch(1, true);
   const again = [];
   for (const queue of turns) await channel.consume(queue, (message) => again.push(message));
   await expectTurns(channel, again);
 }, 180_000);
 
-/** Requeues each delivery, so that both queues always have messages. */
+/** Requeues each delivery, so that both queues always have messages. A relayed queue may miss turns, but not starve. */
 async function expectTurns(channel, got) {
-  for (let at = 0; at < 12; at++) {
-    await expect.poll(() => got.length, { ...SOON, interval: 5 }).toBe(at + 1);
-    channel.nack(got[at]);
-  }
-  const queues = got.slice(4, 12).map(({ fields }) => fields.routingKey[0]);
-  expect(queues.join('')).toMatch(/^(eaeaeaea|aeaeaeae)$/);
+  let done = 0;
+  let changes = 0;
+  const step = () => {
+    for (; done < got.length; done++) {
+      if (done > 0 && got[done].fields.routingKey !== got[done - 1].fields.routingKey) changes++;
+      channel.nack(got[done]);
+    }
+    return changes;
+  };
+  await expect.poll(step, { ...SOON, interval: 5 }).toBeGreaterThanOrEqual(20);
 }

@@ -1,5 +1,5 @@
 /** A queue's rules against its topic's settings and other writers. */
-import { encodeBatch, holdOn } from '@robustmq/core';
+import { DEFAULT_MESSAGE_BYTES, encodeBatch, holdOn } from '@robustmq/core';
 import { afterEach, expect, test } from 'vitest';
 import { closeSites, site, storeOn } from './site.ts';
 
@@ -49,7 +49,7 @@ test("a stream shows its messages whatever an earlier topic's settings say", asy
 });
 
 test('queues of earlier releases get a hold and the larger message limit, unless a limit was set', async () => {
-  const { storage, store } = await site({ defaults: { maxMessageBytes: 8 * 2 ** 20 } });
+  const { storage, store } = await site({ defaults: { maxMessageBytes: DEFAULT_MESSAGE_BYTES } });
   const open = async (name, overrides, args = new Map()) => {
     await storage.createTopic(name, { overrides });
     store.open({ name, id: name, vhost: '/', durable: true, arguments: args });
@@ -66,7 +66,7 @@ test('queues of earlier releases get a hold and the larger message limit, unless
     retention: { ms: -1, bytes: -1 },
     annotations: { 'amqp.suspended-retention': saved },
   });
-  expect(suspended.settings).toMatchObject({ retention: { ms: 9000 }, maxMessageBytes: 8 * 2 ** 20 });
+  expect(suspended.settings).toMatchObject({ retention: { ms: 9000 }, maxMessageBytes: DEFAULT_MESSAGE_BYTES });
   expect(Object.keys(suspended.annotations)).toEqual(['robust.hold']);
 });
 
