@@ -1,5 +1,5 @@
-import { holdAnnotations } from '@robustmq/core';
 import { encodeBatch } from '@robustmq/core/batch';
+import { holdAnnotations } from '@robustmq/core/internal';
 import { expect, onTestFinished, test } from 'vitest';
 import { ShelfWorld } from '../archive/shelf-world.ts';
 

@@ -1,6 +1,5 @@
 import { deadLetterAuthorAnnotation, requestedMessageBytes } from '@robustmq/broker-common';
 import {
-  holdOn,
   type JsonSchema,
   type SegmentInfo,
   type Shard,
@@ -11,6 +10,7 @@ import {
 } from '@robustmq/core';
 import type { JsonObject } from '@robustmq/core/config';
 import { topicOverrides, validateData } from '@robustmq/core/config';
+import { holdOn } from '@robustmq/core/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from './allow.ts';
 import { invalidRequest } from './errors.ts';

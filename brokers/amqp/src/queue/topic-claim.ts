@@ -2,14 +2,8 @@
  * The annotations by which a queue claims its topic: a hold on the messages that it still needs, and a guard for the
  * rules that all writers must obey. The topic's own settings stay as they are.
  */
-import {
-  holdAnnotations,
-  holdOn,
-  type StorageAdapter,
-  type Topic,
-  type TopicOverrides,
-  type TopicSettings,
-} from '@robustmq/core';
+import type { StorageAdapter, Topic, TopicOverrides, TopicSettings } from '@robustmq/core';
+import { holdAnnotations, holdOn } from '@robustmq/core/internal';
 import type { QueueIdentity } from '../model/stored-queue.ts';
 import type { QueueSpec } from './backing.ts';
 import { NEVER, type QueueRules, refusesWhenFull } from './rules.ts';

@@ -1,5 +1,6 @@
 /** A queue's rules against its topic's settings and other writers. */
-import { DEFAULT_MESSAGE_BYTES, encodeBatch, holdOn } from '@robustmq/core';
+import { DEFAULT_MESSAGE_BYTES, encodeBatch } from '@robustmq/core';
+import { holdOn } from '@robustmq/core/internal';
 import { afterEach, expect, test } from 'vitest';
 import { closeSites, site, storeOn } from './site.ts';
 
