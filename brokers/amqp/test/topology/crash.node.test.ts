@@ -13,6 +13,7 @@ async function open(meta, topics, step = (write) => write()) {
   const store = {
     check: () => {},
     topicOf: (_, name) => name,
+    restrictsTopic: () => false,
     create: ({ id }) => step(async () => topics.add(id)),
     destroy: ({ id }) => step(async () => topics.delete(id)),
     open: () => ({ counts: async () => ({ messages: 0, consumers: 0 }), close: () => {} }),
