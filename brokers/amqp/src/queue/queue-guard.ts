@@ -3,7 +3,7 @@ import {
   type AppendGuard,
   type AppendResult,
   type AppendRoom,
-  checkBatch,
+  checkShape,
   isStorageError,
   Pace,
   readHeader,
@@ -68,7 +68,7 @@ export class QueueGuard implements AppendGuard {
     const pace = new Pace(this.#shared.clock);
     const needed = { records: 0, bytes: 0 };
     for (const batch of batches) {
-      const header = checkBatch(batch);
+      const header = checkShape(batch);
       needed.records += header.recordCount;
       if (maxPriority === 0 && maxBytes === NEVER) continue;
       for (const cursor = await openBatch(batch, 0, header); cursor.next(); ) {
