@@ -48,6 +48,8 @@ export interface Authenticator {
   meter?(principal: Principal, client: { readonly clientId: string; readonly protocol: string }): QuotaMeter;
   /** False once the user is deleted or may no longer connect, its password has changed, or its token has expired. Pass the object that the login returned. */
   isValid?(principal: Principal): boolean;
+  /** Whether a user of this name was deleted, and not created again. */
+  isDeleted?(user: string): boolean;
   /** Calls back after users or rules have changed: who is connected may no longer do what it does. */
   onChange(listener: () => void): void;
   /** The login of a user who has proved so, or has failed to. */

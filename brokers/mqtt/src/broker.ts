@@ -44,6 +44,7 @@ import { SessionHost } from './session/session-host.ts';
 import type { MqttSettings } from './settings.ts';
 import { sysTopics } from './sys-names.ts';
 import { countTraffic } from './traffic.ts';
+import { Wills } from './wills.ts';
 
 const PROTOCOL = 'mqtt';
 /** Records that wait for one shard; beyond it publishers' sockets are not read. */
@@ -124,13 +125,18 @@ export class MqttBroker implements Broker {
       this.#services.authorize(principal, 'write', name);
     const publishing = withBridge({ ctx, publishing: direct, mapping, mayPublish });
     const cluster = ctx.nodes && { nodes: ctx.nodes, node: ctx.node.id, broker: ctx.instance };
+    const sys = sysTopics({ clock, traffic, feed: this.#feed, retained, clients: () => this.#connections.size });
+    const wills = new Wills(publishing, sys);
+    const isDeleted = (user: string): boolean => ctx.authenticator?.isDeleted?.(user) ?? false;
     const sessions = new SessionHost({
       ...{ storage, clock, random: ctx.random, logger, metrics },
       cluster,
       wills: {
         mayPublish,
-        publish: (will, author) => publishing.publishWill(will, author),
+        prepare: (will, author) => wills.prepare(will, author),
       },
+      forgetMember: (group, filter, client) => this.#services.shared.forget(group, filter, client),
+      isDeleted,
     });
     const queues = Queues.acquire(ctx);
     const groups = new SharedGroups(this.#feed, clock, queues);
@@ -156,7 +162,9 @@ export class MqttBroker implements Broker {
       shared: this.#clusterGroups ?? groups,
       queues,
       retained,
-      sys: sysTopics({ clock, traffic, feed: this.#feed, retained, clients: () => this.#connections.size }),
+      sys,
+      wills,
+      isDeleted,
       sweep: this.#sweep,
       leaving: new FewATurn(LEAVING_A_TURN),
       reading: new FewATurn(BYTES_A_TURN),
@@ -282,6 +290,7 @@ export class MqttBroker implements Broker {
 
   async #checkRights(): Promise<void> {
     await new Pace(this.#ctx.clock).map(this.#connections, (connection) => connection.checkRights());
+    await this.#services.sessions.usersChanged();
   }
 
   #attach(clientId: string, connection: Connection): void {

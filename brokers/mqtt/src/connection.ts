@@ -301,7 +301,7 @@ export class Connection implements SessionPort, Deadline {
     if (this.#ended) return;
     const { will, why, isGoodbye } = end;
     this.#ended = true;
-    const { publishing, sessions, clock } = this.#services;
+    const { wills, sessions, clock } = this.#services;
     const fields = { peer: this.#address, why };
     if (isGoodbye) this.#log.debug(fields, 'an MQTT client has left');
     else this.#log.ended(fields, 'an MQTT connection has ended');
@@ -313,10 +313,7 @@ export class Connection implements SessionPort, Deadline {
     this.#wakeReceiving?.();
     this.#services.detach(this.session.clientId, this);
     if (will !== undefined && this.#kept === undefined && this.authorize('write', will.message.topic))
-      sessions.pendingWills.add(
-        this.session.clientId,
-        publishing.publishWill(willMessage(will, clock), this.#principal),
-      );
+      sessions.cleanups.add(this.session.clientId, wills.publish(willMessage(will, clock), this.#principal));
     this.#brief?.leave();
     this.#writer.flush();
     // it ends by itself when the client hangs up; once more would cost an error that nobody reads
@@ -355,7 +352,7 @@ export class Connection implements SessionPort, Deadline {
     if (will !== undefined && !this.authorize('write', will.message.topic))
       throw new ConnectRefused(version, REASON.notAuthorized, 5, 'it may not publish its will');
     this.#services.attach(clientId, this);
-    const earlierWill = this.#services.sessions.pendingWills.wait(clientId);
+    const earlierWill = this.#services.sessions.cleanups.wait(clientId);
     if (earlierWill === undefined) return this.#start(request, principal);
     return earlierWill.then(() => (this.#ended ? undefined : this.#start(request, principal)));
   }
@@ -372,9 +369,11 @@ export class Connection implements SessionPort, Deadline {
     const { sessions, storage } = this.#services;
     // a certificate or a token for the name anonymous comes with a role
     const user = principal.name === ANONYMOUS.name && principal.role === undefined ? null : principal.name;
+    const isReadmitted = user !== null && this.#services.isDeleted(user);
     const { found, isStored, way } = await sessions
-      .connect({ client: clientId, cleanStart, expiry, user, will: will && storedWill(will, principal) }, (hasWill) =>
-        this.#takenOver(hasWill),
+      .connect(
+        { client: clientId, cleanStart, expiry, user, isReadmitted, will: will && storedWill(will, principal) },
+        (hasWill) => this.#takenOver(hasWill),
       )
       .catch((error: unknown) => {
         // the other connection may be an earlier, dead one of the same client, and MQTT.js never reconnects after a refusal

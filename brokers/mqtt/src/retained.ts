@@ -32,8 +32,12 @@ export class Retained {
   }
 
   /** See {@link RetainedMessages.find}. */
-  async *find(filter: string, keeps?: (record: Filterable) => boolean): AsyncGenerator<readonly RetainedMessage[]> {
-    if (this.isUsed) yield* (await this.#messages.get()).find(filter, keeps);
+  async *find(
+    filter: string,
+    keeps?: (record: Filterable) => boolean,
+    after?: string,
+  ): AsyncGenerator<readonly RetainedMessage[]> {
+    if (this.isUsed) yield* (await this.#messages.get()).find(filter, keeps, after);
   }
 
   async close(): Promise<void> {

@@ -7,6 +7,7 @@ import type { SessionHost } from './session/session-host.ts';
 import type { MqttSettings } from './settings.ts';
 import type { SysTopics } from './sys-topics.ts';
 import type { Traffic } from './traffic.ts';
+import type { Wills } from './wills.ts';
 
 /** What a connection needs of the broker it belongs to. */
 export interface MqttServices {
@@ -16,6 +17,7 @@ export interface MqttServices {
   readonly logger: Logger;
   readonly feed: LiveFeed;
   readonly publishing: PublishPath;
+  readonly wills: Wills;
   readonly shared: SharedGroups | ClusterGroups;
   readonly queues: Queues;
   readonly retained: Pick<Retained, 'find' | 'isUsed'>;
@@ -35,6 +37,8 @@ export interface MqttServices {
   identify(login: Login): Principal | undefined | Promise<Principal | undefined>;
   /** Whether a client that has come in may stay. */
   isValid(principal: Principal): boolean;
+  /** Whether a user of this name was deleted, and not created again. */
+  isDeleted(user: string): boolean;
   meter(principal: Principal, clientId: string): QuotaMeter | undefined;
   authorize(principal: Principal, operation: 'read' | 'write', name: string): boolean;
   /** Like `authorize`, without an audit line. */

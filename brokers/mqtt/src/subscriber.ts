@@ -3,26 +3,26 @@ import {
   type DeliverySink,
   type GroupMember,
   type GroupSeat,
-  hasWildcard,
   Inbox,
   Match,
   type Message,
   type Place,
   retried,
   type Subscription,
-  wants,
 } from '@robustmq/broker-common';
-import { Pace, type Shard, type Subscriptions, sleep } from '@robustmq/core';
+import { Pace, type Shard, type Subscriptions } from '@robustmq/core';
 import { REASON } from './codec/reason-codes.ts';
 import { subscribeReason } from './reasons.ts';
 import type { MqttServices } from './services.ts';
 import type { LeftSession } from './session/commands.ts';
 import { placesOf, sentOf, shardAt, storedFilter } from './session/kept-session.ts';
 import { shownSubscriptions } from './session/listing.ts';
-import type { InFlight, Outbound } from './session/outbox.ts';
+import type { Outbound } from './session/outbox.ts';
 import type { SubscribeWish } from './session/port.ts';
+import { ReadCheck } from './session/read-check.ts';
 import type { Standing, StoredFilter, StoredPlace } from './session/records.ts';
-import { sendAgain } from './session/send-again.ts';
+import { RetainedSender } from './session/retained-sender.ts';
+import { resend } from './session/send-again.ts';
 import type { Session } from './session/session.ts';
 import { groupName, sharedParts, writtenFilter } from './session/shared-filter.ts';
 import { SysTopics } from './sys-topics.ts';
@@ -34,17 +34,11 @@ interface SharedSubscription {
   readonly group: GroupSeat;
 }
 
-interface RetainedWish {
-  readonly subscription: Subscription;
-  /** Set when it is resumed: the names that are in flight already. */
-  readonly inFlight?: ReadonlySet<string | undefined>;
-}
-
-/** Characters of the filters that a stored session lists as owed retained messages: the session is one record. */
-const MAX_OWED_LENGTH = 65_536;
+/** A kept session stores its client id with each subscription: for a long id, this limits the characters of all copies. */
+const MAX_STORED_ID_LENGTH = 16 * 1024 * 1024;
+const LONG_ID = 1024;
 /** Of the work for a SUBSCRIBE with thousands of filters. */
 const PIECE_MS = 2;
-const SEND_AGAIN_RETRY_MS = 1000;
 /** Longer than a failover takes. */
 const REJECT_PATIENCE_MS = 60_000;
 
@@ -58,13 +52,10 @@ export class Subscriber implements DeliverySink, GroupMember {
   readonly #sys = new Map<string, Subscription>();
   /** The newest value of each `$SYS` name that waits for room in the queue. */
   readonly #sysOwed = new Map<string, Outbound>();
-  /** Subscriptions that wait for their retained messages. Live messages stay in the log until these are sent. */
-  readonly #retained: RetainedWish[] = [];
-  /** Of a kept session: filters whose retained messages may not all have left the queue. */
-  readonly #retainedOwed = new Set<string>();
+  readonly #retained: RetainedSender;
+  readonly #check: ReadCheck;
   /** Of a kept session, by filter: where a subscription begins that was made while the client had a backlog. */
   readonly #starts = new Map<string, Map<Shard, number>>();
-  #isSendingRetained = false;
   /** What was sent in an earlier connection goes first. */
   #isResuming = false;
   /** Where the client stood when it came: it stands there until its subscriptions are in force again. */
@@ -72,17 +63,16 @@ export class Subscriber implements DeliverySink, GroupMember {
   /** Messages of QoS 2 below these were sent before the node was killed. */
   readonly #done = new Map<Shard, number>();
   #wake: (() => void)[] = [];
-  /** The id of the topic whose message was checked last. */
-  #checkedTopic: string | undefined;
-  /** Wildcard filters that match names which its user may not read. */
-  readonly #restricted = new Set<string>();
-  /** It has had such a filter. This stays set, since retained messages may follow an UNSUBSCRIBE. */
-  #checksEachName = false;
 
   constructor(session: Session, services: MqttServices) {
     this.#session = session;
     this.#services = services;
     this.inbox = new Inbox(this, services.feed);
+    this.#check = new ReadCheck(session);
+    this.#retained = new RetainedSender(session, services, {
+      room: () => this.#room(() => this.#hasRoomForRetained()),
+      take: (outbound) => this.#takeIfAllowed(outbound),
+    });
   }
 
   get clientId(): string {
@@ -96,8 +86,8 @@ export class Subscriber implements DeliverySink, GroupMember {
   /** Filters and names that its user has to be allowed to read, or the connection must end. */
   *readable(): IterableIterator<string> {
     for (const filter of [...this.inbox.subscriptions.keys(), ...this.#sys.keys()])
-      if (!this.#restricted.has(filter)) yield filter;
-    if (this.#checksEachName) yield* [...this.#session.outbox.queuedNames(), ...this.#sysOwed.keys()];
+      if (!this.#check.isRestricted(filter)) yield filter;
+    if (this.#check.checksEachName) yield* [...this.#session.outbox.queuedNames(), ...this.#sysOwed.keys()];
     for (const { subscription } of this.#shared.values()) yield subscription.filter;
   }
 
@@ -106,18 +96,20 @@ export class Subscriber implements DeliverySink, GroupMember {
   }
 
   hasRoom(): boolean {
-    return !this.#hasRetainedToSend && this.#hasRoomForRetained();
+    return !this.#retained.isBusy && this.#hasRoomForRetained();
   }
 
   take(delivery: Delivery | Outbound): void {
     if (this.#done.size > 0 && this.#isDone(delivery)) return;
-    if (this.#isLeftOut(delivery)) return;
-    this.#checkTopic(delivery);
+    if (this.#takeIfAllowed(delivery)) return;
+    // a wildcard leaves a forbidden message out; a subscription to this very name ends the connection
+    if (this.#check.checksEachName || !this.inbox.subscriptions.has(delivery.message.topic)) return;
+    this.#check.refuse(delivery);
     this.#session.take(delivery);
   }
 
   takeSys(outbound: Outbound): void {
-    if (this.#isLeftOut(outbound)) return;
+    if (!this.#check.allows(outbound)) return;
     this.#sysOwed.set(outbound.message.topic, outbound);
     this.#sendSys();
   }
@@ -127,7 +119,8 @@ export class Subscriber implements DeliverySink, GroupMember {
   }
 
   takeShared(outbound: Outbound, group: GroupSeat): void {
-    this.#checkTopic(outbound);
+    // a forbidden message stays in the queue until the connection has ended, and then goes to another member
+    if (!this.#check.allows(outbound)) this.#check.refuse(outbound);
     this.#session.take({ ...outbound, group });
   }
 
@@ -150,7 +143,7 @@ export class Subscriber implements DeliverySink, GroupMember {
       const turn = pace.step();
       if (turn !== undefined) await turn;
       const { filter } = wish.subscription;
-      if (this.count >= this.#services.settings.maxSubscriptions && !this.#has(wish)) {
+      if (this.count >= this.#maxSubscriptions && !this.#has(wish)) {
         answers[at] = REASON.quotaExceeded;
         continue;
       }
@@ -178,9 +171,9 @@ export class Subscriber implements DeliverySink, GroupMember {
 
   /** @returns false when there was none. */
   unsubscribe(filter: string): boolean {
-    this.#restricted.delete(filter);
+    this.#check.unsubscribed(filter);
     this.#starts.delete(filter);
-    this.#retainedOwed.delete(filter);
+    this.#retained.unsubscribed(filter);
     const shared = this.#shared.get(filter);
     if (shared !== undefined) {
       this.#shared.delete(filter);
@@ -201,7 +194,7 @@ export class Subscriber implements DeliverySink, GroupMember {
       const { name, filter = written } = sharedParts(written);
       const subscription = { noLocal: false, retainAsPublished: false, identifier: undefined, ...options, filter };
       if (subscription.noLocal) this.#session.isNoLocal = true;
-      if (name === undefined) this.#checkFilter(filter);
+      if (name === undefined) this.#check.subscribed(filter);
       if (name !== undefined)
         await this.#share(written, name, subscription, this.#positions(left.groups?.[written] ?? []));
       else if (SysTopics.isIn(filter)) {
@@ -220,14 +213,17 @@ export class Subscriber implements DeliverySink, GroupMember {
       (shard) => next.get(shard),
       ({ filter }) => this.#starts.get(filter),
     );
-    const inFlight = new Set([...this.#session.outbox.inFlight()].map(({ retained }) => retained));
-    for (const filter of left.retainedOwed ?? []) {
-      const subscription = this.inbox.subscriptions.get(filter);
-      if (subscription !== undefined) this.#oweRetained({ subscription, inFlight });
-    }
+    this.#retained.resume(left, this.inbox.subscriptions);
     this.sendRetained();
     this.left = undefined;
-    void this.#sendAgain();
+    void resend(this.#session, this.#services, {
+      inbox: this.inbox,
+      room: () => this.#room(() => this.#session.hasRoom()),
+      resumed: () => {
+        this.#isResuming = false;
+        if (!this.inbox.closed) this.pump();
+      },
+    });
   }
 
   /** Where the client stands in the log. What it had of shared subscriptions goes to others when it is `isLeaving`. */
@@ -242,7 +238,7 @@ export class Subscriber implements DeliverySink, GroupMember {
     return {
       next: placesOf(feed.positions(this.inbox), outbox.unsent(undefined)),
       sent: sentOf([...outbox.inFlight()].filter(({ group }) => group === undefined || !isLeaving)),
-      ...(this.#retainedOwed.size > 0 && { retainedOwed: this.#stillOwed() }),
+      ...this.#retained.owed(),
       ...(groups.length > 0 && { groups: Object.fromEntries(groups) }),
     };
   }
@@ -257,7 +253,7 @@ export class Subscriber implements DeliverySink, GroupMember {
 
   /** After the SUBACK: retained messages of what was subscribed to. */
   sendRetained(): void {
-    if (!this.#isSendingRetained && this.#retained.length > 0) void this.#sendRetained();
+    this.#retained.start();
   }
 
   /** The client is gone, for good or for `awayMs` at most. What it had of shared subscriptions goes to the others. */
@@ -271,65 +267,22 @@ export class Subscriber implements DeliverySink, GroupMember {
     for (const wake of this.#wake.splice(0)) wake();
   }
 
-  #checkFilter(filter: string): void {
-    if (!hasWildcard(filter) || this.#session.port.authorize('read', filter)) this.#restricted.delete(filter);
-    else {
-      this.#restricted.add(filter);
-      this.#checksEachName = true;
-    }
+  get #maxSubscriptions(): number {
+    const { id, expiry } = this.#session.client;
+    const { maxSubscriptions } = this.#services.settings;
+    return expiry > 0 && id.length > LONG_ID
+      ? Math.min(maxSubscriptions, Math.floor(MAX_STORED_ID_LENGTH / id.length))
+      : maxSubscriptions;
   }
 
-  /** Whether a wildcard has matched a message that the user may not read. That may also be one of a topic that was created later. */
-  #isLeftOut({ tail, message }: Outbound): boolean {
-    if (!this.#checksEachName && (tail === undefined || tail.shard.topic.id === this.#checkedTopic)) return false;
-    if (this.#session.port.mayRead(message.topic)) {
-      this.#checkedTopic = tail?.shard.topic.id;
-      return false;
-    }
-    // a subscription to this very name ends the connection instead
-    return this.#checksEachName || !this.inbox.subscriptions.has(message.topic);
-  }
-
-  /**
-   * A filter is checked against the topics that exist at the SUBSCRIBE; this covers those that are created later. A refused message
-   * stays in the queue until the connection has ended, so that a shared subscription hands it to another member.
-   */
-  #checkTopic({ tail, message }: Outbound): void {
-    const session = this.#session;
-    if (tail === undefined || tail.shard.topic.id === this.#checkedTopic) return;
-    if (session.port.authorize('read', message.topic)) {
-      this.#checkedTopic = tail.shard.topic.id;
-      return;
-    }
-    session.writable(false);
-    // not at once: the caller is going through its subscribers
-    queueMicrotask(() => session.kick(REASON.notAuthorized, `it may not read ${message.topic.slice(0, 200)}`));
-  }
-
-  get #hasRetainedToSend(): boolean {
-    return this.#isSendingRetained || this.#retained.length > 0;
+  #takeIfAllowed(outbound: Outbound): boolean {
+    const isAllowed = this.#check.allows(outbound);
+    if (isAllowed) this.#session.take(outbound);
+    return isAllowed;
   }
 
   #hasRoomForRetained(): boolean {
     return !this.#isResuming && this.#session.hasRoom();
-  }
-
-  #oweRetained(wish: RetainedWish): void {
-    const { filter, qos } = wish.subscription;
-    this.#retained.push(wish);
-    if (qos > 0 && this.#session.client.expiry > 0) this.#retainedOwed.add(filter);
-  }
-
-  #stillOwed(): string[] | undefined {
-    if (!this.#hasRetainedToSend && !this.#session.outbox.hasUnsentRetained()) {
-      this.#retainedOwed.clear();
-      return undefined;
-    }
-    let length = 0;
-    return [...this.#retainedOwed].filter((filter) => {
-      length += filter.length;
-      return length <= MAX_OWED_LENGTH;
-    });
   }
 
   #sendSys(): void {
@@ -349,52 +302,10 @@ export class Subscriber implements DeliverySink, GroupMember {
     return found;
   }
 
-  /** Messages whose shard cannot be read do not hold up the others: they follow when it is back. */
-  async #sendAgain(): Promise<void> {
-    const { outbox } = this.#session;
-    let unread = await this.#trySendAgain([...outbox.inFlight()]);
-    this.#isResuming = false;
-    if (!this.inbox.closed) this.pump();
-    while (unread.length > 0) {
-      await sleep({ clock: this.#services.clock }, SEND_AGAIN_RETRY_MS);
-      if (this.inbox.closed) return;
-      unread = await this.#trySendAgain(unread.filter((flight) => outbox.get(flight.packetId) === flight));
-    }
-  }
-
-  async #trySendAgain(flights: readonly InFlight[]): Promise<InFlight[]> {
-    try {
-      return await sendAgain(this.#session, flights, {
-        find: async (flight) => {
-          const found = await this.#find(flight);
-          return found !== undefined && this.#session.port.authorize('read', found.message.topic) ? found : undefined;
-        },
-        room: () => this.#room(() => this.#session.hasRoom()),
-      });
-    } catch (err) {
-      this.#services.logger.error(
-        { err, client: this.clientId },
-        'what a client had not acknowledged was not sent again',
-      );
-      return [];
-    }
-  }
-
-  /** A message that was sent in an earlier connection. */
-  async #find({ shard, offset, retained, qos }: InFlight): Promise<Outbound | undefined> {
-    if (shard !== undefined) {
-      const found = await this.inbox.again(shard, offset);
-      return found && { ...found, qos, tail: { shard }, offset };
-    }
-    if (retained === undefined) return undefined;
-    for await (const [message] of this.#services.retained.find(retained))
-      if (message !== undefined) return { message, qos, retain: true, identifiers: [] };
-    return undefined;
-  }
-
-  /** Resolves when there is room, or the connection has ended. */
-  async #room(hasRoom: () => boolean): Promise<void> {
+  /** Resolves when there is room; to false when the connection has ended. */
+  async #room(hasRoom: () => boolean): Promise<boolean> {
     while (!hasRoom() && !this.inbox.closed) await new Promise<void>((resolve) => this.#wake.push(resolve));
+    return !this.inbox.closed;
   }
 
   #isDone({ qos, tail, offset = 0 }: Outbound): boolean {
@@ -416,19 +327,19 @@ export class Subscriber implements DeliverySink, GroupMember {
       await this.#share(writtenFilter(name, filter), name, subscription);
       return; // nothing retained comes by these (section 4.8.2)
     }
-    this.#checkFilter(filter);
+    this.#check.subscribed(filter);
     const wantsRetained = (isNew: boolean): boolean => retainHandling === 0 || (retainHandling === 1 && isNew);
     if (SysTopics.isIn(filter)) {
       const isNew = !this.#sys.has(filter);
       this.#sys.set(filter, subscription);
       const now = sys.subscribe(this, subscription);
-      if (wantsRetained(isNew)) setImmediate(() => void this.#takeRetained(now, subscription)); // behind the SUBACK
+      if (wantsRetained(isNew)) setImmediate(() => void this.#sendSysValues(now, subscription)); // behind the SUBACK
       return;
     }
     const isNew = await feed.subscribe(this.inbox, subscription, from);
     if (this.#session.client.expiry > 0 && (isNew || from !== undefined))
       this.#starts.set(filter, feed.starts(this.inbox, subscription));
-    if (wantsRetained(isNew) && this.#services.retained.isUsed) this.#oweRetained({ subscription });
+    if (wantsRetained(isNew) && this.#services.retained.isUsed) this.#retained.add(subscription);
   }
 
   async #share(
@@ -447,43 +358,10 @@ export class Subscriber implements DeliverySink, GroupMember {
     if (before !== undefined && before.name !== name) shared.leave(before.name, subscription.filter, this, []);
   }
 
-  async #sendRetained(): Promise<void> {
-    this.#isSendingRetained = true;
-    const pace = new Pace(this.#services.clock, PIECE_MS);
-    try {
-      for (let next = this.#retained.shift(); next !== undefined; next = this.#retained.shift()) {
-        for await (const messages of this.#findRetained(next.subscription)) {
-          const { subscription, inFlight } = next;
-          const owed = inFlight ? messages.filter(({ topic, qos }) => qos > 0 && !inFlight.has(topic)) : messages;
-          await this.#takeRetained(owed, subscription);
-          if (this.inbox.closed) return;
-        }
-        const turn = pace.step();
-        if (turn !== undefined) await turn;
-      }
-    } catch (err) {
-      this.#services.logger.warn({ err, client: this.clientId }, 'retained messages could not be sent');
-      this.#retained.length = 0; // or live messages would wait for ever
-    } finally {
-      this.#isSendingRetained = false;
-      if (!this.inbox.closed) this.#session.pump();
-    }
-  }
-
-  #findRetained(subscription: Subscription): AsyncIterable<readonly Message[]> {
-    const { filter, where } = subscription;
-    return this.#services.retained.find(
-      filter,
-      where === undefined ? undefined : (record) => wants(subscription, record),
-    );
-  }
-
-  async #takeRetained(messages: readonly Message[], subscription: Subscription): Promise<void> {
+  async #sendSysValues(messages: readonly Message[], subscription: Subscription): Promise<void> {
     for (const message of messages) {
-      await this.#room(() => this.#hasRoomForRetained());
-      if (this.inbox.closed) return;
-      const outbound = { message, ...Match.alone(subscription, message), retain: true };
-      if (!this.#isLeftOut(outbound)) this.#session.take(outbound);
+      if (!(await this.#room(() => this.#hasRoomForRetained()))) return;
+      this.#takeIfAllowed({ message, ...Match.alone(subscription, message), retain: true });
     }
   }
 }

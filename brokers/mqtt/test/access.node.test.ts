@@ -20,7 +20,7 @@ async function brokerWithUsers(settings = {}, listener = {}, externals = []) {
   onTestFinished(() => access.close());
   await access.setUser('alice', { password: 'pencil', role: 'write' });
   const listeners = [{ host: '127.0.0.1', port: 0, ...listener }];
-  const { port, storage } = await startBroker(
+  const { port, storage, broker } = await startBroker(
     { listeners },
     { authorize: access.authorize.bind(access), authenticator: access },
   );
@@ -36,7 +36,7 @@ async function brokerWithUsers(settings = {}, listener = {}, externals = []) {
     [client.connack] = await once(client, 'connect');
     return client;
   };
-  return { access, connect, storage };
+  return { access, connect, storage, broker };
 }
 
 const alice = { username: 'alice', password: 'pencil' };
@@ -149,6 +149,18 @@ describe('what outlives a permission check', () => {
     const client = await broker.connect({ ...bob, ...kept });
     expect(client.connack.sessionPresent).toBe(true);
     expect(await receivedBy(client, broker.writer)).toEqual([]);
+  });
+
+  test('a user that is created again does not get the sessions of the deleted one', async () => {
+    const { access, connect, broker } = await brokerWithBob();
+    await (await connect({ ...bob, ...kept })).endAsync();
+    await connect({ ...bob, ...kept, clientId: 'connected' });
+    await (await connect({ ...alice, ...kept, clientId: 'other' })).endAsync();
+    await access.deleteUser('bob');
+    const sessions = () => broker.clients.sessions({ most: 10, search: '' });
+    await expect.poll(sessions).toMatchObject([{ clientId: 'other' }]);
+    await access.setUser('bob', { password: 'pencil', role: 'write' });
+    expect((await connect({ ...bob, ...kept })).connack.sessionPresent).toBe(false);
   });
 
   test.each([

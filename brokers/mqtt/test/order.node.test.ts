@@ -65,6 +65,42 @@ test.each([2, 1000])(
   },
 );
 
+test.each([
+  [1, 2, 1],
+  [2, 1000, 1],
+  [1, 1000, 300_000],
+])(
+  'acknowledged retained messages do not come again (QoS %i, queue of %i, %i bytes)',
+  async (qos, maxQueuedMessages, bytes) => {
+    const { port } = await node({ maxQueuedMessages });
+    const office = await Peer.connect(port, 'office');
+    const names = [...NAMES, 'r', 'r/é', 'r/😀', 'r/\uffee', 's/1', 's/2', 's/3'].reverse();
+    for (const name of names) await office.publish(name, name.padEnd(bytes), { qos, retain: true });
+    let reader = await Peer.connect(port, 'reader', NARROW);
+    reader.send({ cmd: 'subscribe', messageId: 1, subscriptions: ['r/#', 's/#'].map((topic) => ({ topic, qos })) });
+    const got = [];
+    while (got.length + 3 < names.length) {
+      got.push(...(await reader.take(3)));
+      await reader.leave();
+      reader = await Peer.connect(port, 'reader', NARROW);
+    }
+    got.push(...(await reader.atLeast(names.length - got.length)));
+    expect(got.map((text) => text.trimEnd()).sort()).toEqual(names.sort());
+  },
+);
+
+test.each(SESSIONS)(
+  'the will of %s with the name of a bridge state reaches subscribers of $SYS',
+  async (_, session) => {
+    const { port } = await node();
+    const topic = '$SYS/broker/connection/edge/state';
+    const watcher = await Peer.connect(port, 'watcher');
+    await watcher.subscribe(topic);
+    (await Peer.connect(port, 'edge', { ...session, will: { topic, payload: '0', qos: 1, retain: true } })).drop();
+    expect(await watcher.take(1)).toEqual(['0']);
+  },
+);
+
 test('a subscription made during a backlog gets no older messages after a reconnect', async () => {
   const { port } = await node();
   const office = await Peer.connect(port, 'office');
@@ -81,6 +117,17 @@ test('a subscription made during a backlog gets no older messages after a reconn
   await office.publish('a/commands', 'new');
   const third = await Peer.connect(port, 'device', NARROW);
   expect(await third.take(NAMES.length + 1)).toEqual([...NAMES.map((name) => `news ${name}`), 'new']);
+});
+
+test.each([
+  ['65,535 bytes in one level', 'x'.repeat(65_535)],
+  ['256 levels', `${'a/'.repeat(255)}a`],
+  ['spaces and emoji', ' Küche 😀'],
+])('a name with %s is stored and retained', async (_, name) => {
+  const client = await Peer.connect((await node()).port, 'c', NARROW);
+  await client.publish(name, 'value', { retain: true });
+  expect(await client.subscribe(name)).toEqual([1]);
+  expect(await client.take(1)).toEqual(['value']);
 });
 
 test('each packet is a WebSocket message of its own', async () => {

@@ -173,8 +173,12 @@ export class Access implements Authenticator, Authorizer, AccessControl {
     return role === undefined ? undefined : { ...principal, role, isReadmitted: true };
   }
 
+  isDeleted(user: string): boolean {
+    return !this.hasUser(user) && this.#deletedUsers?.get(deletedUserKey(user)) !== undefined;
+  }
+
   #isDeleted({ name, isReadmitted }: KnownPrincipal): boolean {
-    return !this.hasUser(name) && isReadmitted !== true && this.#deletedUsers?.get(deletedUserKey(name)) !== undefined;
+    return isReadmitted !== true && this.isDeleted(name);
   }
 
   authorize(principal: Principal, operation: Operation, resource: Resource): boolean {

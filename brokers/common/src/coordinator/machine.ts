@@ -19,6 +19,8 @@ export interface StateRecord {
 export interface Step<Out> {
   /** Applied at once, and appended as one atomic batch: 1 MiB at most, keys and some 24 bytes a record included. */
   readonly records: readonly StateRecord[];
+  /** The records may exceed that limit. They are then appended in several batches, and a crash may keep only the first ones. */
+  readonly isDivisible?: boolean;
   /** Answers, and to whom they go: delivered when the records, and all before them, are durable. */
   readonly out: readonly Out[];
   /** Messages for users' topics, and a change of state that is stored with them. `records` and `out` beside it do not wait for it. */

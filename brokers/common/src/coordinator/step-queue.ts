@@ -46,8 +46,10 @@ export interface StepQueueOptions<Out> {
   failed(error: unknown): void;
 }
 
+type KeyedRecord = RecordToWrite & { readonly key: Uint8Array };
+
 interface QueuedStep<Out> {
-  readonly records: readonly RecordToWrite[];
+  readonly records: readonly KeyedRecord[];
   readonly bytes: number;
   readonly out: readonly Out[];
   readonly stored: (() => void) | undefined;
@@ -79,7 +81,7 @@ export class StepQueue<Out> {
   }
 
   /** `stored` is called when the step is durable and its answers are out. @throws BATCH_TOO_LARGE, and takes nothing */
-  add({ records, out }: Step<Out>, timestamp: number, stored?: () => void): void {
+  add({ records, out, isDivisible }: Step<Out>, timestamp: number, stored?: () => void): void {
     if (records.length === 0 && out.length === 0 && stored === undefined) return;
     const toWrite = records.map(({ key, value, headers = NO_HEADERS }) => ({
       timestamp,
@@ -87,15 +89,24 @@ export class StepQueue<Out> {
       value,
       headers,
     }));
-    const bytes = toWrite.reduce((sum, record) => sum + bytesOf(record), 0);
     const { shard } = this.#options;
     const limit = shard.topic.settings.maxMessageBytes - BATCH_HEADER_BYTES;
-    if (bytes > limit)
-      throw new StorageError('BATCH_TOO_LARGE', `a step with ${bytes} bytes of records, the limit is ${limit}`, {
-        where: whereOf(shard),
+    const parts = partsOf(toWrite, isDivisible === true ? limit : Number.POSITIVE_INFINITY);
+    for (const { bytes } of parts)
+      if (bytes > limit)
+        throw new StorageError('BATCH_TOO_LARGE', `a step with ${bytes} bytes of records, the limit is ${limit}`, {
+          where: whereOf(shard),
+        });
+    for (const part of parts) {
+      const isLast = part === parts.at(-1);
+      this.#waitingBytes += part.bytes;
+      this.#waiting.push({
+        records: part.records,
+        bytes: part.bytes,
+        out: isLast ? out : [],
+        stored: isLast ? stored : undefined,
       });
-    this.#waitingBytes += bytes;
-    this.#waiting.push({ records: toWrite, bytes, out, stored });
+    }
     if (this.#running) return;
     this.#running = true;
     // a microtask later: no answer comes before its call has returned, and what one socket event brought in shares the append
@@ -193,6 +204,22 @@ export function bytesOf({
   let bytes = RECORD_OVERHEAD + Buffer.byteLength(key) + (value?.length ?? 0);
   for (const header of headers) bytes += HEADER_OVERHEAD + Buffer.byteLength(header.key) + (header.value?.length ?? 0);
   return bytes;
+}
+
+/** At least one part. Only a part with a single record exceeds `maxBytes`. */
+function partsOf(records: readonly KeyedRecord[], maxBytes: number): Pick<QueuedStep<never>, 'records' | 'bytes'>[] {
+  let part: { records: KeyedRecord[]; bytes: number } = { records: [], bytes: 0 };
+  const parts = [part];
+  for (const record of records) {
+    const bytes = bytesOf(record);
+    if (part.bytes > 0 && part.bytes + bytes > maxBytes) {
+      part = { records: [], bytes: 0 };
+      parts.push(part);
+    }
+    part.records.push(record);
+    part.bytes += bytes;
+  }
+  return parts;
 }
 
 /** It was not applied, and may be if it is sent again. */

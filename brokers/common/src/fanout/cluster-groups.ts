@@ -16,6 +16,7 @@ import { decodeValue, encodeValue } from '../coordinator/values.ts';
 import { ChosenNodes } from './chosen-nodes.ts';
 import { GroupHomes } from './group-homes.ts';
 import {
+  type GroupRequest,
   type LeaveRequest,
   packPlace,
   packPositions,
@@ -32,7 +33,7 @@ const ROOM = 32;
 /** Between two questions of a member that takes nothing now: it is still there. */
 const FULL_MS = 500;
 const RETRY_MS = 50;
-const LEAVE_TRIES = 10;
+const TELL_TRIES = 10;
 
 export interface ClusterGroupsOptions {
   /** Of this node. */
@@ -68,7 +69,9 @@ export class ClusterGroups {
       isUp: (other) => this.#chosen.isUp(other),
     });
     this.#unserve = nodes.serve(service, async (request, from) => {
-      const asked = decodeValue(request) as { readonly take?: TakeRequest; readonly leave?: LeaveRequest }; // encoded below
+      const asked = decodeValue(request) as GroupRequest; // encoded below
+      if (asked.forget !== undefined)
+        options.groups.forget(asked.forget.name, asked.forget.filter, asked.forget.clientId);
       if (asked.leave !== undefined) this.#homes.leave(asked.leave);
       return encodeValue(asked.take === undefined ? {} : await this.#homes.take(asked.take, from));
     });
@@ -102,6 +105,12 @@ export class ClusterGroups {
     void seats?.get(member)?.leave(unacknowledged, awayMs);
     seats?.delete(member);
     if (seats?.size === 0) this.#seats.delete(id);
+  }
+
+  /** See {@link SharedGroups.forget}. Never rejects. */
+  forget(name: string, filter: string, clientId: string): Promise<void> {
+    const home = (): number => this.#chosen.of(groupId(name, filter));
+    return tell({ ...this.#options, home }, { forget: { name, filter, clientId } });
   }
 
   close(): void {
@@ -176,8 +185,7 @@ class Seat implements GroupSeat {
       held: held.map(packPlace),
     };
     // whoever is silent is taken for gone anyway
-    for (let tries = 0; tries < LEAVE_TRIES && (await this.#ask({ leave })) === undefined; tries++)
-      await sleep(this.#options, RETRY_MS);
+    await tell(this.#options, { leave });
   }
 
   /** Never rejects. */
@@ -185,7 +193,7 @@ class Seat implements GroupSeat {
     while (!this.#hasLeft) {
       this.#wake = new AbortController();
       const hasRoom = this.#member.hasRoom();
-      const answer = await this.#ask({ take: this.#question(hasRoom ? ROOM : 0) });
+      const answer = await ask(this.#options, { take: this.#question(hasRoom ? ROOM : 0) });
       if (this.#hasLeft) break;
       if (answer === undefined) {
         await sleep(this.#options, RETRY_MS);
@@ -202,6 +210,7 @@ class Seat implements GroupSeat {
   #question(room: number): TakeRequest {
     return {
       ...{ name: this.#name, subscription: this.subscription, seat: this.#id, number: this.#number + 1, room },
+      clientId: this.#member.clientId,
       held: (this.#member.held?.(this) ?? []).map(packPlace),
       ...(this.#positions && { positions: packPositions(this.#positions), since: this.#since }),
     };
@@ -223,15 +232,20 @@ class Seat implements GroupSeat {
       }
     }
   }
+}
 
-  /** `undefined`: there is no answer now. */
-  async #ask(request: { readonly take: TakeRequest } | { readonly leave: LeaveRequest }): Promise<unknown> {
-    const { nodes, clock, service, home } = this.#options;
-    try {
-      const answer = await askOwner({ nodes, clock, service, owner: home }, encodeValue(request));
-      return answer && decodeValue(answer);
-    } catch {
-      return undefined; // another node serves the group in a moment
-    }
+/** Gives up after a few tries. */
+async function tell(options: SeatOptions, request: GroupRequest): Promise<void> {
+  for (let tries = 0; tries < TELL_TRIES && (await ask(options, request)) === undefined; tries++)
+    await sleep(options, RETRY_MS);
+}
+
+/** `undefined`: there is no answer now. */
+async function ask({ nodes, clock, service, home }: SeatOptions, request: GroupRequest): Promise<unknown> {
+  try {
+    const answer = await askOwner({ nodes, clock, service, owner: home }, encodeValue(request));
+    return answer && decodeValue(answer);
+  } catch {
+    return undefined; // another node serves the group in a moment
   }
 }

@@ -53,7 +53,7 @@ export class GroupHomes {
     if (!here()) throw new StorageError('NOT_OWNER', `another node serves the group ${name}`);
     let member = this.#members.get(seat);
     if (member === undefined) {
-      member = new DistantMember(name, subscription.filter, from, clock, here);
+      member = new DistantMember(request, from, clock, here);
       this.#members.set(seat, member);
       this.#timer ??= this.#sweepLater();
     }
@@ -105,6 +105,7 @@ export class GroupHomes {
 class DistantMember implements GroupMember {
   readonly name: string;
   readonly filter: string;
+  readonly clientId: string | undefined;
   readonly node: number;
   group: SharedGroup | undefined;
   readonly #clock: Clock;
@@ -123,9 +124,10 @@ class DistantMember implements GroupMember {
   #positionsAt = Number.NEGATIVE_INFINITY;
   #wake: () => void = () => {};
 
-  constructor(name: string, filter: string, node: number, clock: Clock, isHome: () => boolean) {
+  constructor({ name, subscription, clientId }: TakeRequest, node: number, clock: Clock, isHome: () => boolean) {
     this.name = name;
-    this.filter = filter;
+    this.filter = subscription.filter;
+    this.clientId = clientId;
     this.node = node;
     this.#clock = clock;
     this.#isHome = isHome;

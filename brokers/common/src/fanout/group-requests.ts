@@ -12,6 +12,8 @@ export interface TakeRequest {
   readonly subscription: Subscription;
   /** The member's, unique in the cluster. */
   readonly seat: string;
+  /** The member's. A node of an earlier release does not send it. */
+  readonly clientId?: string | undefined;
   /** The same until the answer is there: then it holds the same messages. */
   readonly number: number;
   /** Messages that it takes now. */
@@ -38,6 +40,19 @@ export interface LeaveRequest extends Pick<TakeRequest, 'name' | 'seat' | 'held'
   readonly number: number;
   /** How long the group is to wait for it. */
   readonly awayMs: number;
+}
+
+/** The session of a member that was away has ended. A node of an earlier release ignores this. */
+export interface ForgetRequest {
+  readonly name: string;
+  readonly filter: string;
+  readonly clientId: string;
+}
+
+export interface GroupRequest {
+  readonly take?: TakeRequest;
+  readonly leave?: LeaveRequest;
+  readonly forget?: ForgetRequest;
 }
 
 export function packPlace({ shard, offset, hasFailed }: Place): PackedPlace {

@@ -9,6 +9,8 @@ export type SharedDelivery = Omit<Delivery, 'tail'> & { readonly tail: { readonl
 
 /** One of those who share a subscription. */
 export interface GroupMember {
+  /** Identifies a member that leaves and comes back. */
+  readonly clientId?: string | undefined;
   hasRoom(): boolean;
   takeShared(delivery: SharedDelivery, group: GroupSeat): void;
   /** What it has of the group's messages, and others are to get if it goes. */
@@ -46,6 +48,8 @@ export class SharedGroup implements DeliverySink, GroupSeat {
   since: number = Number.POSITIVE_INFINITY;
   /** Monotonic ms until which it waits for members that are away. */
   until = 0;
+  /** The same for each of these members, by client id; '' stands for all that have none. */
+  readonly #away = new Map<string, number>();
   readonly #feed: LiveFeed;
   readonly #queues: GiveBack | undefined;
   readonly #members: { readonly member: GroupMember; subscription: Subscription }[] = [];
@@ -109,6 +113,20 @@ export class SharedGroup implements DeliverySink, GroupSeat {
     if (at >= 0) this.#members.splice(at, 1);
     for (const place of unacknowledged) this.#returned.push(place);
     void this.#redeliver();
+  }
+
+  /** Waits for a member that is away, until this time on the monotonic clock. */
+  expect(clientId: string, until: number): void {
+    this.#away.set(clientId, Math.max(until, this.#away.get(clientId) ?? 0));
+    this.until = Math.max(this.until, until);
+  }
+
+  /** Stops waiting for a member: it is back, or its session has ended. */
+  forget(clientId: string): void {
+    const until = this.#away.get(clientId);
+    if (!this.#away.delete(clientId) || until !== this.until) return;
+    this.until = 0;
+    for (const other of this.#away.values()) this.until = Math.max(this.until, other);
   }
 
   #give(delivery: SharedDelivery): void {
@@ -178,15 +196,19 @@ export class SharedGroups {
     subscription: Subscription,
     positions?: ReadonlyMap<Shard, number> | ((shard: Shard) => number | undefined),
   ): Promise<SharedGroup> {
-    this.#endEmpty();
     const { filter } = subscription;
     const id = groupId(name, filter);
+    const { clientId } = member;
+    // without positions it is a new subscription, which must not inherit what waited for an earlier session of its client
+    if (clientId !== undefined && positions === undefined) this.#groups.get(id)?.forget(clientId);
+    this.#endEmpty();
     this.#empty.delete(id);
     let group = this.#groups.get(id);
     if (group === undefined) {
       group = new SharedGroup(this.#feed, id, this.#queues);
       this.#groups.set(id, group);
     }
+    if (clientId !== undefined) group.forget(clientId);
     group.join(member, subscription);
     // all that a member may want: each gets its own part of it
     const all: Subscription = { ...subscription, qos: 2, retainAsPublished: true, noLocal: false };
@@ -208,8 +230,14 @@ export class SharedGroups {
     const group = this.#groups.get(id);
     if (group === undefined) return;
     group.leave(member, unacknowledged);
-    group.until = Math.max(group.until, this.#clock.monotonic() + awayMs);
+    if (awayMs > 0) group.expect(member.clientId ?? '', this.#clock.monotonic() + awayMs);
     if (group.size === 0) this.#empty.add(id);
+    this.#endEmpty();
+  }
+
+  /** The session of a member that was away has ended. If it was the last member, the group ends and its backlog is dropped. */
+  forget(name: string, filter: string, clientId: string): void {
+    this.#groups.get(groupId(name, filter))?.forget(clientId);
     this.#endEmpty();
   }
 

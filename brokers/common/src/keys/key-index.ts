@@ -1,6 +1,6 @@
 import { type Clock, isStorageError, type Logger, Pace, type Shard, type StoredRecord, sleep } from '@robustmq/core';
 import { TailReader } from '../fanout/tail-reader.ts';
-import { type EntrySlice, endOfName, OrderedNames } from './ordered-names.ts';
+import { type EntrySlice, endOfName, halvesOf, OrderedNames } from './ordered-names.ts';
 import { MAX_DECOMPRESSED_BYTES, recordsAt } from './records-at.ts';
 
 /** Of one read. What is in it is taken in at once. */
@@ -11,6 +11,10 @@ const TOGETHER = 1_048_576;
 const PARTS = 256;
 const LEAST_PART = 8192;
 const NAMES_SLICE = 4096;
+/** Names, and bytes of their values, that are read and sorted together. */
+const SORTED_NAMES = 256;
+const SORTED_BYTES = 1_048_576;
+const NO_KEY = new Uint8Array(0);
 const MOVING_LOOK_MS = 50;
 /** How long a shard is waited for that another node takes over. */
 const MOVE_PATIENCE_MS = 10_000;
@@ -150,6 +154,37 @@ export class KeyIndex {
     } finally {
       this.#searches--;
     }
+  }
+
+  /**
+   * As {@link match}, for the names above `after`, in the order of their keys. Slower, because it does not follow the log.
+   * @throws what reading throws
+   */
+  async *matchSorted(filter: string, after: string): AsyncGenerator<readonly StoredRecord[]> {
+    const pace = new Pace(this.#options.clock);
+    // above all entries of that name
+    const first = `${nameIn(Buffer.from(after))}\u0001`;
+    for await (const { entries, values } of this.#names.match(nameIn(Buffer.from(filter)), SORTED_NAMES, pace)) {
+      const from = entries.findIndex((entry) => entry >= first);
+      if (from >= 0) yield* this.#sorted({ entries: entries.slice(from), values: values.slice(from) }, pace);
+    }
+  }
+
+  /** A slice whose records take too much memory is read in halves. */
+  async *#sorted(slice: EntrySlice, pace: Pace): AsyncGenerator<readonly StoredRecord[]> {
+    const halves = halvesOf(slice);
+    let records: StoredRecord[] | undefined = [];
+    let bytes = 0;
+    for await (const some of this.#recordsOf([slice], pace)) {
+      for (const { value } of some) bytes += value?.length ?? 0;
+      if (bytes > SORTED_BYTES && halves !== undefined) {
+        records = undefined;
+        break;
+      }
+      records.push(...some);
+    }
+    if (records !== undefined) yield records.sort((a, b) => Buffer.compare(a.key ?? NO_KEY, b.key ?? NO_KEY));
+    else for (const half of halves ?? []) yield* this.#sorted(half, pace);
   }
 
   async *#recordsOf(slices: readonly EntrySlice[], pace: Pace): AsyncGenerator<readonly StoredRecord[]> {

@@ -189,6 +189,16 @@ export function endOfName(entry: string): number {
   return at < 0 ? entry.length : at;
 }
 
+/** Splits a slice near its middle, between two names. `undefined`: it has only one name. */
+export function halvesOf({ entries, values }: EntrySlice): readonly EntrySlice[] | undefined {
+  const at = lastName(entries.slice(0, (entries.length >> 1) + 1)) || lastName(entries);
+  if (at === 0) return undefined;
+  return [
+    { entries: entries.slice(0, at), values: values.slice(0, at) },
+    { entries: entries.slice(at), values: values.slice(at) },
+  ];
+}
+
 /** Where the entries of the last name begin. */
 function lastName(entries: readonly string[]): number {
   const last = entries.at(-1) ?? '';

@@ -142,12 +142,20 @@ export class RetainedMessages {
     return joining;
   }
 
-  /** What a topic filter matches, in pieces and in no order, with everything that could be read when this was called. Expired messages are left out, and those whose record `keeps` does not want. */
-  async *find(filter: string, keeps?: (record: Filterable) => boolean): AsyncGenerator<readonly RetainedMessage[]> {
+  /**
+   * What a topic filter matches, in pieces, with everything that could be read when this was called. Expired messages are
+   * left out, and those whose record `keeps` does not want. With `after`, only names above it come, sorted; '' gives all.
+   */
+  async *find(
+    filter: string,
+    keeps?: (record: Filterable) => boolean,
+    after?: string,
+  ): AsyncGenerator<readonly RetainedMessage[]> {
     const { mapping, storage, clock } = this.#options;
     await this.#copied((topic) => mapping.mayHold(topic, filter));
     const pace = new Pace(clock);
-    for await (const records of this.#index.match(filter)) {
+    const matching = after === undefined ? this.#index.match(filter) : this.#index.matchSorted(filter, after);
+    for await (const records of matching) {
       const now = deletionTime(clock);
       const messages: RetainedMessage[] = [];
       for (const record of records) {

@@ -6,7 +6,7 @@
 /** Bytes of UTF-8 that a length prefix of the protocol can hold. */
 export const MAX_NAME_BYTES = 65_535;
 /** Levels of a name or filter: a bound on the depth of the subscription trie, which is walked by recursion. */
-export const MAX_LEVELS = 128;
+export const MAX_LEVELS = 256;
 
 /** What is wrong with a topic name, if anything. */
 export function topicNameProblem(name: string): string | undefined {

@@ -74,7 +74,7 @@ function nameOf({ aliases, limits }: Session, { topic, properties }: Publish): s
 }
 
 /** `$SYS` and the names of shared subscriptions are not for clients to publish to (section 4.7.2), but for the state that a bridge tells of itself. */
-function isServerOnly(topic: string): boolean {
+export function isServerOnly(topic: string): boolean {
   if (!topic.startsWith('$')) return false;
   if (/^\$SYS\/broker\/connection\/[^/]+\/state$/.test(topic)) return false;
   return /^\$(SYS|share|queue)(\/|$)/.test(topic);

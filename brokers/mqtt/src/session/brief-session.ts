@@ -35,7 +35,7 @@ export class BriefSession implements Connected {
     host.left(this);
     const nothing = { expiry: 0, hasWill: false, next: [], sent: [] };
     const leave = (): void => way.run({ type: 'leave', client, connection: way.connection, ...nothing, to: NOBODY });
-    const stored = host.pendingWills.wait(client, WILL_WAIT_MS);
+    const stored = host.cleanups.wait(client, WILL_WAIT_MS);
     if (stored === undefined) leave();
     else void stored.then(leave);
   }

@@ -16,6 +16,8 @@ export interface ConnectCommand extends Command {
   readonly will: StoredWill | undefined;
   /** Who connects; `null` for an anonymous client. A node of an earlier release does not say. */
   readonly user?: string | null;
+  /** As in the stored session. */
+  readonly isReadmitted?: boolean;
   /** In a cluster: another connection that has the client has had time to go. */
   readonly isForced?: boolean;
   /** The client did not wait for the answer: a will of its last connection might come behind what it says now. */
@@ -68,11 +70,20 @@ export type ChangeCommand = Command & { readonly to: Reply<void> } & (
     | { readonly type: 'done' | 'forgotten' | 'released'; readonly packetId: number }
   );
 
-/** The will of a client that is away was published or refused, and can be forgotten. */
+/** Publishes a due will and deletes its row, in one transaction. */
 export interface WillCommand {
   readonly type: 'will';
-  readonly client: string;
-  readonly willAt: number;
+  /** See {@link DueWill.id}. */
+  readonly id: string;
+  /** Undefined: the row is only deleted. */
+  readonly message: Publish | undefined;
+  /** Is told why the will was not stored. */
+  readonly to: Reply<RobustError | undefined>;
+}
+
+/** Users may have been deleted. */
+export interface UsersCommand {
+  readonly type: 'users';
 }
 
 /** The brokers of the cluster that live: whoever was connected to another one is away. */
@@ -90,11 +101,17 @@ export interface ListCommand extends SessionQuery {
 
 /** What connections say. */
 export type ClientCommand = ConnectCommand | LeaveCommand | SubscribeCommand | ReceiveCommand | ChangeCommand;
-export type SessionCommand = ClientCommand | WillCommand | LivingCommand | ListCommand;
+export type SessionCommand = ClientCommand | WillCommand | UsersCommand | LivingCommand | ListCommand;
 
 export interface DueWill {
   readonly client: string;
   readonly will: StoredWill;
-  /** Undefined: its session is gone, and nothing more is to be stored. */
-  readonly willAt?: number;
+  /** The key of its row. */
+  readonly id: string;
+}
+
+/** A session that has ended, with its subscriptions to shared groups. */
+export interface EndedSession {
+  readonly client: string;
+  readonly shared: readonly StoredFilter[];
 }

@@ -7,6 +7,8 @@ export interface Outbound extends Pick<Delivery, 'message' | 'qos' | 'retain' | 
   readonly offset?: number;
   /** Of a shared subscription: whoever takes it over if this client goes. */
   readonly group?: GroupSeat;
+  /** Called when it leaves the queue. From then on it is in flight, or done. */
+  readonly onSent?: () => void;
 }
 
 /** What was sent with QoS 1 or 2 and is not done. */
@@ -113,13 +115,6 @@ export class Outbox {
     return this.#queue.slice(this.#head).map(({ outbound }) => outbound.message.topic);
   }
 
-  /** Whether a retained message waits to be sent for the first time. */
-  hasUnsentRetained(): boolean {
-    return this.#queue
-      .slice(this.#head)
-      .some(({ outbound, packetId }) => packetId === undefined && outbound.tail === undefined && outbound.retain);
-  }
-
   inFlight(): Iterable<InFlight> {
     return this.#inFlight.values();
   }
@@ -198,6 +193,7 @@ export class Outbox {
 
   #sendNow({ outbound, packetId: earlierId }: Queued): void {
     const { qos, tail, offset = -1, group } = outbound;
+    outbound.onSent?.();
     if (qos === 0) {
       this.#port.send(outbound, 0, false);
       return;

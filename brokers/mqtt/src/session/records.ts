@@ -2,6 +2,7 @@
  * What `__sessions` holds, by client id. Keys are a letter and the parts, joined by U+0000; values are rows as in Meta.
  *
  *     s client              the session: how long it is kept, its will, where it stands, its first filters
+ *     s U+0001 number       a will that is due and not yet published (due-wills.ts)
  *     f client, filter      each further filter
  *     i client, packet id   a message of QoS 2 from the client: stored, and not released
  *     u client, packet id   a message that is being sent to it with QoS 2
@@ -54,9 +55,11 @@ export interface Standing {
   /** In each shard that it reads, the first message that it was not sent. */
   readonly next: readonly StoredPlace[];
   /** The same for each shared subscription, by the filter as the client wrote it. */
-  readonly groups?: Readonly<Record<string, readonly StoredPlace[]>>;
+  readonly groups?: Readonly<Record<string, readonly StoredPlace[]>> | undefined;
   /** Filters whose retained messages have not all been sent. */
   readonly retainedOwed?: readonly string[] | undefined;
+  /** Retained messages are sent in the order of their names: this filter's were sent up to and including this name. */
+  readonly retainedSent?: { readonly filter: string; readonly name: string } | undefined;
   /** Sent with QoS 1 and not acknowledged, in order. */
   readonly sent: readonly ({ readonly packetId: number } & StoredSource)[];
 }
@@ -72,12 +75,16 @@ export interface StoredSession extends Standing {
   readonly isBrief?: true;
   /** Its owner. A session of an anonymous client, or of an earlier release, has none and goes to whoever resumes it. */
   readonly user?: string;
+  /** Its owner logged in with a token or through the hook after a user of the same name was deleted. */
+  readonly isReadmitted?: true;
   /** Seconds that it outlives its connection. */
   readonly expiry: number;
   /** Since when the client is away, wall time in ms. */
   readonly away?: number;
   readonly will?: StoredWill;
   readonly willAt?: number;
+  /** Set if the row is no session and only holds the due will of this client. */
+  readonly willOf?: string;
   readonly filters: readonly StoredFilter[];
 }
 
@@ -87,9 +94,9 @@ export interface StoredFlight extends StoredSource {
   readonly released?: true;
 }
 
-/** Only the fields of a standing. Spread over a stored session, it also clears retained messages that are no longer owed. */
-export function standingIn({ next, sent, groups, retainedOwed }: Standing): Standing {
-  return { next, sent, retainedOwed, ...(groups && { groups }) };
+/** Only the fields of a standing. Spread over a stored session, it also clears those that no longer apply. */
+export function standingIn({ next, sent, groups, retainedOwed, retainedSent }: Standing): Standing {
+  return { next, sent, groups, retainedOwed, retainedSent };
 }
 
 export function sessionRecord(client: string, session: StoredSession | null): StateRecord {

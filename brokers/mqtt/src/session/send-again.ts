@@ -1,20 +1,70 @@
-import { isStorageError, type Shard } from '@robustmq/core';
+import type { Inbox } from '@robustmq/broker-common';
+import { isStorageError, type Shard, sleep } from '@robustmq/core';
 import { REASON } from '../codec/reason-codes.ts';
+import type { MqttServices } from '../services.ts';
 import type { InFlight, Outbound } from './outbox.ts';
 import type { Session } from './session.ts';
 
-export interface SendAgainOptions {
+const RETRY_MS = 1000;
+
+export interface ResendOptions {
+  readonly inbox: Inbox;
+  /** Resolves when the queue has room, or the connection has ended. */
+  room(): Promise<unknown>;
+  /** Called when all that can be read now is queued: other messages may follow. */
+  resumed(): void;
+}
+
+/** Sends what an earlier connection left in flight. Messages whose shard cannot be read follow when it is back. Never rejects. */
+export async function resend(
+  session: Session,
+  { clock, logger, retained }: Pick<MqttServices, 'clock' | 'logger' | 'retained'>,
+  { inbox, room, resumed }: ResendOptions,
+): Promise<void> {
+  const { outbox, port } = session;
+  const find = async (flight: InFlight): Promise<Outbound | undefined> => {
+    const found = await read(flight, inbox, retained);
+    return found !== undefined && port.authorize('read', found.message.topic) ? found : undefined;
+  };
+  const send = (flights: readonly InFlight[]): Promise<InFlight[]> =>
+    sendAgain(session, flights, { find, room }).catch((err: unknown) => {
+      logger.error({ err, client: session.clientId }, 'what a client had not acknowledged was not sent again');
+      return [];
+    });
+  let unread = await send([...outbox.inFlight()]);
+  resumed();
+  while (unread.length > 0) {
+    await sleep({ clock }, RETRY_MS);
+    if (inbox.closed) return;
+    unread = await send(unread.filter((flight) => outbox.get(flight.packetId) === flight));
+  }
+}
+
+async function read(
+  { shard, offset, retained: name, qos }: InFlight,
+  inbox: Inbox,
+  retained: MqttServices['retained'],
+): Promise<Outbound | undefined> {
+  if (shard !== undefined) {
+    const found = await inbox.again(shard, offset);
+    return found && { ...found, qos, tail: { shard }, offset };
+  }
+  if (name === undefined) return undefined;
+  for await (const [message] of retained.find(name))
+    if (message !== undefined) return { message, qos, retain: true, identifiers: [] };
+  return undefined;
+}
+
+interface SendAgainOptions extends Pick<ResendOptions, 'room'> {
   /** `undefined`: the message is gone, or the client may not read it. @throws when it can't be read for now */
   find(flight: InFlight): Promise<Outbound | undefined>;
-  /** Resolves when the queue has room, or the connection has ended. */
-  room(): Promise<void>;
 }
 
 /**
  * What the client was sent and has not acknowledged, in the order in which it was, under the same packet ids [MQTT-4.4.0-1, 4.6.0-1].
  * @returns the messages that cannot be read now; they keep their ids
  */
-export async function sendAgain(
+async function sendAgain(
   session: Session,
   flights: readonly InFlight[],
   { find, room }: SendAgainOptions,

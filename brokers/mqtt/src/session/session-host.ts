@@ -1,6 +1,16 @@
-import { type Answer, Coordinator, deliverAnswer, Lazy, type Message, type Reply } from '@robustmq/broker-common';
+import {
+  type Answer,
+  Coordinator,
+  deliverAnswer,
+  Lazy,
+  type Message,
+  type Publish,
+  type Reply,
+  retried,
+} from '@robustmq/broker-common';
 import {
   type Clock,
+  isStorageError,
   type Logger,
   type Metrics,
   type Nodes,
@@ -13,11 +23,12 @@ import {
   type StorageAdapter,
   type Timer,
 } from '@robustmq/core';
-import type { ConnectAnswer, DueWill, LivingCommand, SessionCommand } from './commands.ts';
+import { Cleanups } from './cleanups.ts';
+import type { ConnectAnswer, DueWill, EndedSession, LivingCommand, SessionCommand } from './commands.ts';
 import { Gateway } from './gateway.ts';
-import { PendingWills } from './pending-wills.ts';
 import { sessionMachine } from './session-machine.ts';
 import type { Sessions } from './sessions.ts';
+import { groupName, sharedParts } from './shared-filter.ts';
 import type { ConnectWish, OpenedSession, SessionWay, TakenOver } from './way.ts';
 import { willMessage, willOf } from './will.ts';
 
@@ -30,6 +41,8 @@ const NOTE_MS = 1000;
 const MAX_NOTED = 1000;
 /** How long the event loop is kept for it at a time. */
 const TURN_MS = 0.5;
+/** How long a client's next connection waits for the commit marker of its will. */
+const COMMIT_WAIT_MS = 1000;
 
 export interface SessionHostOptions {
   readonly storage: StorageAdapter;
@@ -41,9 +54,12 @@ export interface SessionHostOptions {
   readonly cluster: { readonly nodes: Nodes; readonly node: number; readonly broker: string } | undefined;
   readonly wills: {
     mayPublish(author: Principal, name: string): boolean;
-    /** Resolves when the will is stored or refused. */
-    publish(will: Message, author: Principal | undefined): Promise<void>;
+    /** `undefined`: there is nothing to store. @throws why it is refused */
+    prepare(will: Message, author: Principal | undefined): Promise<Publish | undefined>;
   };
+  /** Resolves when the group no longer waits for the client. Never rejects. */
+  forgetMember(group: string, filter: string, client: string): Promise<void> | void;
+  isDeleted(user: string): boolean;
 }
 
 /** A connected client of which the owner of its client id knows. */
@@ -56,7 +72,7 @@ type SessionCoordinator = Coordinator<Sessions, SessionCommand, Answer>;
 
 /** Sessions that outlive their connections; in a cluster, all clients. A single node that no such client has ever used has no topic for them, either. */
 export class SessionHost {
-  readonly pendingWills: PendingWills;
+  readonly cleanups: Cleanups;
   readonly #options: SessionHostOptions;
   /** Whoever was sent something since it was last noted where they stand, longest ago first. */
   readonly #moved = new Set<Connected>();
@@ -70,7 +86,7 @@ export class SessionHost {
 
   constructor(options: SessionHostOptions) {
     this.#options = options;
-    this.pendingWills = new PendingWills(options.clock);
+    this.cleanups = new Cleanups(options.clock);
     if (this.isUsed)
       this.#coordinator.get().catch((err) => options.logger.warn({ err }, 'sessions cannot be read yet'));
   }
@@ -117,6 +133,21 @@ export class SessionHost {
     return found;
   }
 
+  /** Ends the sessions of deleted users. Never rejects. */
+  async usersChanged(): Promise<void> {
+    const { clock, logger } = this.#options;
+    const coordinator = this.#coordinator.value;
+    const pace = new Pace(clock, TURN_MS);
+    for (const shard of coordinator?.shards() ?? []) {
+      const run = async (): Promise<void> => coordinator?.runOn(shard, { type: 'users' });
+      // a shard that is loading or has moved checks its users when it is loaded
+      await retried(clock, clock.monotonic() + PATIENCE_MS, run).catch((err) =>
+        logger.debug({ shard, err }, 'sessions of deleted users are removed later'),
+      );
+      await pace.turn();
+    }
+  }
+
   /** It is there from now on. */
   came(connected: Connected): void {
     if (this.isCluster) this.#connected.add(connected);
@@ -135,7 +166,7 @@ export class SessionHost {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#timer?.cancel();
-    await this.pendingWills.waitForAll();
+    await this.cleanups.waitForAll();
     const coordinator = await this.#coordinator.opened();
     await this.#gateway?.close();
     await coordinator?.close();
@@ -156,16 +187,18 @@ export class SessionHost {
   }
 
   async #open(): Promise<SessionCoordinator> {
-    const { wills: _, cluster, ...rest } = this.#options;
-    const willIsDue = {
-      answered: (due: DueWill) => this.pendingWills.add(due.client, this.#publishWill(due)),
-      failed: () => {},
-    };
-    const restored = (): void => this.#gateway?.restored();
+    const { wills: _, cluster, isDeleted, ...rest } = this.#options;
+    const machine = sessionMachine({
+      willIsDue: { answered: (due) => this.cleanups.add(due.client, this.#publishWill(due)), failed: () => {} },
+      ended: { answered: (ended) => this.cleanups.add(ended.client, this.#leaveGroups(ended)), failed: () => {} },
+      restored: cluster && (() => this.#gateway?.restored()),
+      afterCleanup: (client, to) => this.#afterCleanup(client, to),
+      isDeleted,
+    });
     const coordinator: SessionCoordinator = await Coordinator.open<Sessions, SessionCommand, Answer>({
       ...rest,
       topic: TOPIC,
-      machine: sessionMachine(willIsDue, cluster && restored, (client, to) => this.#afterWill(client, to)),
+      machine,
       deliver: deliverAnswer,
     });
     if (cluster !== undefined)
@@ -192,10 +225,10 @@ export class SessionHost {
     return isTold;
   }
 
-  #afterWill(client: string, to: Reply<ConnectAnswer>): Reply<ConnectAnswer> {
+  #afterCleanup(client: string, to: Reply<ConnectAnswer>): Reply<ConnectAnswer> {
     return {
       answered: (answer) => {
-        const stored = this.pendingWills.wait(client);
+        const stored = this.cleanups.wait(client);
         if (stored === undefined) to.answered(answer);
         else void stored.then(() => to.answered(answer));
       },
@@ -203,20 +236,58 @@ export class SessionHost {
     };
   }
 
-  async #publishWill({ client, will, willAt }: DueWill): Promise<void> {
-    // it stays with its session, and the shard's next owner publishes it
-    if (this.#isClosed && willAt !== undefined) return;
-    const { wills, logger, clock } = this.#options;
-    const message = willMessage(willOf(will), clock);
-    const isAllowed = will.author === undefined || wills.mayPublish(will.author, will.topic);
-    if (!isAllowed)
-      logger.info({ client, user: will.author?.name }, 'dropped a will that its user may no longer publish');
-    else await wills.publish(message, will.author);
-    if (willAt === undefined) return;
+  async #leaveGroups({ client, shared }: EndedSession): Promise<void> {
+    for (const { filter: written, where } of shared) {
+      const { name, filter } = sharedParts(written);
+      if (name !== undefined && filter !== undefined)
+        await this.#options.forgetMember(groupName(name, where), filter, client);
+    }
+  }
+
+  /** Never rejects. If this node stops or loses the shard first, the will stays stored, and the next owner publishes it. */
+  async #publishWill(due: DueWill): Promise<void> {
+    if (this.#isClosed) return;
+    const { clock, logger, storage } = this.#options;
+    const { id, client } = due;
     try {
-      this.#coordinator.value?.run(client, { type: 'will', client, willAt });
+      const message = await this.#prepareWill(due);
+      const coordinator = await this.#coordinator.get();
+      const refusal = await new Promise<RobustError | undefined>((answered, failed) => {
+        const run = async (): Promise<void> => {
+          try {
+            coordinator.run(client, { type: 'will', id, message, to: { answered, failed } });
+          } catch (error) {
+            if (isStorageError(error, 'BACKPRESSURE')) throw error;
+            failed(error);
+          }
+        };
+        retried(clock, Number.POSITIVE_INFINITY, run).catch(failed);
+      });
+      if (refusal !== undefined) logger.warn({ client, err: refusal }, 'a will was refused');
+      else if (message !== undefined) {
+        // or a subscription of the next connection would begin before the will
+        const { shard } = message;
+        const { committed } = await shard.offsets();
+        await storage.wait([{ shard, from: committed - 1, isolation: 'stable' }], { maxWaitMs: COMMIT_WAIT_MS });
+      }
     } catch (err) {
-      logger.debug({ client, err }, 'a published will is removed from its session later');
+      logger.debug({ client, err }, 'a will is published when its shard is loaded again');
+    }
+  }
+
+  /** `undefined`: there is nothing to store. */
+  async #prepareWill({ client, will }: DueWill): Promise<Publish | undefined> {
+    const { wills, logger, clock } = this.#options;
+    if (will.author !== undefined && !wills.mayPublish(will.author, will.topic)) {
+      logger.info({ client, user: will.author.name }, 'dropped a will that its user may no longer publish');
+      return undefined;
+    }
+    try {
+      return await wills.prepare(willMessage(willOf(will), clock), will.author);
+    } catch (err) {
+      if (this.#isClosed) throw err;
+      logger.warn({ client, err }, 'a will was refused');
+      return undefined;
     }
   }
 }

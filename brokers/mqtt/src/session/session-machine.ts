@@ -5,17 +5,10 @@
  *     connected  leave, or the node was killed -> away; another connection takes over -> connected
  *     away       connect -> connected; the will's delay is over -> away, and the will is published; expired -> none
  *     any        connect with a clean start, or by another user -> the old session is gone
+ *     away       its user is deleted -> none
  */
-import {
-  type Answer,
-  answerTo,
-  type Machine,
-  type Publication,
-  type Reply,
-  type StateRecord,
-  type Step,
-} from '@robustmq/broker-common';
-import { type RobustError, StorageError } from '@robustmq/core';
+import type { Answer, Machine, Reply } from '@robustmq/broker-common';
+import type { RobustError } from '@robustmq/core';
 import type {
   ChangeCommand,
   ClientCommand,
@@ -23,15 +16,16 @@ import type {
   ConnectAnswer,
   ConnectCommand,
   DueWill,
+  EndedSession,
   LeaveCommand,
   LeftSession,
   LivingCommand,
   ReceiveCommand,
   SessionCommand,
   SubscribeCommand,
-  WillCommand,
 } from './commands.ts';
 import { gatewayOf, nodeOf } from './connection-id.ts';
+import { dueWills, publishWill, storeDueWill } from './due-wills.ts';
 import { listSessions } from './listing.ts';
 import {
   doneRecord,
@@ -44,99 +38,106 @@ import {
   standingIn,
 } from './records.ts';
 import { type Extras, Sessions, shardOf } from './sessions.ts';
+import { sharedParts } from './shared-filter.ts';
+import { Turn } from './turn.ts';
 
 /** So that a step stays small: a device has few filters, and its session is one record. */
 const FIRST_FILTERS = 16;
 const LONG_FILTER = 1024;
 /** Sessions that one tick looks after. */
 const MAX_DUE = 100;
+/** A tick ends after this, so that its records stay in one batch. */
+const TICK_BYTES = 256 * 1024;
 /** After a crash: clients that are still there come back within this. */
 const WILL_PATIENCE_MS = 30_000;
 
-/**
- * `willIsDue` publishes a will, and gives the `will` command. `restored` is there in a cluster: told when sessions were read whose clients may still be connected
- * to other nodes, it gives the `living` command. `afterWill` holds the answer to a CONNECT back while the client's will is being published.
- */
-export function sessionMachine(
-  willIsDue: Reply<DueWill>,
-  restored?: () => void,
-  afterWill: (client: string, to: Reply<ConnectAnswer>) => Reply<ConnectAnswer> = (_, to) => to,
-): Machine<Sessions, SessionCommand, Answer> {
-  const isCluster = restored !== undefined;
+export interface SessionSurroundings {
+  /** Answers with the `will` command. */
+  readonly willIsDue: Reply<DueWill>;
+  /** Told only of sessions with shared subscriptions. */
+  readonly ended: Reply<EndedSession>;
+  /** Set in a cluster. Called when sessions were read whose clients may be connected elsewhere; answers with the `living` command. */
+  readonly restored?: (() => void) | undefined;
+  /** Holds the answer to a CONNECT back until the client's will is published and its old session has left its groups. */
+  afterCleanup(client: string, to: Reply<ConnectAnswer>): Reply<ConnectAnswer>;
+  isDeleted(user: string): boolean;
+}
+
+export function sessionMachine(around: SessionSurroundings): Machine<Sessions, SessionCommand, Answer> {
   return {
     create: () => new Sessions(),
     apply: (sessions, record) => sessions.apply(record),
     handle(sessions, command, now) {
       const turn = new Turn();
       if (command.type === 'connect')
-        connect(sessions, { ...command, to: afterWill(command.client, command.to) }, now, turn, {
-          willIsDue,
-          isCluster,
-        });
-      else if (command.type === 'will') forgetWill(sessions, command, turn);
+        connect(sessions, { ...command, to: around.afterCleanup(command.client, command.to) }, now, turn, around);
+      else if (command.type === 'will') publishWill(sessions, command, turn);
+      else if (command.type === 'users') wakeOwnerless(sessions, now, around);
       else if (command.type === 'living') leaveDead(sessions, command, now);
       else if (command.type === 'list') turn.answer(command.to, listSessions(sessions, command));
-      else take(sessions, command, now, turn);
+      else take(sessions, command, now, turn, around);
       return turn;
     },
     due: (sessions) => sessions.next,
     tick(sessions, now) {
       const turn = new Turn();
-      for (let looks = 0; looks < MAX_DUE; looks++) {
+      for (let looks = 0; looks < MAX_DUE && turn.bytes < TICK_BYTES; looks++) {
         const client = sessions.takeDue(now);
         if (client === undefined) break;
-        const session = sessions.connections.has(client) ? undefined : sessions.get(client);
-        if (session === undefined) continue;
-        const { will, willAt = 0 } = session;
-        if (session.away === undefined) turn.put(client, awaySince(session, now, WILL_PATIENCE_MS));
-        else if (sessions.willsOut.has(client)) forgetWill(sessions, { client, willAt }, turn);
-        else if (will !== undefined && willAt <= now) {
-          sessions.willsOut.add(client);
-          turn.answer(willIsDue, { client, will, willAt });
-          sessions.wake(client, now + WILL_PATIENCE_MS); // in case the `will` command is lost
-        } else if (session.away + session.expiry * 1000 <= now) remove(sessions, client, turn);
+        if (!sessions.connections.has(client)) advance(sessions, client, now, turn, around);
       }
       return turn;
     },
     loaded(sessions, now) {
       sessions.look(now);
       for (const client of sessions.left()) {
-        const by = isCluster ? sessions.get(client)?.by : undefined;
+        const by = around.restored && sessions.get(client)?.by;
         if (by === undefined) sessions.wake(client, now);
         else sessions.connections.set(client, by);
       }
-      restored?.();
+      wakeOwnerless(sessions, now, around);
+      for (const due of dueWills(sessions)) around.willIsDue.answered(due);
+      around.restored?.();
     },
     owed: () => [],
   };
 }
 
-class Turn implements Step<Answer> {
-  readonly records: StateRecord[] = [];
-  readonly out: Answer[] = [];
-  publish?: Publication<Answer>;
+/** Does what is due for a session without a connection. */
+function advance(sessions: Sessions, client: string, now: number, turn: Turn, around: SessionSurroundings): void {
+  const session = sessions.get(client);
+  if (session === undefined) return;
+  const { will, willAt = 0, ...rest } = session;
+  if (will !== undefined && session.willOf !== undefined) return; // it is being published
+  if (isOwnerless(session, around)) remove(sessions, client, turn, around);
+  else if (session.away === undefined) turn.put(client, awaySince(session, now, WILL_PATIENCE_MS));
+  else if (will !== undefined && willAt <= now) {
+    storeDueWill(sessions, { client, will }, now, turn, around.willIsDue);
+    turn.put(client, { ...rest, due: session.away + session.expiry * 1000 });
+  } else if (session.away + session.expiry * 1000 <= now) remove(sessions, client, turn, around);
+  else if (session.due !== null) sessions.wake(client, Math.max(session.due, now + 1)); // it was woken early
+}
 
-  answer<A>(to: Reply<A>, answer: A): void {
-    this.out.push(answerTo(to, answer));
-  }
+function isOwnerless({ user, isReadmitted }: StoredSession, around: SessionSurroundings): boolean {
+  return user !== undefined && isReadmitted !== true && around.isDeleted(user);
+}
 
-  /** Another connection has the session: what this one says of it means nothing any more. */
-  refuse(to: Reply<never>): void {
-    const takenOver = new StorageError('FENCED', 'another connection has this client id');
-    this.answer({ answered: () => to.failed(takenOver), failed: () => to.failed(takenOver) }, undefined);
-  }
-
-  put(client: string, session: StoredSession): void {
-    this.records.push(sessionRecord(client, session));
-  }
+function wakeOwnerless(sessions: Sessions, now: number, around: SessionSurroundings): void {
+  for (const client of sessions.ownedBy((user) => around.isDeleted(user))) sessions.wake(client, now);
 }
 
 /** What a connection says that has a session, or had it. */
-function take(sessions: Sessions, command: Exclude<ClientCommand, ConnectCommand>, now: number, turn: Turn): void {
+function take(
+  sessions: Sessions,
+  command: Exclude<ClientCommand, ConnectCommand>,
+  now: number,
+  turn: Turn,
+  around: SessionSurroundings,
+): void {
   const { type, client, connection } = command;
   if (type === 'leave' && sessions.newest.get(client) === connection) sessions.newest.delete(client);
   if (!isCurrent(sessions, command)) turn.refuse(command.to);
-  else if (type === 'leave') leave(sessions, command, now, turn);
+  else if (type === 'leave') leave(sessions, command, now, turn, around);
   else if (type === 'receive') receive(sessions, command, turn);
   else change(sessions, command, turn);
 }
@@ -146,7 +147,6 @@ function isCurrent(sessions: Sessions, { client, connection }: Command): boolean
   if (sessions.connections.get(client) === connection) return true;
   if (sessions.get(client)?.by !== connection) return false;
   sessions.connections.set(client, connection);
-  sessions.willsOut.delete(client);
   return true;
 }
 
@@ -155,8 +155,9 @@ function connect(
   command: ConnectCommand,
   now: number,
   turn: Turn,
-  { willIsDue, isCluster }: { readonly willIsDue: Reply<DueWill>; readonly isCluster: boolean },
+  around: SessionSurroundings,
 ): void {
+  const isCluster = around.restored !== undefined;
   const { client, connection, expiry, will, to, isForced = false, isIn = false } = command;
   const known = sessions.get(client);
   const { user = known?.user } = command;
@@ -176,15 +177,14 @@ function connect(
   }
   if (isForced) sessions.newest.delete(client);
   else if (newest !== connection) sessions.newest.set(client, connection);
-  const isWillOut = sessions.willsOut.delete(client);
   const isOver = cleanStart || known?.isBrief === true;
   const left = isOver || (isRepeated && known?.isNew === true) ? undefined : known;
-  if (known !== undefined && cleanStart) remove(sessions, client, turn);
   // a session that ends waits for its will no longer; one that goes on in time has none [MQTT-3.1.2-8, 3.1.3-9]
   const isLeftNow = known?.due === null && !isRepeated;
   const { will: lastWill, willAt = isLeftNow ? now + WILL_PATIENCE_MS : undefined } = known ?? {};
-  if (lastWill !== undefined && !isWillOut && !isIn && willAt !== undefined && (isOver || willAt <= now))
-    turn.answer(willIsDue, { client, will: lastWill });
+  if (lastWill !== undefined && !isIn && willAt !== undefined && (isOver || willAt <= now))
+    storeDueWill(sessions, { client, will: lastWill }, now, turn, around.willIsDue);
+  if (known !== undefined && cleanStart) remove(sessions, client, turn, around);
   const isStored = expiry > 0 || left !== undefined;
   if (isStored || isCluster) {
     sessions.connections.set(client, connection);
@@ -198,6 +198,7 @@ function connect(
       ...standingIn(left ?? { next: [], sent: [] }),
       ...{ expiry, filters: left?.filters ?? [], ...(will && { will }) },
       ...(typeof user === 'string' && { user }),
+      ...(command.isReadmitted && { isReadmitted: true }),
     });
   } else sessions.connections.delete(client); // what an earlier connection still sends would be stored for no session
   turn.answer(to, { isStored, found: left && leftSession(sessions, client, left) });
@@ -225,14 +226,15 @@ function leftSession(sessions: Sessions, client: string, session: StoredSession)
   };
 }
 
-function leave(sessions: Sessions, command: LeaveCommand, now: number, turn: Turn): void {
+function leave(sessions: Sessions, command: LeaveCommand, now: number, turn: Turn, around: SessionSurroundings): void {
   const { client, expiry, hasWill, next, to } = command;
   const known = sessions.get(client);
   sessions.connections.delete(client);
   turn.answer(to, undefined);
   if (known === undefined) return;
-  if (known.isBrief) {
-    remove(sessions, client, turn); // its node has published the will
+  // the node of a brief session has published its will, and that of a deleted user is dropped
+  if (known.isBrief || isOwnerless(known, around)) {
+    remove(sessions, client, turn, around);
     return;
   }
   const { will, by: _, isNew: __, ...session } = known;
@@ -251,13 +253,6 @@ function awaySince(session: StoredSession, now: number, patienceMs: number): Sto
   if (session.will === undefined) return { ...session, due: ends, away: now };
   const willAt = Math.max(Math.min(now + session.will.delay * 1000, ends), now + patienceMs);
   return { ...session, due: willAt, away: now, willAt };
-}
-
-function forgetWill(sessions: Sessions, { client, willAt }: Omit<WillCommand, 'type'>, turn: Turn): void {
-  const session = sessions.get(client);
-  if (session?.willAt !== willAt || !sessions.willsOut.delete(client)) return;
-  const { will: _, willAt: __, ...rest } = session;
-  turn.put(client, { ...rest, due: (rest.away ?? 0) + rest.expiry * 1000 });
 }
 
 function receive(sessions: Sessions, { client, packetId, message, to }: ReceiveCommand, turn: Turn): void {
@@ -344,13 +339,18 @@ function subscribe(session: StoredSession, extras: Extras | undefined, command: 
   turn.put(client, { ...session, filters, ...standingIn(command) });
 }
 
-function remove(sessions: Sessions, client: string, turn: Turn): void {
-  turn.records.push(sessionRecord(client, null));
+/** The row goes last: if a crash keeps only the first records, the rest is still found and removed. */
+function remove(sessions: Sessions, client: string, turn: Turn, { ended }: SessionSurroundings): void {
   sessions.receiving.delete(client);
   const extras = sessions.extras(client);
-  if (extras === undefined) return;
-  for (const name of extras.filters.keys()) turn.records.push(filterRecord(client, name, null));
-  for (const packetId of extras.received) turn.records.push(receivedRecord(client, packetId, false));
-  for (const packetId of extras.flights.keys()) turn.records.push(flightRecord(client, packetId, null));
-  if (extras.done.size > 0) turn.records.push(doneRecord(client, null));
+  const filters = [...(sessions.get(client)?.filters ?? []), ...(extras?.filters.values() ?? [])];
+  const shared = filters.filter(({ filter }) => sharedParts(filter).name !== undefined);
+  if (shared.length > 0) turn.answer(ended, { client, shared });
+  if (extras !== undefined) {
+    for (const name of extras.filters.keys()) turn.records.push(filterRecord(client, name, null));
+    for (const packetId of extras.received) turn.records.push(receivedRecord(client, packetId, false));
+    for (const packetId of extras.flights.keys()) turn.records.push(flightRecord(client, packetId, null));
+    if (extras.done.size > 0) turn.records.push(doneRecord(client, null));
+  }
+  turn.records.push(sessionRecord(client, null));
 }

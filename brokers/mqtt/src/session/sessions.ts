@@ -22,6 +22,10 @@ export interface Extras {
 const HORIZON_MS = 3_600_000;
 /** Where the due time stands in a row, behind `RM`, version, kind and `{"due":`. */
 const DUE_AT = 11;
+/** Begins the key of a due will's row. No client id has a control character. */
+const WILL_PREFIX = '\u0001';
+/** The owner in an encoded row. Quotes within strings are escaped, so nothing else matches. */
+const USER = /"user":("(?:[^"\\]|\\.)*")/;
 
 /** The sessions of one shard of `__sessions`, as its records say. Most are away, and stay encoded until their client comes back: a million take 0.3 GB. */
 export class Sessions {
@@ -31,13 +35,14 @@ export class Sessions {
   readonly newest: Map<string, string> = new Map();
   /** Not stored: by client and packet id, who waits for a message of QoS 2 that is being published. */
   readonly receiving: Map<string, Map<number, ReceiveCommand['to'][]>> = new Map();
-  /** Not stored: clients whose stored will was handed over for publishing. */
-  readonly willsOut: Set<string> = new Set();
+  /** Not stored: rows of due wills whose transaction is running. */
+  readonly publishingWills: Set<string> = new Set();
   readonly #due = new DueTimes<string>();
   /** The bytes of each row, a character a byte. */
   readonly #rows = new Map<string, string>();
   readonly #extras = new Map<string, Extras>();
   #horizon = 0;
+  #wills = 0;
 
   get size(): number {
     return this.#rows.size;
@@ -93,7 +98,10 @@ export class Sessions {
 
   /** A client whose row is due; it is out of the list then. */
   takeDue(now: number): string | undefined {
-    if (now >= this.#horizon) this.look(now);
+    // first those that were woken: a look replaces their times
+    const client = this.#due.take(now);
+    if (client !== undefined || now < this.#horizon) return client;
+    this.look(now);
     return this.#due.take(now);
   }
 
@@ -111,6 +119,30 @@ export class Sessions {
   /** Clients whose connection was there when the log ended. */
   *left(): Iterable<string> {
     for (const [client, row] of this.#rows) if (row.startsWith('null', DUE_AT)) yield client;
+  }
+
+  /** A key that no row has. */
+  newWillId(now: number): string {
+    for (;;) {
+      const id = `${WILL_PREFIX}${now}.${++this.#wills}`;
+      if (!this.#rows.has(id)) return id;
+    }
+  }
+
+  /** Keys of the rows that may hold a due will. */
+  *willIds(): Iterable<string> {
+    for (const id of this.#rows.keys()) if (id.startsWith(WILL_PREFIX)) yield id;
+  }
+
+  /** Clients whose session belongs to one of these users. No row is decoded for it. */
+  *ownedBy(isMeant: (user: string) => boolean): Iterable<string> {
+    const known = new Map<string, boolean>();
+    for (const [client, row] of this.#rows) {
+      const user = USER.exec(row)?.[1];
+      if (user === undefined) continue;
+      if (!known.has(user)) known.set(user, isMeant(JSON.parse(Buffer.from(user, 'latin1').toString())));
+      if (known.get(user) === true) yield client;
+    }
   }
 
   /** Clients with this in their id whose session outlives their connection. */

@@ -12,7 +12,7 @@ export interface SessionWay {
 /** The client has come by another node. `hasWill`: as when a connection breaks; else it has gone on already, and its will would come too late. */
 export type TakenOver = (hasWill: boolean) => void;
 
-export type ConnectWish = Pick<ConnectCommand, 'client' | 'cleanStart' | 'expiry' | 'will' | 'user'>;
+export type ConnectWish = Pick<ConnectCommand, 'client' | 'cleanStart' | 'expiry' | 'will' | 'user' | 'isReadmitted'>;
 
 export interface OpenedSession extends ConnectAnswer {
   readonly way: SessionWay;

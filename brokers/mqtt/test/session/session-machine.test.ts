@@ -7,13 +7,20 @@ import { sessionMachine } from '../../src/session/session-machine.ts';
 class Shard {
   readonly wills = [];
   readonly records = [];
+  readonly deletedUsers = new Set();
   now = 1_800_000_000_000;
   machine;
   state;
 
   constructor({ isCluster = false } = {}) {
     const willIsDue = { answered: (due) => this.wills.push(due), failed: () => {} };
-    this.machine = sessionMachine(willIsDue, isCluster ? () => {} : undefined);
+    this.machine = sessionMachine({
+      willIsDue,
+      ended: { answered: () => {}, failed: () => {} },
+      restored: isCluster ? () => {} : undefined,
+      afterCleanup: (_, to) => to,
+      isDeleted: (user) => this.deletedUsers.has(user),
+    });
     this.state = this.machine.create();
   }
 
@@ -134,7 +141,7 @@ describe('a session', () => {
     expect(shard.wills).toEqual([]);
     shard.pass(2000);
     expect(shard.wills).toHaveLength(1);
-    shard.run({ type: 'will', client: 'c', willAt: shard.wills[0].willAt });
+    shard.run({ type: 'will', id: shard.wills[0].id, message: {} });
     shard.pass(40_000);
     expect(shard.wills).toHaveLength(1);
     shard.run(connect({ will: { ...will, delay: 0 } }));
@@ -191,7 +198,7 @@ describe('a session in a cluster', () => {
     shard.run(living());
     shard.pass(31_000);
     expect(shard.wills).toMatchObject([{ client: 'c' }]);
-    shard.run({ type: 'will', client: 'c', willAt: shard.wills[0].willAt });
+    shard.run({ type: 'will', id: shard.wills[0].id, message: {} });
     shard.pass(1000);
     expect(shard.replayed().size).toBe(1);
     shard.run(connect({ ...kept, will, expiry: 0 }));
@@ -278,4 +285,46 @@ describe('A message of QoS 2 that is still being stored when its client comes ba
     const { first, second } = sentTwice(new Shard(), { cleanStart: true });
     expect([first.published().records.length, second.published().records.length]).toEqual([0, 1]);
   });
+});
+
+test('a due will that was not published is handed over after a restart, and published by one command only', () => {
+  const shard = new Shard();
+  shard.run(connect({ will }));
+  shard.run(connect({ connection: 'two', cleanStart: true, expiry: 0 }));
+  shard.restart();
+  const [before, after] = shard.wills;
+  expect(after).toEqual(before);
+  const publish = () => shard.machine.handle(shard.state, { type: 'will', id: after.id, message: {} }, 0).publish;
+  expect([publish()?.messages.length, publish()]).toEqual([1, undefined]);
+});
+
+test('the sessions of a deleted user are removed, whether away, connected or not loaded yet', () => {
+  const shard = new Shard();
+  const users = { away: 'zoë', connected: 'zoë', unloaded: 'bob', other: 'carol', token: 'zoë' };
+  for (const [client, user] of Object.entries(users)) {
+    shard.run(connect({ client, user, will, isReadmitted: client === 'token' }));
+    shard.run({ type: 'receive', client, connection: 'one', packetId: 1, message: {} });
+    if (client !== 'connected') shard.run(leave({ client }));
+  }
+  const stored = () => Object.keys(users).filter((id) => shard.replayed().get(id) ?? shard.replayed().extras(id));
+  shard.deletedUsers.add('zoë');
+  shard.run({ type: 'users' });
+  shard.pass(1);
+  shard.run(leave({ client: 'connected' }));
+  expect(stored()).toEqual(['unloaded', 'other', 'token']);
+  shard.deletedUsers.add('bob');
+  shard.restart();
+  shard.pass(1);
+  expect(stored()).toEqual(['other', 'token']);
+  shard.pass(61_000);
+  expect([stored(), shard.wills.map(({ client }) => client).sort()]).toEqual([[], ['other', 'token']]);
+});
+
+test('the position of a shared group is removed with the last shared subscription', () => {
+  const shard = new Shard();
+  const change = { type: 'subscribe', client: 'c', connection: 'one', add: [], remove: [], ...NOWHERE };
+  shard.run(connect());
+  shard.run({ ...change, add: [{ filter: '$share/g/a', qos: 1 }], groups: { '$share/g/a': [['t', 0, 1]] } });
+  shard.run({ ...change, remove: ['$share/g/a'] });
+  expect(shard.replayed().get('c').groups).toBeUndefined();
 });

@@ -4,8 +4,8 @@ import type { Clock } from '@robustmq/core';
 /** A shard that takes no messages must not lock a client out. */
 const WAIT_MS = 5000;
 
-/** Wills that this node is publishing, by client id. The client's next connection waits for them. */
-export class PendingWills {
+/** What a client's next connection waits for: this node is publishing its will, or removing it from shared groups. */
+export class Cleanups {
   readonly #clock: Clock;
   readonly #byClient = new Map<string, Promise<unknown>>();
 
@@ -21,7 +21,7 @@ export class PendingWills {
     this.#byClient.set(client, all);
   }
 
-  /** Resolves when the client's wills are stored or refused, or after the timeout. `undefined`: none is pending. */
+  /** Resolves when the client's cleanups are done, or after the timeout. `undefined`: none is pending. */
   wait(client: string, timeoutMs: number = WAIT_MS): Promise<unknown> | undefined {
     const pending = this.#byClient.get(client);
     return pending && inTime(this.#clock, timeoutMs, pending);

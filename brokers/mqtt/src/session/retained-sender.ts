@@ -1,0 +1,155 @@
+import { type Filterable, Match, type Message, type Subscription, wants } from '@robustmq/broker-common';
+import { Pace } from '@robustmq/core';
+import type { MqttServices } from '../services.ts';
+import type { Outbound } from './outbox.ts';
+import type { Standing } from './records.ts';
+import type { Session } from './session.ts';
+
+/** Characters of the filters that a stored session lists as owed retained messages: the session is one record. */
+const MAX_OWED_LENGTH = 65_536;
+const PIECE_MS = 2;
+
+export interface RetainedSink {
+  /** Resolves when the queue has room; to false when the connection has ended. */
+  room(): Promise<boolean>;
+  /** @returns false when the client may not read the message */
+  take(outbound: Outbound): boolean;
+}
+
+/** The retained messages of one subscription. */
+interface Job {
+  readonly subscription: Subscription;
+  /** Names that an earlier connection left in flight. */
+  readonly inFlight: ReadonlySet<string | undefined> | undefined;
+  /** The last name that has left the queue; '' before the first. Undefined where no session keeps track of it. */
+  sent: string | undefined;
+  /** Its messages in the client's queue. */
+  queued: number;
+  /** All its messages have been read. */
+  isRead: boolean;
+}
+
+/** Sends retained messages to one client, subscription by subscription, and tracks what a kept session is still owed. */
+export class RetainedSender {
+  readonly #session: Session;
+  readonly #services: Pick<MqttServices, 'retained' | 'clock' | 'logger'>;
+  readonly #sink: RetainedSink;
+  readonly #waiting: Job[] = [];
+  /** Of a kept session, by filter, in the order in which they are sent. */
+  readonly #owed = new Map<string, Job>();
+  #isSending = false;
+
+  constructor(session: Session, services: Pick<MqttServices, 'retained' | 'clock' | 'logger'>, sink: RetainedSink) {
+    this.#session = session;
+    this.#services = services;
+    this.#sink = sink;
+  }
+
+  /** While it is, live messages stay in the log. */
+  get isBusy(): boolean {
+    return this.#isSending || this.#waiting.length > 0;
+  }
+
+  add(subscription: Subscription): void {
+    const isKept = subscription.qos > 0 && this.#session.client.expiry > 0;
+    this.#add({ subscription, inFlight: undefined, sent: isKept ? '' : undefined, queued: 0, isRead: false });
+  }
+
+  /** Continues where an earlier connection stopped. */
+  resume({ retainedOwed = [], retainedSent }: Standing, subscriptions: ReadonlyMap<string, Subscription>): void {
+    if (retainedOwed.length === 0) return;
+    const inFlight = new Set([...this.#session.outbox.inFlight()].map(({ retained }) => retained));
+    for (const filter of retainedOwed) {
+      const subscription = subscriptions.get(filter);
+      const sent = retainedSent?.filter === filter ? retainedSent.name : '';
+      if (subscription !== undefined) this.#add({ subscription, inFlight, sent, queued: 0, isRead: false });
+    }
+  }
+
+  unsubscribed(filter: string): void {
+    this.#owed.delete(filter);
+  }
+
+  start(): void {
+    if (!this.#isSending && this.#waiting.length > 0) void this.#run();
+  }
+
+  /** What a kept session stores. Only the first filter can be partly sent. */
+  owed(): Pick<Standing, 'retainedOwed' | 'retainedSent'> | undefined {
+    const [first] = this.#owed.values();
+    if (first === undefined) return undefined;
+    let length = 0;
+    const retainedOwed = [...this.#owed.keys()].filter((filter) => {
+      length += filter.length;
+      return length <= MAX_OWED_LENGTH;
+    });
+    return {
+      retainedOwed,
+      ...(first.sent && { retainedSent: { filter: first.subscription.filter, name: first.sent } }),
+    };
+  }
+
+  #add(job: Job): void {
+    const { filter } = job.subscription;
+    this.#waiting.push(job);
+    this.#owed.delete(filter);
+    if (job.sent !== undefined) this.#owed.set(filter, job);
+  }
+
+  async #run(): Promise<void> {
+    const { clock, logger } = this.#services;
+    this.#isSending = true;
+    const pace = new Pace(clock, PIECE_MS);
+    try {
+      for (let job = this.#waiting.shift(); job !== undefined; job = this.#waiting.shift()) {
+        if (!(await this.#send(job))) return;
+        const turn = pace.step();
+        if (turn !== undefined) await turn;
+      }
+    } catch (err) {
+      logger.warn({ err, client: this.#session.clientId }, 'retained messages could not be sent');
+      this.#waiting.length = 0; // or live messages would wait for ever
+      this.#owed.clear();
+    } finally {
+      this.#isSending = false;
+      if (!this.#session.closed) this.#session.pump();
+    }
+  }
+
+  /** @returns false when the connection has ended */
+  async #send(job: Job): Promise<boolean> {
+    const { subscription, inFlight } = job;
+    const { filter, where } = subscription;
+    const keeps = where === undefined ? undefined : (record: Filterable) => wants(subscription, record);
+    for await (const messages of this.#services.retained.find(filter, keeps, job.sent))
+      for (const message of messages) {
+        if (inFlight !== undefined && (message.qos === 0 || inFlight.has(message.topic))) continue;
+        if (!(await this.#sink.room())) return false;
+        this.#queue(job, message);
+      }
+    job.isRead = true;
+    this.#settle(job);
+    return !this.#session.closed;
+  }
+
+  #queue(job: Job, message: Message): void {
+    const outbound = { message, ...Match.alone(job.subscription, message), retain: true };
+    if (job.sent === undefined) {
+      this.#sink.take(outbound);
+      return;
+    }
+    const { topic } = message;
+    const onSent = (): void => {
+      job.sent = topic;
+      job.queued--;
+      this.#settle(job);
+    };
+    job.queued++;
+    if (!this.#sink.take({ ...outbound, onSent })) job.queued--;
+  }
+
+  #settle(job: Job): void {
+    const { filter } = job.subscription;
+    if (job.isRead && job.queued === 0 && this.#owed.get(filter) === job) this.#owed.delete(filter);
+  }
+}

@@ -1,0 +1,38 @@
+import type { Message, Publish } from '@robustmq/broker-common';
+import type { Principal } from '@robustmq/core';
+import { isServerOnly } from './handlers/publish.ts';
+import type { PublishPath } from './publishing.ts';
+import { SysTopics } from './sys-topics.ts';
+
+/** Sends a will where a PUBLISH of the same name would go. */
+export class Wills {
+  readonly #publishing: PublishPath;
+  readonly #sys: SysTopics;
+
+  constructor(publishing: PublishPath, sys: SysTopics) {
+    this.#publishing = publishing;
+    this.#sys = sys;
+  }
+
+  /** For a session that ends with its connection. Resolves when the will is stored or refused. */
+  async publish(will: Message, author: Principal | undefined): Promise<void> {
+    if (!this.#takeReserved(will)) await this.#publishing.publishWill(will, author);
+  }
+
+  /** For a stored will. `undefined`: there is nothing to store. @throws StorageError */
+  async prepare(will: Message, author: Principal | undefined): Promise<Publish | undefined> {
+    if (this.#takeReserved(will)) return undefined;
+    const publish = await this.#publishing.prepare(will, { principal: author });
+    // it follows what its client published before
+    await this.#publishing.settled([publish.shard]);
+    return publish;
+  }
+
+  /** A bridge's state goes to the subscribers of `$SYS`; other reserved names are dropped. @returns false for an ordinary name */
+  #takeReserved(will: Message): boolean {
+    if (isServerOnly(will.topic)) return true;
+    if (!SysTopics.isIn(will.topic)) return false;
+    this.#sys.publish(will);
+    return true;
+  }
+}

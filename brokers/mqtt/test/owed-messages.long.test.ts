@@ -1,0 +1,112 @@
+import { join } from 'node:path';
+import { shardOf } from '@robustmq/broker-common';
+import { encodeBatch } from '@robustmq/core';
+import { expect, onTestFinished, test } from 'vitest';
+import { command, inFolder } from '../../../server/test/node-fixture.ts';
+import { ServerProcess } from '../../../test/support/server-process.ts';
+import { closeWorlds, World } from '../../common/test/coordinator/world.ts';
+import { Cluster } from './cluster.ts';
+import { Peer } from './peer.ts';
+import { startOn } from './start-broker.ts';
+
+const NARROW = { clean: false, properties: { sessionExpiryInterval: 600, receiveMaximum: 2 } };
+const NAMES = Array.from({ length: 9 }, (_, at) => `r/${at}`);
+const NEWS = NAMES.map((name) => `news ${name}`);
+
+/** The answer to an UNSUBSCRIBE comes when the session is stored as it is now. */
+async function store(client) {
+  client.send({ cmd: 'unsubscribe', messageId: 9, unsubscriptions: ['none'] });
+  while ((await client.next()).cmd === 'publish');
+}
+
+/** Leaves two clients connected: one halfway through its retained messages, one with a subscription made during a backlog. */
+async function interrupt(port) {
+  const office = await Peer.connect(port, 'office');
+  for (const name of NAMES) await office.publish(name, name, { retain: true });
+  const reader = await Peer.connect(port, 'reader', NARROW);
+  await reader.subscribe('r/#');
+  expect(await reader.take(4)).toEqual(NAMES.slice(0, 4));
+  await store(reader);
+  const first = await Peer.connect(port, 'device', NARROW);
+  await first.subscribe('a/news');
+  await first.leave();
+  for (const name of NAMES)
+    for (const kind of ['news', 'commands']) await office.publish(`a/${kind}`, `${kind} ${name}`);
+  const second = await Peer.connect(port, 'device', NARROW);
+  await second.next();
+  await second.next();
+  expect(await second.subscribe('a/commands')).toEqual([1]);
+}
+
+async function expectTheRest(port) {
+  await (await Peer.connect(port, 'office')).publish('a/commands', 'new');
+  expect(await (await Peer.connect(port, 'reader', NARROW)).atLeast(5)).toEqual(NAMES.slice(4));
+  expect(await (await Peer.connect(port, 'device', NARROW)).atLeast(NEWS.length + 1)).toEqual([...NEWS, 'new']);
+}
+
+test('a kept session gets exactly what it is owed after kill -9, and after a restore from a snapshot', () =>
+  inFolder(async (folder) => {
+    const dir = join(folder, 'snapshots');
+    const running = async (data, work) => {
+      const server = new ServerProcess({ data: join(folder, data), sets: [`snapshots.dir=${dir}`] });
+      try {
+        await server.ready();
+        await work(server.ports);
+      } finally {
+        await server.kill();
+      }
+    };
+    await running('old', async ({ mqtt, admin }) => {
+      await interrupt(mqtt);
+      const created = await command(['snapshot', 'create', 'one', '--admin', `http://127.0.0.1:${admin}`]);
+      expect(created).toMatchObject({ code: 0 });
+    });
+    await running('old', ({ mqtt }) => expectTheRest(mqtt));
+    const restored = await command(['snapshot', 'restore', 'one', '--dir', dir, '--data', join(folder, 'new')]);
+    expect(restored).toMatchObject({ code: 0 });
+    await running('new', ({ mqtt }) => expectTheRest(mqtt));
+  }));
+
+test('a kept session gets exactly what it is owed after the node with its connection and its state is killed', async () => {
+  const cluster = new Cluster();
+  const [one, two, three] = [await cluster.start(1), await cluster.start(2), await cluster.start(3)];
+  onTestFinished(() => cluster.close());
+  for (const client of ['reader', 'device']) await cluster.own(client, three);
+  await interrupt(three.port);
+  await three.kill();
+  await expectTheRest(two.port);
+  await Promise.all([one.kill(), two.kill()]);
+});
+
+test.each([
+  ['none of the newer fields', {}, ['missed']],
+  ['owed retained messages but no position in them', { retainedOwed: ['r/#'] }, ['r/0', 'r/1', 'missed']],
+])('a session that an earlier release stored with %s is resumed', async (_, fields, expected) => {
+  onTestFinished(closeWorlds);
+  const { storage } = (await new World().host()).node;
+  const first = await startOn(storage);
+  const office = await Peer.connect(first.port, 'office');
+  for (const name of ['r/0', 'r/1']) await office.publish(name, name, { retain: true });
+  await office.publish('r/2', 'missed');
+  await first.broker.close();
+  const away = Date.now();
+  const next = [[storage.topic('mqtt').id, 0, 2]];
+  const row = {
+    due: away + 600_000,
+    expiry: 600,
+    next,
+    sent: [],
+    filters: [{ filter: 'r/#', qos: 1 }],
+    away,
+    ...fields,
+  };
+  const record = {
+    key: Buffer.from('s\0reader'),
+    value: Buffer.from(`RM\x01s${JSON.stringify(row)}`),
+    timestamp: away,
+  };
+  const topic = await storage.internalTopic('__sessions');
+  await storage.shard(topic, shardOf(Buffer.from('reader'), topic.shards)).append([encodeBatch([record])]);
+  const reader = await Peer.connect((await startOn(storage)).port, 'reader', NARROW);
+  expect(await reader.atLeast(expected.length)).toEqual(expected);
+});

@@ -1,0 +1,80 @@
+import { systemClock } from '@robustmq/core';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
+import { Target } from '../../common/src/coordinator/target.ts';
+import { closeWorlds, World } from '../../common/test/coordinator/world.ts';
+import { Cluster } from './cluster.ts';
+import { Peer } from './peer.ts';
+import { startOn } from './start-broker.ts';
+
+afterEach(closeWorlds);
+
+const KEPT = { clean: false, properties: { sessionExpiryInterval: 600 } };
+const DEVICE = { ...KEPT, will: { topic: 'status', payload: 'offline', qos: 1, retain: false } };
+
+/** The device starts a new session, which makes its will due at the latest. @returns all messages of its status */
+async function statusAfterReturn(port) {
+  const device = await Peer.connect(port, 'device', { ...KEPT, clean: true });
+  await device.publish('status', 'back');
+  await device.subscribe('status', { qos: 1 }, { userProperties: { from: 'beginning' } });
+  const got = [];
+  while (!got.includes('back')) got.push(...(await device.take(1)));
+  return [...got, ...(await device.payloads(50))];
+}
+
+test.each([
+  ['its connection breaks', {}, (device) => device.drop()],
+  [
+    'a clean start ends its delay',
+    { willDelayInterval: 600 },
+    (_, port) => void Peer.connect(port, 'device', { ...KEPT, clean: true }),
+  ],
+])('a will is published once, at whichever storage call the node dies after %s', async (_, properties, end) => {
+  for (let step = 0, hasCrashed = true; hasCrashed; step++) {
+    const world = new World();
+    const { steps, node } = await world.host();
+    // a dead node does not wait for its storage when it is closed
+    const timer = (ms, run) => systemClock.timer(steps.crashed ? Math.min(ms, 20) : ms, run);
+    const { port, broker } = await startOn(node.storage, {}, { clock: { ...systemClock, timer } });
+    const device = await Peer.connect(port, 'device', { ...DEVICE, will: { ...DEVICE.will, properties } });
+    await device.publish('status', 'online');
+    const watcher = await Peer.connect(port, 'watcher');
+    await watcher.subscribe('status');
+    steps.crashAt = { step: steps.count + 1 + (step >> 1), applied: step % 2 === 1 };
+    end(device, port);
+    let isSeen = false;
+    void watcher.next().then(() => {
+      isSeen = true;
+    });
+    await expect.poll(() => steps.crashed || isSeen, { interval: 5 }).toBe(true);
+    hasCrashed = steps.crashed;
+    steps.crashed = true;
+    if (!hasCrashed) expect(step).toBeGreaterThan(6);
+    const next = await startOn((await world.host()).node.storage);
+    expect(await statusAfterReturn(next.port), `step ${step}`).toEqual(['online', 'offline', 'back']);
+    await Promise.all([broker.close(), next.broker.close()]);
+  }
+});
+
+test.each(['write', 'commit'])(
+  'a will is published once when its node dies at the %s of its transaction',
+  async (method) => {
+    const cluster = new Cluster();
+    onTestFinished(() => cluster.close());
+    const [one, two, three] = [await cluster.start(1), await cluster.start(2), await cluster.start(3)];
+    await cluster.own('device', three);
+    const device = await Peer.connect(one.port, 'device', DEVICE);
+    await device.publish('status', 'online');
+    const { write } = Target.prototype;
+    const stopped = Promise.withResolvers();
+    const spy = vi.spyOn(Target.prototype, method).mockImplementationOnce(async function (...args) {
+      if (method === 'write') await write.apply(this, args);
+      stopped.resolve();
+      await new Promise(() => {});
+    });
+    onTestFinished(() => spy.mockRestore());
+    device.drop();
+    await stopped.promise;
+    await three.kill();
+    expect(await statusAfterReturn(two.port)).toEqual(['online', 'offline', 'back']);
+  },
+);
