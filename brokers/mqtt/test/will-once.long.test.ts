@@ -1,4 +1,5 @@
 import { systemClock } from '@robustmq/core';
+import { VirtualClock } from '@robustmq/core/testing';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { Target } from '../../common/src/coordinator/target.ts';
 import { closeWorlds, World } from '../../common/test/coordinator/world.ts';
@@ -78,3 +79,27 @@ test.each(['write', 'commit'])(
     expect(await statusAfterReturn(two.port)).toEqual(['online', 'offline', 'back']);
   },
 );
+
+test('a subscription begins after acknowledged messages that the transaction of a will still hides', async () => {
+  const { storage } = (await new World().host()).node;
+  const clock = new VirtualClock();
+  const { port, metric } = await startOn(storage, {}, { clock });
+  const other = await Peer.connect(port, 'other');
+  await other.publish('command', 'reboot', { retain: true });
+  const { commit } = Target.prototype;
+  const released = Promise.withResolvers();
+  const spy = vi.spyOn(Target.prototype, 'commit').mockImplementationOnce(async function () {
+    await released.promise;
+    await commit.call(this);
+  });
+  onTestFinished(() => spy.mockRestore());
+  await Peer.connect(port, 'device', { ...DEVICE, will: { ...DEVICE.will, properties: { willDelayInterval: 600 } } });
+  await Peer.connect(port, 'device');
+  await other.publish('command', '', { retain: true });
+  const subscribed = other.subscribe('command');
+  await expect.poll(() => metric('robust_tail_readers')).toBe(1);
+  released.resolve();
+  expect(await subscribed).toEqual([1]);
+  await other.publish('command', 'next', { qos: 0 });
+  expect(await other.take(1)).toEqual(['next']);
+});

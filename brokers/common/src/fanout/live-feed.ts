@@ -134,7 +134,7 @@ export class LiveFeed {
     const { filter } = subscription;
     const use = this.#acquire(filter);
     const tails = [...use.tails].map(({ reader }) => reader);
-    await Promise.all(tails.map((tail) => tail.caughtUp()));
+    await Promise.all(tails.map((tail) => tail.caughtUp(TRANSACTION_WAIT_MS)));
     const starts = from === undefined ? [] : await Promise.all(tails.map((tail) => startIn(tail.shard, from)));
     const before = inbox.closed ? undefined : this.#trie.set(filter, inbox, subscription);
     if (inbox.closed || before !== undefined) this.#releaseFilter(filter);
@@ -603,6 +603,8 @@ async function startIn(shard: Shard, from: HistoryStart): Promise<number> {
 }
 
 const RETRY_MS = 100;
+/** An open transaction, such as that of a will, hides acknowledged messages behind it. A new subscription begins after them. */
+const TRANSACTION_WAIT_MS = 500;
 /** How long a shard is waited for that another node takes over. */
 const RECORD_PATIENCE_MS = 15_000;
 /** Records between two looks at the clock. */

@@ -1,4 +1,14 @@
-import { type Clock, isStorageError, type Logger, Pace, type Shard, type StoredRecord, sleep } from '@robustmq/core';
+import {
+  type Clock,
+  isStorageError,
+  type Logger,
+  Pace,
+  type Shard,
+  type ShardOffsets,
+  type StoredRecord,
+  sleep,
+} from '@robustmq/core';
+import { inTime } from '../coordinator/in-time.ts';
 import { Absence } from '../coordinator/retried.ts';
 import { RecordReader, sliceEnd } from './records-in.ts';
 
@@ -36,6 +46,8 @@ export class TailReader {
   #position = 0;
   #first: number | undefined;
   #failing = false;
+  /** The start of a transaction that stayed open for longer than somebody waited. */
+  #stalledAt = -1;
   readonly #absence: Absence;
   #waiting: { readonly until: number; readonly resolve: () => void }[] = [];
 
@@ -80,20 +92,33 @@ export class TailReader {
     return this.#stop.signal.aborted;
   }
 
-  /** Resolves when everything that is committed now has been handed out; at once while the shard can't be read. */
-  async caughtUp(): Promise<void> {
+  /**
+   * Resolves when everything that is committed now has been handed out; at once while the shard can't be read. Records
+   * behind an open transaction are waited for only for `transactionMs`, and only once for each transaction.
+   */
+  async caughtUp(transactionMs = 0): Promise<void> {
     await this.#started;
     if (this.#failing || this.#stop.signal.aborted) return;
-    let committed: number;
+    let offsets: ShardOffsets;
     try {
-      committed = (await this.shard.offsets()).lastStable;
+      offsets = await this.shard.offsets();
       if (!this.#failing) this.#absence.note(undefined);
     } catch (error) {
       this.#absence.note(error);
       return; // the reader itself will meet the same error, and say so
     }
-    if (this.#position >= committed || this.#failing || this.#stop.signal.aborted) return;
-    await new Promise<void>((resolve) => this.#waiting.push({ until: committed, resolve }));
+    const { committed, lastStable } = offsets;
+    const stable = this.#reached(lastStable);
+    if (stable !== undefined) await stable;
+    if (transactionMs === 0 || lastStable === this.#stalledAt) return;
+    const all = this.#reached(committed);
+    if (all !== undefined && !(await inTime(this.#options.clock, transactionMs, all))) this.#stalledAt = this.#position;
+  }
+
+  /** `undefined`: there is nothing to wait for. */
+  #reached(until: number): Promise<void> | undefined {
+    if (this.#position >= until || this.#failing || this.#stop.signal.aborted) return undefined;
+    return new Promise((resolve) => this.#waiting.push({ until, resolve }));
   }
 
   stop(): void {

@@ -41,8 +41,6 @@ const NOTE_MS = 1000;
 const MAX_NOTED = 1000;
 /** How long the event loop is kept for it at a time. */
 const TURN_MS = 0.5;
-/** How long a client's next connection waits for the commit marker of its will. */
-const COMMIT_WAIT_MS = 1000;
 
 export interface SessionHostOptions {
   readonly storage: StorageAdapter;
@@ -247,7 +245,7 @@ export class SessionHost {
   /** Never rejects. If this node stops or loses the shard first, the will stays stored, and the next owner publishes it. */
   async #publishWill(due: DueWill): Promise<void> {
     if (this.#isClosed) return;
-    const { clock, logger, storage } = this.#options;
+    const { clock, logger } = this.#options;
     const { id, client } = due;
     try {
       const message = await this.#prepareWill(due);
@@ -264,12 +262,6 @@ export class SessionHost {
         retried(clock, Number.POSITIVE_INFINITY, run).catch(failed);
       });
       if (refusal !== undefined) logger.warn({ client, err: refusal }, 'a will was refused');
-      else if (message !== undefined) {
-        // or a subscription of the next connection would begin before the will
-        const { shard } = message;
-        const { committed } = await shard.offsets();
-        await storage.wait([{ shard, from: committed - 1, isolation: 'stable' }], { maxWaitMs: COMMIT_WAIT_MS });
-      }
     } catch (err) {
       logger.debug({ client, err }, 'a will is published when its shard is loaded again');
     }
