@@ -158,9 +158,20 @@ export class AcrossShards<Out> {
     if (!(await this.#each(parts, since, ({ target, records }) => target?.write(records, since + PATIENCE_MS)))) {
       for (const part of parts.values()) this.#abort(part, since);
       const isFull = [...parts.values()].some(({ error }) => isStorageError(error, 'QUEUE_FULL'));
-      return isFull && this.#inFlight.length > 1 ? this.#halve() : refuse();
+      if (isFull && this.#inFlight.length > 1) return this.#halve();
+      if (isFull) this.#takeAllFor(parts);
+      return refuse();
     }
     if (!this.#isEnded) await this.#decide(parts);
+  }
+
+  /** Those that wait for a queue that is full are refused with the first, which saves a transaction for each. */
+  #takeAllFor(parts: Parts): void {
+    const isFull = (message: Publish): boolean => isStorageError(parts.get(keyOf(message))?.error, 'QUEUE_FULL');
+    const taken = new Set(this.#waiting.filter(({ messages }) => messages.some(isFull)));
+    this.#waiting = this.#waiting.filter((publication) => !taken.has(publication));
+    for (const publication of taken) this.#waitingBytes -= bytesOf(publication);
+    this.#inFlight = [...this.#inFlight, ...taken];
   }
 
   /** A queue that has no room for all publications in flight may have room for some. */

@@ -1,4 +1,4 @@
-import { silentLogger, systemClock } from '@robustmq/core';
+import { readHeader, StorageError, silentLogger, systemClock } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { afterEach, expect, it } from 'vitest';
 import { openNode } from '../../../../core/test/storage/harness.ts';
@@ -129,4 +129,26 @@ it('the log knows a hundred shards at most, and none when all was ended before a
   await across.settle();
   expect(log.notes).toEqual([]);
   expect(await seen(shards)).toEqual(shards.map(() => ['a', 'b']));
+});
+
+it('a limited topic gets as many publications as fit, and the rest are refused together', async () => {
+  node = await openNode();
+  const topic = await node.storage.createTopic('t', { overrides: { annotations: { 'robust.guarded': 'true' } } });
+  let room = 7;
+  let tries = 0;
+  node.storage.guardAppends(topic, {
+    async admit(_, [batch], append) {
+      tries++;
+      if (readHeader(batch).recordCount > room) throw new StorageError('QUEUE_FULL', 'no room');
+      room -= readHeader(batch).recordCount;
+      return await append();
+    },
+  });
+  const decided = [];
+  const { across, refused } = ownerOf(new Log(), decided);
+  const ids = Array.from({ length: 500 }, (_, at) => `${at}`);
+  for (const id of ids) across.add(message(id, node.storage.shard(topic, 0)));
+  await across.settle();
+  expect([decided, refused]).toEqual([ids.slice(0, 7), ids.slice(7)]);
+  expect(tries).toBeLessThan(30);
 });
