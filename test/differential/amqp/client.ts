@@ -1,0 +1,198 @@
+/** One client by amqplib: it sends a step, and keeps what arrives. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import amqp, { type Channel, type ChannelModel, type Message } from 'amqplib';
+import type { Broker } from '../protocol.ts';
+import { type Prediction, priorityOf } from './model.ts';
+import { type Binding, type ChannelOptions, isQueue, type Publish, type QueueOptions, type Step } from './steps.ts';
+
+const IDLE_MS = 150;
+/** amqplib has no calls for transactions. A method's reply has the next id. */
+const TX = { select: 0x5a000a, commit: 0x5a0014, rollback: 0x5a001e };
+
+/** What the clients of a scenario have received. */
+export class Inbox {
+  /** By the id that the model gives to a delivery. */
+  readonly deliveries: Map<string, Message> = new Map();
+  readonly cancelled: Set<string> = new Set();
+  readonly returned: Message[] = [];
+}
+
+export class Client {
+  readonly #broker: Broker;
+  readonly #inbox: Inbox;
+  #connection!: ChannelModel;
+  #channel!: Channel;
+  #isTransactional = false;
+
+  constructor(broker: Broker, inbox: Inbox) {
+    this.#broker = broker;
+    this.#inbox = inbox;
+  }
+
+  async connect(options: ChannelOptions = {}): Promise<void> {
+    this.#connection = await amqp.connect(`amqp://127.0.0.1:${this.#broker.port()}?heartbeat=0`, { noDelay: true });
+    // the next call fails, too
+    this.#connection.on('error', () => {});
+    await this.#open(options);
+  }
+
+  drop(): void {
+    const { stream } = (this.#connection?.connection ?? {}) as { stream?: { destroy(error: Error): void } };
+    stream?.destroy(new Error('the link is dropped'));
+  }
+
+  /** @returns the broker's reply */
+  async send(step: Step, prediction: Prediction): Promise<unknown> {
+    try {
+      return await this.#send(step, prediction);
+    } catch (error) {
+      const code = replyCodeOf(error);
+      await this.#open({});
+      return `refused with ${code}`;
+    }
+  }
+
+  /** A passive declaration, which the broker answers after this channel's earlier commands. */
+  async counts(queue: string): Promise<string> {
+    const { messageCount, consumerCount } = await this.#channel.checkQueue(this.#name(queue));
+    return `${messageCount} ready, ${consumerCount} consumers`;
+  }
+
+  /** Of a queue or an exchange. It asks on a channel of its own, which the answer closes. */
+  async isMissing(name: string): Promise<boolean> {
+    const channel = (await this.#connection.createChannel()).on('error', () => {});
+    try {
+      await (isQueue(name) ? channel.checkQueue(this.#name(name)) : channel.checkExchange(this.#name(name)));
+    } catch (error) {
+      return replyCodeOf(error) === 404;
+    }
+    await channel.close();
+    return false;
+  }
+
+  async #send(step: Step, { flow, subjects }: Prediction): Promise<unknown> {
+    const channel = this.#channel;
+    const name = this.#name('queue' in step ? step.queue : 'exchange' in step ? step.exchange : '');
+    switch (step.do) {
+      case 'declareExchange': {
+        const options = { autoDelete: step.autoDelete, alternateExchange: this.#name(step.alternate) };
+        return void (await channel.assertExchange(name, step.type, options));
+      }
+      case 'deleteExchange':
+        return await channel.deleteExchange(name, step);
+      case 'declareQueue':
+        // an existing queue is declared as it is
+        return await channel.assertQueue(name, this.#queueOptions(flow.state.queues.get(step.queue) ?? step));
+      case 'deleteQueue':
+        return await channel.deleteQueue(name, step);
+      case 'bind':
+      case 'unbind':
+        return await this.#bind(step.do, step);
+      case 'publish':
+        return await Promise.all(step.bodies.map((body) => this.#publish(step, body)));
+      case 'get': {
+        const message = await channel.get(name, step);
+        if (message) this.#inbox.deliveries.set(`get${flow.step}`, message);
+        return message && message.fields.messageCount;
+      }
+      case 'consume': {
+        const priority = flow.state.queues.get(step.queue)?.singleActiveConsumer ? undefined : priorityOf(step, flow);
+        await channel.prefetch(step.prefetch ?? 0);
+        return await channel.consume(name, this.#consumer(subjects[0]), { ...step, priority, consumerTag: subjects[0] });
+      }
+      case 'cancel':
+        return await channel.cancel(subjects[0]);
+      case 'settle':
+        return this.#settle(step, subjects);
+      case 'purge':
+        return await channel.purgeQueue(name);
+      case 'recover':
+        return await channel.recover();
+      case 'commit':
+      case 'rollback':
+        return await this.#call(TX[step.do]);
+      case 'idle':
+        return await sleep(IDLE_MS);
+      case 'closeChannel':
+        await channel.close();
+        return await this.#open(step);
+      case 'closeConnection':
+        await this.#connection.close();
+        return await this.connect(step);
+      case 'dropLink':
+        this.drop();
+        return await this.connect(step);
+    }
+  }
+
+  async #open({ transactional = false, sharedPrefetch }: ChannelOptions): Promise<void> {
+    this.#isTransactional = transactional;
+    this.#channel = await (transactional ? this.#connection.createChannel() : this.#connection.createConfirmChannel());
+    this.#channel.on('error', () => {}).on('return', (message) => this.#inbox.returned.push(message));
+    if (transactional) await this.#call(TX.select);
+    if (sharedPrefetch) await this.#channel.prefetch(sharedPrefetch, true);
+  }
+
+  #bind(verb: 'bind' | 'unbind', { source, destination, key }: Binding): Promise<unknown> {
+    const method = isQueue(destination) ? (`${verb}Queue` as const) : (`${verb}Exchange` as const);
+    return this.#channel[method](this.#name(destination), this.#name(source), key, { key });
+  }
+
+  async #publish({ exchange, key, mandatory, priority, expires }: Publish, body: string): Promise<string> {
+    const options = { mandatory, priority, expiration: expires ? 0 : undefined, headers: { key } };
+    const confirm = Promise.withResolvers<string>();
+    const channel = this.#channel as amqp.ConfirmChannel; // any other ignores the callback
+    channel.publish(this.#name(exchange), this.#name(key), Buffer.from(body), options, (error) =>
+      confirm.resolve(error?.message ?? 'confirmed'),
+    );
+    if (!this.#isTransactional) return await confirm.promise;
+    // RabbitMQ must have routed it before another client changes the bindings
+    await channel.checkExchange('amq.direct');
+    return 'sent';
+  }
+
+  #consumer(tag: string): (message: Message | null) => void {
+    let count = 0;
+    return (message) => {
+      if (message === null) this.#inbox.cancelled.add(tag);
+      else this.#inbox.deliveries.set(`${tag}/${count++}`, message);
+    };
+  }
+
+  #settle({ outcome, multiple = false }: Step & { do: 'settle' }, ids: readonly string[]): void {
+    const messages = ids.flatMap((id) => this.#inbox.deliveries.get(id) ?? []);
+    const [last] = messages.sort((a, b) => b.fields.deliveryTag - a.fields.deliveryTag);
+    if (outcome === 'ack') this.#channel.ack(last, multiple);
+    else if (multiple) this.#channel.nack(last, true, outcome === 'requeue');
+    else this.#channel.reject(last, outcome === 'requeue');
+  }
+
+  #call(id: number): Promise<unknown> {
+    const channel = this.#channel as unknown as { rpc(id: number, fields: object, reply: number): Promise<unknown> };
+    return channel.rpc(id, {}, id + 1);
+  }
+
+  #queueOptions(options: QueueOptions): amqp.Options.AssertQueue {
+    const { durable = false, exclusive, autoDelete, maxLength, maxPriority } = options;
+    const extensions = {
+      'x-max-length-bytes': options.maxBytes,
+      'x-overflow': options.overflow,
+      'x-dead-letter-exchange': this.#name(options.deadLetterExchange),
+      'x-dead-letter-routing-key': this.#name(options.deadLetterKey),
+      'x-single-active-consumer': options.singleActiveConsumer,
+    };
+    return { durable, exclusive, autoDelete, maxLength, maxPriority, arguments: extensions };
+  }
+
+  /** Adds the prefix to the name of a queue or an exchange. */
+  #name<Name extends string | undefined>(name: Name): Name | string {
+    return name !== undefined && /^[qx]\d$/.test(name) ? this.#broker.prefix + name : name;
+  }
+}
+
+/** @throws the error, unless the broker has closed the channel */
+function replyCodeOf(error: unknown): number {
+  const { code } = error as { code?: unknown };
+  if (typeof code !== 'number') throw error;
+  return code;
+}

@@ -1,0 +1,182 @@
+/** The model's queues: how messages move during one step, and whether timing could change the result. */
+import { removeBindings, route } from './routing.ts';
+import { type Consumer, type Delivery, type Message, need, type Queue, type State } from './state.ts';
+import type { Outcome } from './steps.ts';
+
+/** What changes a queue: a client's action, followed by the queues that a dead letter has passed. */
+type Cause = readonly string[];
+
+export class Flow {
+  /** In causal order. */
+  readonly touched: Queue[] = [];
+  readonly deliveries: Delivery[] = [];
+  /** Consumers whose queue was deleted. */
+  readonly cancelled: string[] = [];
+  readonly state: State;
+  readonly step: number;
+  readonly #inputs = new Map<Queue, string[]>();
+  readonly #letters: { readonly from: Queue; readonly message: Message; readonly cause: Cause }[] = [];
+  readonly #arrivals = new Set<Queue>();
+  #hasDeleted = false;
+
+  constructor(state: State) {
+    this.state = state;
+    this.step = ++state.serial;
+  }
+
+  /** @returns false if the queue refuses the message */
+  enqueue(queue: Queue, message: Message, cause: Cause): boolean {
+    this.#input(queue, cause);
+    const hasConsumer = this.#nextConsumer(queue) !== undefined;
+    need(!(message.expires && (hasConsumer || (queue.maxPriority && queue.ready.length > 0))));
+    // a broker may sort messages that arrive together before it delivers or drops the first
+    need(!(queue.maxPriority && this.#arrivals.has(queue) && (queue.consumers.length > 0 || isLimited(queue))));
+    this.#arrivals.add(queue);
+    if (!dropsHead(queue) && exceeds(queue, [...queue.ready, message])) {
+      if (queue.overflow === 'reject-publish-dlx') this.#die(queue, message, 'maxlen', cause);
+      return false;
+    }
+    queue.ready.push({ ...message, serial: ++this.state.serial });
+    this.#run(queue, cause);
+    return true;
+  }
+
+  get(queue: Queue, client: number, noAck: boolean): void {
+    const message = queue.ready.shift();
+    if (message !== undefined) this.#deliver({ id: `get${this.step}`, step: this.step, queue, message }, client, noAck);
+    this.change(queue, 'get');
+  }
+
+  change(queue: Queue, action: string): void {
+    this.#input(queue, [action]);
+    this.#run(queue, [action]);
+  }
+
+  settle(client: number, deliveries: readonly Delivery[], outcome: Outcome, action: string): void {
+    const channel = this.state.channels[client];
+    channel.held = channel.held.filter((each) => !deliveries.includes(each));
+    const queues = new Set(deliveries.map(({ queue }) => queue).filter((queue) => this.#exists(queue)));
+    for (const { queue, message } of deliveries.filter(({ queue }) => queues.has(queue)))
+      if (outcome === 'reject') this.#die(queue, message, 'rejected', [action]);
+      else if (outcome === 'requeue') queue.ready.push({ ...message, isRedelivered: true });
+    // RabbitMQ drops the head before it offers requeued messages to consumers
+    for (const queue of queues) need(!(overflows(queue) && this.#nextConsumer(queue)));
+    if (channel.sharedPrefetch)
+      for (const queue of this.#queuesOf(client)) {
+        // RabbitMQ hears of the channel's new credit and of the requeued message separately
+        need(!(outcome === 'requeue' && queues.has(queue) && queue.consumers.length > 1));
+        queues.add(queue);
+      }
+    for (const queue of queues) this.change(queue, action);
+  }
+
+  cancel(queue: Queue, isCancelled: (consumer: Consumer) => boolean): void {
+    if (!queue.consumers.some(isCancelled)) return;
+    queue.consumers = queue.consumers.filter((consumer) => !isCancelled(consumer));
+    if (queue.autoDelete && queue.consumers.length === 0) this.delete(queue);
+    else this.touched.push(queue);
+  }
+
+  delete(queue: Queue): void {
+    this.cancelled.push(...queue.consumers.map(({ tag }) => tag));
+    this.#hasDeleted = true;
+    this.state.queues.delete(queue.name);
+    removeBindings(this.state, ({ destination }) => destination === queue.name);
+  }
+
+  /** Routes the dead letters, after the client's action. */
+  finish(): void {
+    need(!(this.#hasDeleted && this.#letters.length > 0));
+    for (const { from, message, cause } of this.#letters)
+      for (const queue of route(this.state, from.deadLetterExchange ?? '', message))
+        if (!isCycle(message, queue)) this.enqueue(queue, message, [...cause, from.name]);
+    // queues compete for the last credit of a channel
+    for (const [client, { held }] of this.state.channels.entries()) {
+      if (!this.#isChannelFull(client) || !held.some(({ step, consumer }) => consumer && step === this.step)) continue;
+      const isCompeting = (queue: Queue): boolean =>
+        queue.ready.length > 0 || this.#arrivals.has(queue) || this.deliveries.some((each) => each.queue === queue);
+      need(this.#queuesOf(client).filter(isCompeting).length <= 1);
+    }
+  }
+
+  /** Inputs from different sources race, unless the second follows from the first. */
+  #input(queue: Queue, cause: Cause): void {
+    const [source, earlier] = [cause.join(), this.#inputs.get(queue) ?? []];
+    need(earlier.every((each) => each === source) || (earlier.length === 1 && cause.includes(queue.name)));
+    this.#inputs.set(queue, [...earlier, source]);
+    if (this.touched.at(-1) !== queue) this.touched.push(queue);
+  }
+
+  #run(queue: Queue, cause: Cause): void {
+    const rank = ({ priority }: Message): number => Math.min(priority, queue.maxPriority ?? 0);
+    queue.ready.sort((a, b) => rank(b) - rank(a) || a.serial - b.serial);
+    for (let [message] = queue.ready; message !== undefined; [message] = queue.ready) {
+      const consumer = this.#nextConsumer(queue);
+      if (message.expires) {
+        need(!overflows(queue));
+        this.#die(queue, message, 'expired', cause);
+      } else if (consumer !== undefined) {
+        const id = `${consumer.tag}/${consumer.delivered++}`;
+        this.#deliver({ id, step: this.step, queue, message, consumer }, consumer.client, consumer.noAck);
+      } else if (overflows(queue)) this.#die(queue, message, 'maxlen', cause);
+      else break;
+      queue.ready.shift();
+    }
+  }
+
+  #deliver(delivery: Delivery, client: number, noAck: boolean): void {
+    this.deliveries.push(delivery);
+    if (!noAck) this.state.channels[client].held.push(delivery);
+  }
+
+  #die(from: Queue, message: Message, reason: string, cause: Cause): void {
+    if (from.deadLetterExchange === undefined) return;
+    const deaths = [{ queue: from.name, reason }, ...message.deaths];
+    const key = from.deadLetterKey ?? message.key;
+    this.#letters.push({ from, cause, message: { ...message, key, deaths, expires: false, isRedelivered: false } });
+  }
+
+  /** No two consumers have the same priority, since the order of their turns is open. */
+  #nextConsumer({ consumers, singleActiveConsumer }: Queue): Consumer | undefined {
+    const active = singleActiveConsumer ? consumers.slice(0, 1) : consumers.toSorted((a, b) => b.priority - a.priority);
+    return active.find((consumer) => {
+      const held = this.state.channels[consumer.client].held.filter((each) => each.consumer === consumer);
+      return consumer.noAck || (held.length < (consumer.prefetch || Infinity) && !this.#isChannelFull(consumer.client));
+    });
+  }
+
+  #isChannelFull(client: number): boolean {
+    const { held, sharedPrefetch = Infinity } = this.state.channels[client];
+    return held.filter(({ consumer }) => consumer !== undefined).length >= sharedPrefetch;
+  }
+
+  #queuesOf(client: number): Queue[] {
+    return [...this.state.queues.values()].filter(({ consumers }) => consumers.some((each) => each.client === client));
+  }
+
+  #exists(queue: Queue): boolean {
+    return this.state.queues.get(queue.name) === queue;
+  }
+}
+
+export function isLimited({ maxLength, maxBytes }: Queue): boolean {
+  return maxLength !== undefined || maxBytes !== undefined;
+}
+
+export function overflows(queue: Queue, requeued: readonly Message[] = []): boolean {
+  return dropsHead(queue) && exceeds(queue, [...queue.ready, ...requeued]);
+}
+
+function dropsHead({ overflow = 'drop-head' }: Queue): boolean {
+  return overflow === 'drop-head';
+}
+
+function exceeds({ maxLength = Infinity, maxBytes = Infinity }: Queue, messages: readonly Message[]): boolean {
+  return messages.length > maxLength || messages.reduce((sum, { bytes }) => sum + bytes, 0) > maxBytes;
+}
+
+/** The message has died in that queue, and has not been rejected since. */
+function isCycle({ deaths }: Message, { name }: Queue): boolean {
+  const last = deaths.find(({ queue, reason }) => reason === 'rejected' || queue === name);
+  return last !== undefined && last.reason !== 'rejected';
+}

@@ -1,0 +1,222 @@
+/**
+ * A model of a broker. It tells which steps have only one lawful result, and what the player must wait for after each.
+ * The transcript comes from the real broker. Mode `self` checks the model against RabbitMQ.
+ */
+import { Flow, overflows } from './flow.ts';
+import { deleteExchange, isBound, removeBindings, route } from './routing.ts';
+import { type Channel, type Delivery, need, type Queue, type State, Unplayable } from './state.ts';
+import { type Binding, type ChannelOptions, CLIENTS, isQueue, type Publish, type Step } from './steps.ts';
+
+export type Move = Step | { readonly do: 'interrupt'; readonly client: number };
+type StepOf<Name> = Step & { readonly do: Name };
+
+export interface Prediction {
+  /** With the state after the step. */
+  readonly flow: Flow;
+  /** What the step settles, or the tag of the consumer that it starts or cancels. */
+  readonly subjects: readonly string[];
+}
+
+export function initialState(): State {
+  return { exchanges: new Map(), queues: new Map(), channels: CLIENTS.map(() => channel({})), bindings: [], serial: 0 };
+}
+
+/** @returns undefined if the step is {@link Unplayable} */
+export function predict(before: State, move: Move): Prediction | undefined {
+  const flow = new Flow(structuredClone(before));
+  try {
+    const subjects = apply(flow, move) ?? [];
+    flow.finish();
+    // nothing confirms that the broker has noticed a lost connection, so the counts have to show it
+    if (['dropLink', 'closeConnection', 'interrupt'].includes(move.do))
+      for (const queue of flow.touched) need(countsOf(queue) !== countsOf(before.queues.get(queue.name)));
+    return { flow, subjects };
+  } catch (error) {
+    if (error instanceof Unplayable) return undefined;
+    throw error;
+  }
+}
+
+export function countsOf(queue: Queue | undefined): string {
+  return queue === undefined ? 'missing' : `${queue.ready.length} ready, ${queue.consumers.length} consumers`;
+}
+
+/** A consumer's tag is the number of its step, which also makes its priority unique. */
+export function priorityOf({ priority = 0 }: StepOf<'consume'>, flow: Flow): number {
+  return 1000 * priority + flow.step;
+}
+
+function apply(flow: Flow, step: Move): string[] | undefined {
+  const { state } = flow;
+  const own = state.channels[step.client];
+  if ('queue' in step) return onQueue(flow, step);
+  if (step.do === 'settle') return settle(flow, step);
+  if (step.do === 'cancel') return cancel(flow, step);
+  if (step.do === 'interrupt') interrupt(flow);
+  else if ('source' in step) bind(flow, step);
+  else if (step.do === 'declareExchange') {
+    need(!state.exchanges.has(step.exchange));
+    state.exchanges.set(step.exchange, step);
+  } else if (step.do === 'deleteExchange') {
+    need(state.exchanges.has(step.exchange));
+    if (step.ifUnused && isBound(state, step.exchange)) refuse(flow, step);
+    else deleteExchange(state, step.exchange);
+  } else if (step.do === 'publish') {
+    need(step.exchange === '' || state.exchanges.has(step.exchange));
+    if (own.transactional) own.publishes.push({ publish: step, route: routeOf(state, step) });
+    else publish(flow, step);
+  } else if (step.do === 'recover') flow.settle(step.client, unsettled(own), 'requeue', 'recover');
+  else if (step.do === 'commit' || step.do === 'rollback') {
+    need(own.publishes.length + own.settlements.length > 0);
+    if (step.do === 'commit') commit(flow, step.client);
+    [own.publishes, own.settlements] = [[], []];
+  } else if (step.do === 'closeChannel') close(flow, [step.client], step);
+  else if (step.do === 'closeConnection' || step.do === 'dropLink') disconnect(flow, [step.client], step);
+}
+
+function onQueue(flow: Flow, step: Extract<Step, { queue: string }>): string[] | undefined {
+  const { client } = step;
+  const queue = flow.state.queues.get(step.queue);
+  if (queue === undefined) {
+    need(step.do === 'declareQueue');
+    const owner = step.exclusive ? client : undefined;
+    flow.state.queues.set(step.queue, { ...step, name: step.queue, owner, ready: [], consumers: [] });
+  } else if (isLocked(queue, client)) refuse(flow, step);
+  else if (step.do === 'consume') return consume(flow, queue, step);
+  else if (step.do === 'get') flow.get(queue, client, step.noAck ?? false);
+  else if (step.do === 'purge') {
+    queue.ready = [];
+    flow.change(queue, 'purge');
+  } else if (step.do === 'deleteQueue') {
+    if ((step.ifEmpty && queue.ready.length > 0) || (step.ifUnused && queue.consumers.length > 0)) refuse(flow, step);
+    else flow.delete(queue);
+  }
+}
+
+function bind(flow: Flow, step: StepOf<'bind' | 'unbind'>): void {
+  const { state } = flow;
+  const { source, destination, key } = step;
+  need(state.exchanges.has(source) && (isQueue(destination) ? state.queues : state.exchanges).has(destination));
+  const isSame = (other: Binding): boolean =>
+    other.source === source && other.destination === destination && other.key === key;
+  if (isLocked(state.queues.get(destination), step.client)) refuse(flow, step);
+  else if (step.do === 'unbind') removeBindings(state, isSame);
+  else if (!state.bindings.some(isSame)) state.bindings.push({ source, destination, key });
+}
+
+/** @returns whether no queue has refused a message */
+function publish(flow: Flow, { exchange, key, bodies, priority = 0, expires = false }: Publish): boolean {
+  const common = { key, header: key, priority, expires, serial: 0, isRedelivered: false, deaths: [] };
+  const queues = route(flow.state, exchange, common);
+  need(!expires || bodies.length === 1);
+  return bodies
+    .flatMap((body) => queues.map((queue) => flow.enqueue(queue, { ...common, bytes: body.length }, ['publish'])))
+    .every(Boolean);
+}
+
+function consume(flow: Flow, queue: Queue, step: StepOf<'consume'>): string[] {
+  const { client, prefetch = 0, noAck = false, exclusive = false } = step;
+  const tag = `c${flow.step}`;
+  const isShared = queue.consumers.length > 0 || queue.singleActiveConsumer;
+  if ((exclusive && isShared) || queue.consumers[0]?.exclusive) refuse(flow, step);
+  else {
+    queue.consumers.push({ tag, client, prefetch, noAck, exclusive, priority: priorityOf(step, flow), delivered: 0 });
+    flow.change(queue, 'consume');
+  }
+  return [tag];
+}
+
+function cancel(flow: Flow, { client, pick }: StepOf<'cancel'>): string[] {
+  const own = [...flow.state.queues.values()].flatMap((queue) =>
+    queue.consumers.filter((consumer) => consumer.client === client).map(({ tag }) => ({ queue, tag })),
+  );
+  need(own.length > 0);
+  const { queue, tag } = own[pick % own.length];
+  flow.cancel(queue, (consumer) => consumer.tag === tag);
+  if (flow.state.queues.has(queue.name)) flow.change(queue, 'cancel');
+  return [tag];
+}
+
+function settle(flow: Flow, { client, outcome, pick, multiple }: StepOf<'settle'>): string[] {
+  const own = flow.state.channels[client];
+  const held = unsettled(own);
+  need(held.length > 0);
+  const last = held[pick % held.length];
+  const deliveries = multiple ? held.filter(({ step }) => step <= last.step) : [last];
+  if (own.transactional) own.settlements.push({ deliveries, outcome });
+  else flow.settle(client, deliveries, outcome, 'settle');
+  return deliveries.map(({ id }) => id);
+}
+
+function commit(flow: Flow, client: number): void {
+  const { publishes, settlements } = flow.state.channels[client];
+  for (const each of publishes) need(routeOf(flow.state, each.publish) === each.route);
+  if (!publishes.map((each) => publish(flow, each.publish)).every(Boolean)) {
+    need(flow.state.channels[client].held.length === 0 && flow.deliveries.length === 0);
+    refuse(flow, { client });
+  }
+  for (const [at, { deliveries, outcome }] of settlements.entries()) {
+    const hasRivals = deliveries.some(({ queue }) => queue.consumers.length > 1);
+    flow.settle(client, deliveries, outcome, outcome === 'ack' && !hasRivals ? 'ack' : `settle ${at}`);
+  }
+}
+
+/** The clients lose their connections in any order. */
+function interrupt(flow: Flow): void {
+  const held = flow.state.channels.flatMap((each, client) => each.held.map((delivery) => ({ ...delivery, client })));
+  for (const queue of flow.state.queues.values()) {
+    const requeued = held.filter((each) => each.queue === queue);
+    const clients = new Set([...requeued, ...queue.consumers].map(({ client }) => client));
+    const messages = requeued.map(({ message }) => message);
+    need(clients.size <= 1 || !(overflows(queue, messages) || queue.ready.some(({ expires }) => expires)));
+  }
+  disconnect(flow, CLIENTS, {});
+}
+
+function disconnect(flow: Flow, clients: readonly number[], options: ChannelOptions): void {
+  for (const queue of flow.state.queues.values()) {
+    if (queue.owner === undefined || !clients.includes(queue.owner)) continue;
+    need(queue.deadLetterExchange === undefined || !overflows(queue, heldOf(flow.state.channels[queue.owner], queue)));
+    queue.consumers = [];
+    flow.delete(queue);
+  }
+  close(flow, clients, options);
+}
+
+/** A channel error. The player opens a channel with the default options. */
+function refuse(flow: Flow, { client }: { readonly client: number }): void {
+  close(flow, [client], {});
+}
+
+function close(flow: Flow, clients: readonly number[], options: ChannelOptions): void {
+  const { channels, queues } = flow.state;
+  for (const queue of queues.values()) flow.cancel(queue, ({ client }) => clients.includes(client));
+  for (const client of clients) {
+    flow.settle(client, channels[client].held, 'requeue', 'close');
+    channels[client] = channel(options);
+  }
+  // the next single active consumer takes over
+  for (const queue of new Set(flow.touched)) flow.change(queue, 'close');
+}
+
+function channel({ transactional, sharedPrefetch }: ChannelOptions): Channel {
+  return { transactional, sharedPrefetch, held: [], publishes: [], settlements: [] };
+}
+
+function unsettled({ held, settlements }: Channel): Delivery[] {
+  return held.filter((each) => !settlements.some(({ deliveries }) => deliveries.includes(each)));
+}
+
+function heldOf({ held }: Channel, queue: Queue): Delivery['message'][] {
+  return held.filter((each) => each.queue === queue).map(({ message }) => message);
+}
+
+function isLocked(queue: Queue | undefined, client: number): boolean {
+  return queue?.owner !== undefined && queue.owner !== client;
+}
+
+/** RabbitMQ routes a transaction's message when it is published, and we at the commit. */
+function routeOf(state: State, { exchange, key }: Publish): string {
+  const queues = route(state, exchange, { key, header: key });
+  return `${exchange === '' || state.exchanges.has(exchange)} ${queues.map(({ name }) => name)}`;
+}

@@ -1,0 +1,140 @@
+/** Plays one step at a time, and after each waits until the broker has reached the state that the model predicts. */
+import type { Message } from 'amqplib';
+import { eventually } from '../../support/wait.ts';
+import type { Broker, Interrupt, Transcript } from '../protocol.ts';
+import { Client, Inbox } from './client.ts';
+import { isLimited } from './flow.ts';
+import { countsOf, initialState, type Prediction, predict } from './model.ts';
+import type { Queue } from './state.ts';
+import { CLIENTS, type Step } from './steps.ts';
+
+/** Marks a redelivered flag that only a fault can explain. */
+export const AFTER_FAULT = ' (possibly redelivered)';
+const TIMEOUT_MS = Number(process.env.WAIT_MS ?? 30_000);
+
+export async function play(steps: readonly (Step | Interrupt)[], broker: Broker): Promise<Transcript> {
+  const player = new Player(broker);
+  try {
+    await Promise.all(player.clients.map((client) => client.connect()));
+    for (const step of steps) await (step.do === 'interrupt' ? player.interrupt() : player.step(step));
+    await player.cleanUp();
+    return player.transcript;
+  } catch (error) {
+    throw new Error(`${error}, after:\n${Object.values(player.transcript).flat().join('\n')}`);
+  } finally {
+    for (const client of player.clients) client.drop();
+  }
+}
+
+class Player {
+  /** A key for each step. */
+  readonly transcript: Record<string, string[]> = {};
+  readonly clients: readonly Client[];
+  readonly #broker: Broker;
+  readonly #inbox = new Inbox();
+  #state = initialState();
+  #lines: string[] = [];
+  #deliveries = 0;
+  #wasInterrupted = false;
+
+  constructor(broker: Broker) {
+    this.#broker = broker;
+    this.clients = CLIENTS.map(() => new Client(broker, this.#inbox));
+  }
+
+  async step(step: Step): Promise<void> {
+    const prediction = predict(this.#state, step);
+    if (prediction === undefined) return;
+    this.#begin(step, prediction);
+    this.#record(JSON.stringify(await this.clients[step.client].send(step, prediction)) ?? 'done');
+    await this.#reach(prediction, step.client);
+    for (const message of this.#inbox.returned.splice(0)) this.#record(`returned ${describe(message)}`);
+    const unexpected = this.#inbox.deliveries.size - this.#deliveries;
+    if (unexpected > 0) throw new Error(`${unexpected} unexpected deliveries`);
+  }
+
+  async interrupt(): Promise<void> {
+    const move = { do: 'interrupt', client: 0 } as const;
+    await this.#deleteQueues((queue) => this.#dependsOnFault(queue));
+    if (predict(this.#state, move) === undefined)
+      await this.#deleteQueues((queue) => isLimited(queue) || queue.ready.some(({ expires }) => expires));
+    const prediction = predict(this.#state, move);
+    if (prediction === undefined) throw new Error('the model cannot predict the interrupt');
+    this.#begin(move, prediction);
+    await this.#broker.interrupt();
+    for (const client of this.clients) client.drop();
+    await Promise.all(this.clients.map((client) => client.connect()));
+    // a client may have got what another had held, just before it lost its own connection
+    this.#deliveries = this.#inbox.deliveries.size;
+    this.#wasInterrupted = true;
+    prediction.flow.touched.push(...prediction.flow.state.queues.values());
+    await this.#reach(prediction, 0);
+  }
+
+  /** Reads what is left in the queues, and deletes everything. */
+  async cleanUp(): Promise<void> {
+    for (const client of CLIENTS) await this.step({ do: 'closeChannel', client });
+    for (const { name, owner = 0 } of this.#state.queues.values()) {
+      await this.step({ do: 'consume', queue: name, noAck: true, client: owner });
+      await this.step({ do: 'deleteQueue', queue: name, client: owner });
+    }
+    for (const exchange of this.#state.exchanges.keys()) await this.step({ do: 'deleteExchange', exchange, client: 0 });
+  }
+
+  /** A crash neither triggers auto-delete nor keeps queues in memory, and a no-ack consumer may swallow messages. */
+  #dependsOnFault({ name, exclusive, autoDelete, durable, consumers }: Queue): boolean {
+    const { bindings, exchanges } = this.#state;
+    if (exclusive) return bindings.some((each) => each.destination === name && exchanges.get(each.source)?.autoDelete);
+    return (autoDelete && (!durable || consumers.length > 0)) || consumers.some(({ noAck }) => noAck);
+  }
+
+  async #deleteQueues(isDeleted: (queue: Queue) => boolean): Promise<void> {
+    for (const { name, owner = 0 } of [...this.#state.queues.values()].filter(isDeleted))
+      await this.step({ do: 'deleteQueue', queue: name, client: owner });
+  }
+
+  /** The queues are asked in causal order, so each has sent its dead letters before their target is asked. */
+  async #reach({ flow }: Prediction, actor: number): Promise<void> {
+    const { deliveries, cancelled } = this.#inbox;
+    const { queues, exchanges } = flow.state;
+    for (const name of [...this.#state.queues.keys(), ...this.#state.exchanges.keys()])
+      if (!queues.has(name) && !exchanges.has(name))
+        await wait(`${name} to be deleted`, () => this.clients[actor].isMissing(name), true);
+    for (const queue of flow.touched) {
+      const client = this.clients[queue.owner ?? actor];
+      await wait(`${queue.name} to have ${countsOf(queue)}`, () => client.counts(queue.name), countsOf(queue));
+    }
+    for (const tag of flow.cancelled) await wait(`${tag} to be cancelled`, () => cancelled.has(tag), true);
+    for (const { id, message } of flow.deliveries) {
+      await wait(`delivery ${id}`, () => deliveries.has(id), true);
+      const actual = deliveries.get(id) as Message; // it has arrived
+      const flag = this.#wasInterrupted && !message.isRedelivered ? AFTER_FAULT : ' (redelivered)';
+      this.#record(`${id}: ${describe(actual)}${actual.fields.redelivered ? flag : ''}`);
+    }
+    this.#deliveries += flow.deliveries.length;
+    this.#state = flow.state;
+  }
+
+  #begin(step: object, { flow }: Prediction): void {
+    this.#lines = [JSON.stringify(step)];
+    this.transcript[`step ${flow.step}`] = this.#lines;
+  }
+
+  #record(line: string): void {
+    this.#lines.push(`  ${line.replaceAll(this.#broker.prefix, '')}`);
+  }
+}
+
+async function wait<T>(what: string, ask: () => T | Promise<T>, expected: T): Promise<void> {
+  await eventually(ask, (answer) => answer === expected, TIMEOUT_MS, what);
+}
+
+function describe({ content, fields, properties: { priority, expiration, headers = {} } }: Message): string {
+  const deaths = (headers['x-death'] ?? []).map((death) => {
+    const route = `${death.exchange}/${death['routing-keys']}`;
+    return `${death.reason} ${death.count}x in ${death.queue} from ${route} ${death['original-expiration'] ?? ''}`;
+  });
+  const first = ['reason', 'queue', 'exchange'].map((part) => headers[`x-first-death-${part}`]);
+  const history = deaths.length === 0 ? '' : `, ${deaths.join('; ')}, first ${first}`;
+  return `${content} from ${fields.exchange}/${fields.routingKey}, ${[priority, expiration]}${history}`;
+}
