@@ -22,7 +22,7 @@ export class Client {
   readonly #inbox: Inbox;
   #connection!: ChannelModel;
   #channel!: Channel;
-  #isTransactional = false;
+  #options: ChannelOptions = {};
 
   constructor(broker: Broker, inbox: Inbox) {
     this.#broker = broker;
@@ -97,7 +97,7 @@ export class Client {
       }
       case 'consume': {
         const priority = flow.state.queues.get(step.queue)?.singleActiveConsumer ? undefined : priorityOf(step, flow);
-        await channel.prefetch(step.prefetch ?? 0);
+        if (!this.#options.sharedPrefetch) await channel.prefetch(step.prefetch ?? 0);
         return await channel.consume(name, this.#consumer(subjects[0]), { ...step, priority, consumerTag: subjects[0] });
       }
       case 'cancel':
@@ -125,8 +125,9 @@ export class Client {
     }
   }
 
-  async #open({ transactional = false, sharedPrefetch }: ChannelOptions): Promise<void> {
-    this.#isTransactional = transactional;
+  async #open(options: ChannelOptions): Promise<void> {
+    const { transactional, sharedPrefetch } = options;
+    this.#options = options;
     this.#channel = await (transactional ? this.#connection.createChannel() : this.#connection.createConfirmChannel());
     this.#channel.on('error', () => {}).on('return', (message) => this.#inbox.returned.push(message));
     if (transactional) await this.#call(TX.select);
@@ -145,7 +146,7 @@ export class Client {
     channel.publish(this.#name(exchange), this.#name(key), Buffer.from(body), options, (error) =>
       confirm.resolve(error?.message ?? 'confirmed'),
     );
-    if (!this.#isTransactional) return await confirm.promise;
+    if (!this.#options.transactional) return await confirm.promise;
     // RabbitMQ must have routed it before another client changes the bindings
     await channel.checkExchange('amq.direct');
     return 'sent';

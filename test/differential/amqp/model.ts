@@ -115,7 +115,8 @@ function publish(flow: Flow, { exchange, key, bodies, priority = 0, expires = fa
 }
 
 function consume(flow: Flow, queue: Queue, step: StepOf<'consume'>): string[] {
-  const { client, prefetch = 0, noAck = false, exclusive = false } = step;
+  const { client, noAck = false, exclusive = false } = step;
+  const prefetch = flow.state.channels[client].sharedPrefetch ? 0 : (step.prefetch ?? 0);
   const tag = `c${flow.step}`;
   const isShared = queue.consumers.length > 0 || queue.singleActiveConsumer;
   if ((exclusive && isShared) || queue.consumers[0]?.exclusive) refuse(flow, step);
@@ -134,6 +135,8 @@ function cancel(flow: Flow, { client, pick }: StepOf<'cancel'>): string[] {
   const { queue, tag } = own[pick % own.length];
   flow.cancel(queue, (consumer) => consumer.tag === tag);
   if (flow.state.queues.has(queue.name)) flow.change(queue, 'cancel');
+  // RabbitMQ leaves the next single active consumer waiting until something else happens in the queue
+  need(flow.deliveries.length === 0);
   return [tag];
 }
 

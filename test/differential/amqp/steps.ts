@@ -27,7 +27,7 @@ export type Outcome = 'ack' | 'requeue' | 'reject';
 export interface ChannelOptions {
   /** Otherwise the channel uses publisher confirms. */
   readonly transactional?: boolean;
-  /** A prefetch limit that the channel's consumers share. */
+  /** A prefetch limit that the channel's consumers share. They then have none of their own. */
   readonly sharedPrefetch?: number;
 }
 
