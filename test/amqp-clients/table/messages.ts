@@ -135,6 +135,12 @@ export const MESSAGES: readonly Row[] = [
     await a.consume();
     return a.ready();
   }, 4],
+  ['a prefetch by consumer replaces the one by channel', async (a) => {
+    await a.queue({}, ...'abcdef');
+    await a.ch.prefetch(1, true);
+    await a.ch.prefetch(3);
+    return (await a.take(a.q, 3)).map(shown);
+  }, ['a', 'b', 'c']],
   ['an acknowledgement makes room for one more', async (a) => {
     await a.queue({}, ...'abc');
     await a.ch.prefetch(1);

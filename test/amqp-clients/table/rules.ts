@@ -46,6 +46,10 @@ export const RULES: readonly Row[] = [
     await owner.bindQueue(a.q, 'amq.direct', a.q);
     await a.ch.unbindQueue(a.q, 'amq.direct', a.q);
   }, 'channel 405 RESOURCE_LOCKED at 50.50'],
+  ['a binding that the exclusive queue of another connection does not have is removed', async (a) => {
+    await locked(a);
+    await a.ch.unbindQueue(a.q, 'amq.direct', a.q);
+  }, 'ok'],
   ['errata 8: the lock counts before a difference', async (a) => {
     await locked(a);
     await a.ch.assertQueue(a.q, { exclusive: true, autoDelete: true });

@@ -98,7 +98,11 @@ export class Client {
       case 'consume': {
         const priority = flow.state.queues.get(step.queue)?.singleActiveConsumer ? undefined : priorityOf(step, flow);
         if (!this.#options.sharedPrefetch) await channel.prefetch(step.prefetch ?? 0);
-        return await channel.consume(name, this.#consumer(subjects[0]), { ...step, priority, consumerTag: subjects[0] });
+        return await channel.consume(name, this.#consumer(subjects[0]), {
+          ...step,
+          priority,
+          consumerTag: subjects[0],
+        });
       }
       case 'cancel':
         return await channel.cancel(subjects[0]);

@@ -99,9 +99,10 @@ function bind(flow: Flow, step: StepOf<'bind' | 'unbind'>): void {
   need(state.exchanges.has(source) && (isQueue(destination) ? state.queues : state.exchanges).has(destination));
   const isSame = (other: Binding): boolean =>
     other.source === source && other.destination === destination && other.key === key;
-  if (isLocked(state.queues.get(destination), step.client)) refuse(flow, step);
+  const exists = state.bindings.some(isSame);
+  if (isLocked(state.queues.get(destination), step.client) && (exists || step.do === 'bind')) refuse(flow, step);
   else if (step.do === 'unbind') removeBindings(state, isSame);
-  else if (!state.bindings.some(isSame)) state.bindings.push({ source, destination, key });
+  else if (!exists) state.bindings.push({ source, destination, key });
 }
 
 /** @returns whether no queue has refused a message */

@@ -84,8 +84,11 @@ export interface QueueCounts {
 export interface Queue {
   /** Its `x-consumer-timeout`. */
   readonly consumerTimeoutMs?: number | undefined;
-  /** `x-expires` counts from now, unless `isUse` is false. */
-  counts(options?: { readonly isUse: boolean }): Promise<QueueCounts>;
+  /**
+   * `x-expires` counts from now, unless `isUse` is false.
+   * `flush`: it also waits, for a limited time, until earlier acknowledgements and dead letters are stored.
+   */
+  counts(options?: { readonly isUse?: boolean; readonly flush?: boolean }): Promise<QueueCounts>;
   /** @returns the messages that were ready */
   purge(): Promise<number>;
   get(options: {

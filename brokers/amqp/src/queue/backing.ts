@@ -6,6 +6,7 @@ import type { PublishSink } from '../model/port.ts';
 import type { QueueIdentity, QueueSurroundings } from '../model/stored-queue.ts';
 import type { DeathReason } from './death.ts';
 import type { LateClaims } from './late-claims.ts';
+import type { InFlight } from './in-flight.ts';
 import type { Item, Line } from './line.ts';
 import type { Losses } from './losses.ts';
 import type { QueueRules } from './rules.ts';
@@ -35,6 +36,8 @@ export interface QueueSpec {
 export interface Backing {
   /** By priority, where the queue has priorities. */
   readonly lines: readonly Line[];
+  /** Dead letters that were sent to their queues, and are not stored there yet. */
+  readonly letters: InFlight;
   /** So much is unfinished that no further message may leave its line for the first time. */
   readonly isFull: boolean;
   /** So many dead letters wait that no further message may expire or be pushed out. */
@@ -56,6 +59,8 @@ export interface Backing {
   died(item: Item, reason: DeathReason): void;
   /** Empties the lines, durably. @returns how many there were */
   purge(): Promise<number>;
+  /** Resolves when the messages that are done so far are stored as done, and their dead letters are sent. */
+  flush(): Promise<void>;
   /** Stores what it can of what is not stored yet. Never rejects. */
   stop(): Promise<void>;
 }

@@ -4,6 +4,7 @@ import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { DeadLetterTarget } from '../model/stored-queue.ts';
 import { NOBODY } from './backing.ts';
+import type { InFlight } from './in-flight.ts';
 
 /** Dead letters of a queue that may wait before no further message expires or is pushed out. */
 export const MAX_DYING = 2000;
@@ -15,8 +16,8 @@ export function retryDelayMs(waiting: number): number {
 }
 
 /** Hands a letter to its queues without waiting until they have stored it. */
-export function* enqueueLetter(message: Message, targets: readonly DeadLetterTarget[]): Steps {
-  for (const { queue } of targets) yield queue.enqueue(message, NOBODY, 0);
+export function* enqueueLetter(message: Message, targets: readonly DeadLetterTarget[], letters: InFlight): Steps {
+  for (const { queue } of targets) yield queue.enqueue(message, letters, letters.add(NOBODY, 0));
 }
 
 export function isRefusal(error: unknown): error is AmqpError {

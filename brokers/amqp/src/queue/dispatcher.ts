@@ -18,7 +18,7 @@ const MAX_SLEEP_MS = 60_000;
 
 /** A queue as a node reaches it: its dispatcher, or a relay to that. */
 export interface Server {
-  counts(): Promise<QueueCounts>;
+  counts(flush?: boolean): Promise<QueueCounts>;
   renew(): void;
   purge(): Promise<number>;
   get(options: {
@@ -119,7 +119,12 @@ export class Dispatcher {
       if ((line?.first?.expiresAt ?? 0) <= this.#shared.clock.wall()) return undefined;
       const item = line?.shift();
       this.#schedule();
-      return item && { delivery: this.#handOut(item, noAck), left: this.ready.count };
+      if (item === undefined) return undefined;
+      const delivery = this.#handOut(item, noAck);
+      // expired messages behind it are not counted. A failed read must not cost the message that was taken
+      if (line?.isStarved) await this.settled().catch(() => {});
+      else this.work();
+      return { delivery, left: this.ready.count };
     }
   }
 

@@ -112,10 +112,10 @@ export class QueueHandle implements StoredQueue {
     return { shard: Math.min(message.properties.priority ?? 0, this.#spec.rules.maxPriority), record };
   }
 
-  counts(options?: { readonly isUse: boolean }): Promise<QueueCounts> {
+  counts(options?: Parameters<StoredQueue['counts']>[0]): Promise<QueueCounts> {
     return this.#call((server) => {
       if (options?.isUse !== false) server.renew();
-      return server.counts();
+      return server.counts(options?.flush);
     });
   }
 

@@ -8,7 +8,7 @@ export class InFlight implements PublishSink {
   #last = 0;
   readonly #onRefused: () => void;
 
-  constructor(onRefused: () => void) {
+  constructor(onRefused: () => void = () => {}) {
     this.#onRefused = onRefused;
   }
 

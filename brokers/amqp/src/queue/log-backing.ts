@@ -6,6 +6,7 @@ import type { PublishSink } from '../model/port.ts';
 import type { Backing, QueueSpec, Shared } from './backing.ts';
 import type { DeathReason } from './death.ts';
 import { stopped } from './dispatcher.ts';
+import type { InFlight } from './in-flight.ts';
 import type { Item } from './line.ts';
 import { LogKeeper } from './log-keeper.ts';
 import { LogLine } from './log-line.ts';
@@ -84,6 +85,10 @@ export class LogBacking implements Backing {
     return count >= MAX_UNFINISHED || weight >= MAX_UNFINISHED_WEIGHT;
   }
 
+  get letters(): InFlight {
+    return this.#keeper.letters;
+  }
+
   get isBurying(): boolean {
     return this.#keeper.isBurying;
   }
@@ -143,6 +148,10 @@ export class LogBacking implements Backing {
     const count = await this.#errand(true, () => this.lines.reduce((sum, line) => sum + line.purge(), 0));
     await this.#keeper.stored();
     return count;
+  }
+
+  flush(): Promise<void> {
+    return this.#keeper.flush();
   }
 
   stop(): Promise<void> {

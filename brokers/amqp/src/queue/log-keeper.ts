@@ -17,6 +17,7 @@ import type { QueueSpec, Shared } from './backing.ts';
 import { enqueueLetter, isRefusal, MAX_DYING, retryDelayMs } from './dead-letters.ts';
 import { type DeadLetter, type DeathReason, deadLetterOf } from './death.ts';
 import { stopped } from './dispatcher.ts';
+import { InFlight } from './in-flight.ts';
 import type { Item } from './line.ts';
 import type { LogLine } from './log-line.ts';
 import { rulesOf } from './rules.ts';
@@ -49,6 +50,7 @@ interface Dying {
 type Due = readonly [Item, DeadLetter, Forwarded['letters']];
 
 export class LogKeeper {
+  readonly letters: InFlight = new InFlight();
   readonly #shared: Shared;
   readonly #spec: QueueSpec;
   readonly #lines: readonly LogLine[];
@@ -62,6 +64,7 @@ export class LogKeeper {
   #running: Promise<void> | undefined;
   #trimTimer: Timer | undefined;
   #warnedAt = Number.NEGATIVE_INFINITY;
+  #isFailing = false;
   #isStopped = false;
 
   constructor(shared: Shared, spec: QueueSpec, lines: readonly LogLine[], changed: () => void) {
@@ -87,6 +90,14 @@ export class LogKeeper {
     if (this.#isStopped) return Promise.reject(stopped(this.#spec));
     this.soon();
     return new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }));
+  }
+
+  /** Waits for the changes and dead letters so far, but not for those that have failed before. */
+  async flush(): Promise<void> {
+    if (this.#isFailing || (this.#running === undefined && !this.#hasWork())) return;
+    const dying = [...this.#dying];
+    do await this.stored();
+    while (dying.some(([item, { notBefore }]) => notBefore === 0 && this.#dying.has(item)));
   }
 
   /** It stays unfinished until its letters are written. */
@@ -123,7 +134,8 @@ export class LogKeeper {
         this.#failed(error);
         pauseMs = RETRY_MS;
       }
-      if (this.#waiting.length === 0 || pauseMs === RETRY_MS) await sleep({ clock }, pauseMs);
+      this.#isFailing = pauseMs === RETRY_MS;
+      if (this.#waiting.length === 0 || this.#isFailing) await sleep({ clock }, pauseMs);
     }
     this.#running = undefined;
   }
@@ -233,7 +245,7 @@ export class LogKeeper {
     this.#dying.delete(item);
     this.#dyingWeight -= item.weight;
     this.#lines[item.line]?.finish(item);
-    yield* enqueueLetter(message, targets);
+    yield* enqueueLetter(message, targets, this.letters);
   }
 
   /** What was done at `since` goes when it has been kept for long enough. */

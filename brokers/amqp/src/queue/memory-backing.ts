@@ -7,6 +7,7 @@ import type { Backing, QueueSpec, Shared } from './backing.ts';
 import { enqueueLetter, isRefusal, MAX_DYING, retryDelayMs } from './dead-letters.ts';
 import { type DeadLetter, type DeathReason, deadLetterOf } from './death.ts';
 import { Fifo } from './fifo.ts';
+import { InFlight } from './in-flight.ts';
 import { ITEM_BYTES, type Item, Line } from './line.ts';
 import { NEVER } from './rules.ts';
 
@@ -22,6 +23,7 @@ interface Dying {
 /** The messages of a queue that ends with its node. One that finds no room in the node's share is refused. */
 export class MemoryBacking implements Backing {
   readonly lines: readonly Line[];
+  readonly letters: InFlight = new InFlight();
   readonly isFull = false;
   readonly returnLimit: number = NEVER;
   readonly #shared: Shared;
@@ -31,6 +33,7 @@ export class MemoryBacking implements Backing {
   readonly #held: Dying[] = [];
   #retry: Timer | undefined;
   #isSending = false;
+  #sent: Promise<void> | undefined;
   #changed = (): void => {};
   #next = 0;
   #weight = 0;
@@ -119,6 +122,10 @@ export class MemoryBacking implements Backing {
     return count;
   }
 
+  async flush(): Promise<void> {
+    await this.#sent;
+  }
+
   async stop(): Promise<void> {
     if (!this.#isStopped) this.#shared.queueMemory.give(this.#weight);
     this.#isStopped = true;
@@ -128,7 +135,7 @@ export class MemoryBacking implements Backing {
   #send(): void {
     if (this.#isSending) return;
     this.#isSending = true;
-    void this.#shared.budget.run(this.#sendAll());
+    this.#sent = this.#shared.budget.run(this.#sendAll());
   }
 
   /** Never throws. */
@@ -149,7 +156,7 @@ export class MemoryBacking implements Backing {
       }
       this.finished(item);
       if (letter?.targets.length === 0) this.#shared.losses.discarded(this.#spec.identity, 'no_dead_letter_route');
-      if (letter !== undefined) yield* enqueueLetter(letter.message, letter.targets);
+      if (letter !== undefined) yield* enqueueLetter(letter.message, letter.targets, this.letters);
       this.#changed();
       yield;
     }

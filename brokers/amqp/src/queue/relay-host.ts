@@ -135,7 +135,7 @@ class Session {
         return void remote?.subscription?.pump();
       }
       case 'counts':
-        return this.#answer(order.id, queue.counts());
+        return this.#answer(order.id, queue.counts(order.flush));
       case 'purge':
         return this.#answer(order.id, queue.purge());
       case 'get':

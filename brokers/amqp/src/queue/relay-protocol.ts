@@ -23,7 +23,8 @@ export interface RelayRequest {
 
 /** Those with an `id` are answered by an event. */
 export type Order =
-  | { readonly type: 'counts' | 'purge' | 'get'; readonly id: number }
+  | { readonly type: 'counts'; readonly id: number; readonly flush?: boolean }
+  | { readonly type: 'purge' | 'get'; readonly id: number }
   | { readonly type: 'enqueue'; readonly id: number; readonly record: RecordToWrite }
   | { readonly type: 'consume'; readonly id: number; readonly exclusive: boolean; readonly arguments: Uint8Array }
   /** `limit`: of all deliveries to the consumer so far. */

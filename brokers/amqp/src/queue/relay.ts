@@ -60,8 +60,8 @@ export class Relay implements Server {
     this.#lost = lost;
   }
 
-  counts(): Promise<QueueCounts> {
-    return this.#ask({ type: 'counts', id: ++this.#ids });
+  counts(flush?: boolean): Promise<QueueCounts> {
+    return this.#ask({ type: 'counts', id: ++this.#ids, flush: flush === true });
   }
 
   renew(): void {

@@ -1,6 +1,6 @@
-import type { Steps } from '@robustmq/broker-common';
+import { inTime, type Steps } from '@robustmq/broker-common';
 import type { Message } from '../model/message.ts';
-import type { PublishSink } from '../model/port.ts';
+import type { PublishSink, QueueCounts } from '../model/port.ts';
 import type { Backing, QueueSpec, Shared } from './backing.ts';
 import { enqueueLetter, isRefusal } from './dead-letters.ts';
 import { deadLetterOf } from './death.ts';
@@ -10,6 +10,7 @@ import { refusesWhenFull } from './rules.ts';
 
 /** Of messages that wait to be let in, before their publishers have to wait. */
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;
+const FLUSH_TIMEOUT_MS = 5000;
 
 interface Applicant {
   readonly message: Message;
@@ -31,12 +32,23 @@ export class ServedQueue extends Dispatcher implements Server {
     this.#spec = spec;
   }
 
+  override async counts(flush = false): Promise<QueueCounts> {
+    const counts = await super.counts();
+    if (flush) await inTime(this.#shared.clock, FLUSH_TIMEOUT_MS, this.#flush());
+    return counts;
+  }
+
   enqueue(message: Message, sink: PublishSink, token: number): Promise<void> | undefined {
     if (!refusesWhenFull(this.#spec.rules)) return this.backing.enqueue(message, sink, token);
     this.#waiting.push({ message, sink, token });
     this.#waitingBytes += ITEM_BYTES + message.body.length;
     this.#turn ??= this.#admit();
     return this.#waitingBytes > MAX_WAITING_BYTES ? this.#turn : undefined;
+  }
+
+  async #flush(): Promise<void> {
+    await Promise.all([this.#turn, this.backing.flush()]);
+    await this.backing.letters.settled();
   }
 
   /** Never rejects. */
@@ -89,7 +101,7 @@ export class ServedQueue extends Dispatcher implements Server {
     for (const message of messages) {
       try {
         const letter = yield* deadLetterOf(message, 'maxlen', this.#spec, surroundings, clock.wall());
-        if (letter !== undefined) yield* enqueueLetter(letter.message, letter.targets);
+        if (letter !== undefined) yield* enqueueLetter(letter.message, letter.targets, this.backing.letters);
       } catch (err) {
         if (isRefusal(err)) this.#shared.losses.letterRefused(this.#spec.identity, err, true);
         else logger.error({ err, queue: this.#spec.identity.name }, 'a dead letter could not be routed');

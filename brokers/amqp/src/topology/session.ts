@@ -15,7 +15,7 @@ import { argumentsInForce, type KnownExchange, type KnownQueue } from './catalog
 import { deadLetterUserOf } from './dead-letter-route.ts';
 import { checkAlternate, checkBinding, checkSameExchange, checkSameQueue, routingOf } from './declarations.ts';
 import { DirectReplies, isReplyQueue, REPLY_TO } from './direct-replies.ts';
-import { digestOf, isInMemory, type WithPolicy } from './entries.ts';
+import { bindingKeyOf, digestOf, isInMemory, type WithPolicy } from './entries.ts';
 import { textOf } from './fields.ts';
 import { Publishing } from './publishing.ts';
 import { defaultExchange, inUse, locked, named, notFound, reservedName } from './refusals.ts';
@@ -147,6 +147,7 @@ export class Session implements HostSession {
     for (;;) {
       const link = await this.#linkOf(binding);
       if (link instanceof AmqpError) throw link;
+      if (link.destination.kind === 'queue') this.#checkOwner(link.destination);
       checkBinding(link.source.routing, link.arguments);
       if (await this.#visitor.topology.bind(link)) return;
     }
@@ -154,7 +155,15 @@ export class Session implements HostSession {
 
   async unbind(binding: Binding): Promise<void> {
     const link = await this.#linkOf(binding);
-    if (!(link instanceof AmqpError)) await this.#visitor.topology.unbind(link);
+    if (link instanceof AmqpError) return;
+    const { topology } = this.#visitor;
+    const { source, destination } = link;
+    if (destination.kind === 'queue' && destination.identity.exclusive) {
+      const key = bindingKeyOf(source.id, destination.id, link.routingKey, link.arguments);
+      if (topology.catalog.binding(key) === undefined) return;
+      this.#checkOwner(destination);
+    }
+    await topology.unbind(link);
   }
 
   async queue(given: string, operation: 'describe' | 'read'): Promise<Queue> {
@@ -244,7 +253,6 @@ export class Session implements HostSession {
     if (source === undefined) return notFound('exchange', from, vhost);
     const destination = kind === 'queue' ? await this.#findQueue(to) : await this.#findExchange(to);
     if (destination === undefined) return notFound(kind, to, vhost);
-    if (destination.kind === 'queue') this.#checkOwner(destination);
     return { source, destination, routingKey, arguments: binding.arguments };
   }
 

@@ -40,6 +40,20 @@ describe.each([
     await expect(dead.consume()).rejects.toMatchObject({ reply: 'ACCESS_REFUSED' });
   });
 
+  test('does not count expired messages behind the one that a get takes', async () => {
+    const { q } = await open();
+    await Promise.all([q.put('1'), q.put('2', { expiration: '0' }), q.put('3')]);
+    expect((await q.queue.get({ noAck: true })).left).toBe(1);
+  });
+
+  test('has stored earlier dead letters when a passive declaration is answered', async () => {
+    const { q, dead } = await open(deadTo('dead'));
+    await q.putAll('12');
+    for (const got of [await q.get(), await q.get()]) got.settle('reject');
+    await q.queue.counts({ flush: true });
+    expect(await dead.drain()).toEqual(['1', '2']);
+  });
+
   test('puts what comes back in its place, and marks it', async () => {
     const { q } = await open();
     await q.putAll('1234');

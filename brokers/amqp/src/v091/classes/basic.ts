@@ -53,8 +53,9 @@ function settle(channel: Channel, tag: number, multiple: boolean, outcome: Outco
 
 function qos(channel: Channel, { prefetchSize, prefetchCount, global }: Method<'basic.qos'>): undefined {
   if (prefetchSize !== 0) throw new AmqpError('NOT_IMPLEMENTED', `prefetch_size!=0 (${prefetchSize})`);
-  if (global) channel.prefetch = prefetchCount;
-  else channel.consumerPrefetch = prefetchCount;
+  // as in RabbitMQ, a limit for each consumer replaces the channel's
+  channel.prefetch = global ? prefetchCount : 0;
+  if (!global) channel.consumerPrefetch = prefetchCount;
   channel.send({ name: 'basic.qos-ok' });
   channel.pump();
 }

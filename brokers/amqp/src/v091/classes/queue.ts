@@ -39,7 +39,7 @@ async function declare(channel: Channel, method: Method<'queue.declare'>): Promi
   const { durable, exclusive, autoDelete } = method;
   const asked = method.passive ? queueName(channel, method.queue) : plainName(method.queue);
   const { name, messages, consumers } = method.passive
-    ? { name: asked, ...(await (await host.queue(asked, 'describe')).counts()) }
+    ? { name: asked, ...(await (await host.queue(asked, 'describe')).counts({ flush: true })) }
     : await host.declareQueue({ name: asked, durable, exclusive, autoDelete, arguments: method.arguments });
   channel.lastQueue = name;
   return { name: 'queue.declare-ok', queue: name, messageCount: messages, consumerCount: consumers };
