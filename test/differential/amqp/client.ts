@@ -93,7 +93,7 @@ export class Client {
       case 'get': {
         const message = await channel.get(name, step);
         if (message) this.#inbox.deliveries.set(`get${flow.step}`, message);
-        return message && message.fields.messageCount;
+        return message ? message.fields.messageCount : 'empty';
       }
       case 'consume': {
         const priority = flow.state.queues.get(step.queue)?.singleActiveConsumer ? undefined : priorityOf(step, flow);

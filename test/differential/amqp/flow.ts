@@ -62,7 +62,7 @@ export class Flow {
     // RabbitMQ drops the head before it offers requeued messages to consumers
     for (const queue of queues) need(!(overflows(queue) && this.#nextConsumer(queue)));
     if (channel.sharedPrefetch)
-      for (const queue of this.#queuesOf(client)) {
+      for (const queue of queuesOf(this.state, client)) {
         // RabbitMQ hears of the channel's new credit and of the requeued message separately
         need(!(outcome === 'requeue' && queues.has(queue) && queue.consumers.length > 1));
         queues.add(queue);
@@ -90,12 +90,13 @@ export class Flow {
     for (const { from, message, cause } of this.#letters)
       for (const queue of route(this.state, from.deadLetterExchange ?? '', message))
         if (!isCycle(message, queue)) this.enqueue(queue, message, [...cause, from.name]);
-    // queues compete for the last credit of a channel
+    // consumers compete for the last credit of a channel
     for (const [client, { held }] of this.state.channels.entries()) {
       if (!this.#isChannelFull(client) || !held.some(({ step, consumer }) => consumer && step === this.step)) continue;
       const isCompeting = (queue: Queue): boolean =>
         queue.ready.length > 0 || this.#arrivals.has(queue) || this.deliveries.some((each) => each.queue === queue);
-      need(this.#queuesOf(client).filter(isCompeting).length <= 1);
+      const rivals = queuesOf(this.state, client).flatMap((queue) => (isCompeting(queue) ? queue.consumers : []));
+      need(rivals.filter((consumer) => consumer.client === client).length <= 1);
     }
   }
 
@@ -150,13 +151,14 @@ export class Flow {
     return held.filter(({ consumer }) => consumer !== undefined).length >= sharedPrefetch;
   }
 
-  #queuesOf(client: number): Queue[] {
-    return [...this.state.queues.values()].filter(({ consumers }) => consumers.some((each) => each.client === client));
-  }
-
   #exists(queue: Queue): boolean {
     return this.state.queues.get(queue.name) === queue;
   }
+}
+
+/** The queues that a client consumes from. */
+export function queuesOf({ queues }: State, client: number): Queue[] {
+  return [...queues.values()].filter(({ consumers }) => consumers.some((each) => each.client === client));
 }
 
 export function isLimited({ maxLength, maxBytes }: Queue): boolean {

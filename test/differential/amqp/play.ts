@@ -3,7 +3,7 @@ import type { Message } from 'amqplib';
 import { eventually } from '../../support/wait.ts';
 import type { Broker, Interrupt, Transcript } from '../protocol.ts';
 import { Client, Inbox } from './client.ts';
-import { isLimited } from './flow.ts';
+import { isLimited, queuesOf } from './flow.ts';
 import { countsOf, initialState, type Prediction, predict } from './model.ts';
 import type { Queue } from './state.ts';
 import { CLIENTS, type Step } from './steps.ts';
@@ -111,6 +111,10 @@ class Player {
       const flag = this.#wasInterrupted && !message.isRedelivered ? AFTER_FAULT : ' (redelivered)';
       this.#record(`${id}: ${describe(actual)}${actual.fields.redelivered ? flag : ''}`);
     }
+    // in a cluster, the other queues of a channel hear a moment later that its shared credit is used
+    for (const [client, { sharedPrefetch }] of flow.state.channels.entries())
+      if (sharedPrefetch && flow.deliveries.some(({ consumer }) => consumer?.client === client))
+        for (const { name } of queuesOf(flow.state, client)) await this.clients[client].counts(name);
     this.#deliveries += flow.deliveries.length;
     this.#state = flow.state;
   }

@@ -33,7 +33,8 @@ export class MemoryBacking implements Backing {
   readonly #held: Dying[] = [];
   #retry: Timer | undefined;
   #isSending = false;
-  #sent: Promise<void> | undefined;
+  /** A promise while letters wait for their turn. */
+  #sent: unknown;
   #changed = (): void => {};
   #next = 0;
   #weight = 0;

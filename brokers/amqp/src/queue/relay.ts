@@ -213,11 +213,11 @@ export class Relay implements Server {
     for (let one = early.first; one && this.#consumers.has(id) && consumer.credit() > 0; one = early.first) {
       early.shift();
       local.delivered++;
-      consumer.deliver(this.#deliveryOf(one, consumer.noAck));
+      consumer.deliver(this.#deliveryOf(one, consumer.noAck, id));
     }
   }
 
-  #deliveryOf({ delivery, record, redelivered }: Relayed, noAck: boolean): Delivery {
+  #deliveryOf({ delivery, record, redelivered }: Relayed, noAck: boolean, consumer?: number): Delivery {
     let isHeld = true;
     this.#held++;
     const settle: Delivery['settle'] = (outcome) => {
@@ -225,6 +225,8 @@ export class Relay implements Server {
       isHeld = false;
       this.#held--;
       this.#order({ type: 'settle', delivery, outcome });
+      // the credit goes in the same request, or a requeued message would pass to a consumer of a lower priority
+      if (consumer !== undefined && outcome === 'requeue') this.#pump(consumer);
     };
     if (noAck) settle('ack');
     return { message: toMessage(record, ''), redelivered, settle };

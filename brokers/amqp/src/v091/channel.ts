@@ -114,6 +114,11 @@ export class Channel {
     if (consumer !== undefined) {
       consumer.held++;
       this.held++;
+      // queues on other nodes must hear that the channel's other consumers have less credit now
+      if (this.prefetch > 0 && this.consumers.size > 1) {
+        this.#credited.add(consumer);
+        this.port.flushSoon(this);
+      }
     }
     return tag;
   }
