@@ -8,7 +8,7 @@ import type { Step } from './steps.ts';
 export const protocol: Protocol<Step> = {
   name: 'amqp',
   sets: [],
-  batchSize: 50,
+  batchSize: 100,
   startOriginal: () => startRabbitMq(),
   generate,
   play,

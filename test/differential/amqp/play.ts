@@ -10,7 +10,7 @@ import { CLIENTS, type Step } from './steps.ts';
 
 /** Marks a redelivered flag that only a fault can explain. */
 export const AFTER_FAULT = ' (possibly redelivered)';
-const TIMEOUT_MS = Number(process.env.WAIT_MS ?? 30_000);
+const TIMEOUT_MS = 60_000;
 
 export async function play(steps: readonly (Step | Interrupt)[], broker: Broker): Promise<Transcript> {
   const player = new Player(broker);

@@ -68,6 +68,19 @@ test.each([
   expect(await far.queue.purge()).toBe(3);
 });
 
+test('a message that a relayed consumer requeues does not pass to a consumer of a lower priority', async () => {
+  const { declare } = await start([1, 2]);
+  const [near, far] = await declare('q', {}, { node: 1 });
+  const high = await far.consume({ limit: 1, args: { 'x-priority': 5 } });
+  await far.put('1');
+  await expect.poll(high.bodies).toEqual(['1']);
+  const low = await near.consume();
+  high.limit++;
+  high.got[0].settle('requeue');
+  await far.ready();
+  expect([high.bodies(), low.bodies()]).toEqual([['1', '1'], []]);
+});
+
 test('when the serving node dies, consumers go on, and get at once what it held', async () => {
   const { all, declare, move } = await start([1, 2, 3]);
   const [first, , last] = await declare('q');

@@ -150,3 +150,14 @@ test('a connection has only so many channels and consumers', async () => {
   for (let id = 2; id <= 11; id++) other.send(id, { name: 'channel.open' });
   expect((await other.answers()).slice(8)).toEqual(['channel.open-ok', 'connection.close 530']);
 });
+
+test('the queues of a channel hear when another consumer has used its shared prefetch', async () => {
+  const peer = await Peer.open();
+  peer.send(1, { name: 'basic.qos', prefetchSize: 0, prefetchCount: 2, global: true }).send(1, CONSUME);
+  await peer.send(1, { ...CONSUME, consumerTag: 'other' }).answers();
+  const [, other] = peer.host.consumers;
+  const credits: number[] = [];
+  Object.assign(other, { subscription: { pump: () => credits.push(other.credit()) } });
+  await peer.publish('a').answers();
+  expect(credits).toEqual([1]);
+});
