@@ -82,6 +82,21 @@ test('a queue that would change how an existing topic treats its records needs a
     expect((await command(['topic', 'describe', 'events'], { node })).out).toContain("the AMQP queue 'events'");
   }));
 
+test('a topic that was never used or configured takes the retention of a queue, until the queue is deleted', () =>
+  withNode({ sets }, async (node) => {
+    await http(node, 'PUT v1/users/app', { role: 'write', password: PASSWORD });
+    for (const name of ['unused', 'used']) await http(node, 'POST v1/topics', { name });
+    await http(node, 'POST v1/topics/used/records', { records: [{ value: 'a' }] });
+    const retention = async () => (await http(node, 'GET v1/topics/unused')).json.settings.retention;
+    const before = await retention();
+    const app = await channelOn(node, { user: 'app' });
+    await app.assertQueue('unused');
+    expect(await retention()).toEqual({ ms: -1, bytes: -1 });
+    await (await channelOn(node)).deleteQueue('unused');
+    await expect.poll(retention).toEqual(before);
+    await expect(app.assertQueue('used')).rejects.toThrow(/403.*needs alter-configs/);
+  }));
+
 test('a full queue refuses each protocol with its own error, and priorities hold', () =>
   withNode({ sets: [...sets, 'brokers.rocketmq.port=0', 'brokers.rocketmq.remoting.port=0'] }, async (node) => {
     const channel = await channelOn(node);

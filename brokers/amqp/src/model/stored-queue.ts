@@ -20,7 +20,7 @@ export interface QueueStore {
   /** The name of the topic that holds, or would hold, a queue's messages: rules of access speak of it. */
   topicOf(vhost: string, queue: string): string;
   /** Whether the queue's topic exists, and the queue would override its retention or refuse records of its writers. */
-  restrictsTopic(vhost: string, queue: QueueDeclaration): boolean;
+  restrictsTopic(vhost: string, queue: QueueDeclaration): Promise<boolean>;
   /** Counts and logs a message that was routed to no queue. */
   unroutable(vhost: string, exchange: string): void;
   /** Makes what holds its messages. Idempotent. */

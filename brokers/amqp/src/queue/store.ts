@@ -74,9 +74,9 @@ class Store implements QueueStore {
     return topicNameOf(vhost, queue);
   }
 
-  restrictsTopic(vhost: string, queue: QueueDeclaration): boolean {
+  async restrictsTopic(vhost: string, queue: QueueDeclaration): Promise<boolean> {
     const topic = this.#shared.storage.topic(topicNameOf(vhost, queue.name));
-    return topic !== undefined && wouldRestrict(topic, rulesOf(queue));
+    return topic !== undefined && (await wouldRestrict(this.#shared.storage, topic, rulesOf(queue)));
   }
 
   unroutable(vhost: string, exchange: string): void {

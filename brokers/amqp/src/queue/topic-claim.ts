@@ -1,6 +1,6 @@
 /**
  * The annotations by which a queue claims its topic: a hold on the messages that it still needs, and a guard for the
- * rules that all writers must obey. The topic's own settings stay as they are.
+ * rules that all writers must obey. The settings of a topic that is in use stay as they are.
  */
 import type { StorageAdapter, Topic, TopicOverrides, TopicSettings } from '@robustmq/core';
 import { holdAnnotations, holdOn } from '@robustmq/core/internal';
@@ -13,7 +13,7 @@ export const MADE_FOR = 'amqp.queue';
 const GUARDED = 'robust.guarded';
 const LARGE_MESSAGES = 'robust.large-messages';
 const MAX_PRIORITY = 'amqp.max-priority';
-/** Earlier commits replaced the topic's retention, and saved it here. */
+/** Set while the queue's retention replaces the topic's: holds what to restore. */
 const SUSPENDED = 'amqp.suspended-retention';
 const LIMITS = ['ms', 'bytes'] as const;
 
@@ -31,10 +31,11 @@ export function retentionOf({ type, maxAgeMs, maxBytes }: QueueRules): TopicSett
 }
 
 /** Whether a new queue would keep records that an existing topic removes, or refuse records that it takes. */
-export function wouldRestrict(topic: Topic, rules: QueueRules): boolean {
+export async function wouldRestrict(storage: StorageAdapter, topic: Topic, rules: QueueRules): Promise<boolean> {
   // another client is declaring the same queue
   if (topic.annotations?.[MADE_FOR] !== undefined) return false;
-  return refusesWhenFull(rules) || rules.maxPriority > 0 || removesEarly(topic.settings, rules);
+  if (!refusesWhenFull(rules) && rules.maxPriority === 0 && !removesEarly(topic.settings, rules)) return false;
+  return !(await isUnused(storage, topic));
 }
 
 /** `isNew`: the queue is being declared. Queues of earlier releases keep taking records in any shard. */
@@ -57,8 +58,14 @@ export function isClaimedBy(topic: Topic, { id }: QueueIdentity): boolean {
 /** Idempotent. */
 export async function claim(storage: StorageAdapter, topic: Topic, spec: QueueSpec, isNew: boolean): Promise<void> {
   if (isClaimedBy(topic, spec.identity)) return;
-  const annotations = { ...claimOf(spec, isNew, isMadeFor(topic, spec.identity)), [SUSPENDED]: null };
-  await storage.alterTopic(topic.name, { retention: suspendedRetention(topic, spec), annotations });
+  const replacesRetention = isNew && (await isUnused(storage, topic));
+  const retention = replacesRetention ? retentionOf(spec.rules) : suspendedRetention(topic, spec);
+  const suspended = { queue: spec.identity.id, ...retention, own: { ms: null, bytes: null } };
+  const annotations = {
+    ...claimOf(spec, isNew, isMadeFor(topic, spec.identity)),
+    [SUSPENDED]: replacesRetention ? JSON.stringify(suspended) : null,
+  };
+  await storage.alterTopic(topic.name, { retention, annotations });
 }
 
 /** Idempotent. */
@@ -80,6 +87,16 @@ export async function moveHold(
   if (hold?.id !== identity.id || !removesEarly(topic.settings, rules)) return;
   if (floors.every((floor, shard) => floor === (hold.from?.[shard] ?? 0))) return;
   await storage.alterTopic(topic.name, { annotations: holdAnnotations({ ...hold, from: floors }) });
+}
+
+/**
+ * True for a topic without settings of its own that has never had a record, such as one that was created automatically
+ * for a waiting Kafka consumer. A queue may treat it as if it had created it.
+ */
+async function isUnused(storage: StorageAdapter, topic: Topic): Promise<boolean> {
+  if (Object.entries(topic.origins).some(([path, origin]) => origin === 'topic' && path !== 'shards')) return false;
+  for (const shard of storage.shards(topic)) if ((await shard.offsets()).committed > 0) return false;
+  return true;
 }
 
 function removesEarly({ cleanup, retention, messageTtlMs = -1 }: TopicSettings, rules: QueueRules): boolean {

@@ -107,7 +107,7 @@ export class Session implements HostSession {
     if (known === undefined) {
       const inForce = { ...declared, arguments: argumentsInForce(declared) };
       visitor.topology.store.check(inForce);
-      if (!isInMemory(declared) && visitor.topology.store.restrictsTopic(visitor.vhost, inForce))
+      if (!isInMemory(declared) && (await visitor.topology.store.restrictsTopic(visitor.vhost, inForce)))
         visitor.allowRestricting(name);
       const rights = deadLetterRights(inForce);
       for (const right of rights) visitor.allow(...right);
