@@ -133,7 +133,7 @@ export class MqttBroker implements Broker {
       cluster,
       wills: {
         mayPublish,
-        prepare: (will, author) => wills.prepare(will, author),
+        prepare: (will, sender) => wills.prepare(will, sender),
       },
       forgetMember: (group, filter, client) => this.#services.shared.forget(group, filter, client),
       isDeleted,

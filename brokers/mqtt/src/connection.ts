@@ -370,7 +370,7 @@ export class Connection implements SessionPort, Deadline {
     // a certificate or a token for the name anonymous comes with a role
     const user = principal.name === ANONYMOUS.name && principal.role === undefined ? null : principal.name;
     const isReadmitted = user !== null && this.#services.isDeleted(user);
-    const { found, isStored, way } = await sessions
+    const { found, isStored, way, confirmed } = await sessions
       .connect(
         { client: clientId, cleanStart, expiry, user, isReadmitted, will: will && storedWill(will, principal) },
         (hasWill) => this.#takenOver(hasWill),
@@ -401,6 +401,7 @@ export class Connection implements SessionPort, Deadline {
     this.#connected();
     if (left === undefined) this.#subscriber.left = undefined;
     else if (!this.#ended) await this.#subscriber.resume(left);
+    await confirmed;
   }
 
   /**

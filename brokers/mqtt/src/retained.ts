@@ -40,6 +40,11 @@ export class Retained {
     if (this.isUsed) yield* (await this.#messages.get()).find(filter, keeps, after);
   }
 
+  /** See {@link RetainedMessages.at}. */
+  async at(copy: NonNullable<RetainedMessage['copy']>): Promise<RetainedMessage | undefined> {
+    return (await this.#messages.get()).at(copy);
+  }
+
   async close(): Promise<void> {
     await (await this.#messages.opened())?.close();
   }

@@ -20,7 +20,7 @@ export interface MqttServices {
   readonly wills: Wills;
   readonly shared: SharedGroups | ClusterGroups;
   readonly queues: Queues;
-  readonly retained: Pick<Retained, 'find' | 'isUsed'>;
+  readonly retained: Pick<Retained, 'find' | 'at' | 'isUsed'>;
   readonly sys: SysTopics;
   readonly sessions: SessionHost;
   readonly storage: StorageAdapter;

@@ -233,7 +233,7 @@ export class Subscriber implements DeliverySink, GroupMember {
     const { feed } = this.#services;
     const groups = [...this.#shared].map(([written, { group }]) => [
       written,
-      placesOf(group.positions(), outbox.open(group)),
+      placesOf(group.floor?.() ?? group.positions(), outbox.open(group)),
     ]);
     return {
       next: placesOf(feed.positions(this.inbox), outbox.unsent(undefined)),

@@ -1,7 +1,7 @@
 import type { Message, Publish } from '@robustmq/broker-common';
 import type { Principal } from '@robustmq/core';
 import { isServerOnly } from './handlers/publish.ts';
-import type { PublishPath } from './publishing.ts';
+import type { PublishPath, Sender } from './publishing.ts';
 import { SysTopics } from './sys-topics.ts';
 
 /** Sends a will where a PUBLISH of the same name would go. */
@@ -20,9 +20,9 @@ export class Wills {
   }
 
   /** For a stored will. `undefined`: there is nothing to store. @throws StorageError */
-  async prepare(will: Message, author: Principal | undefined): Promise<Publish | undefined> {
+  async prepare(will: Message, sender: Sender): Promise<Publish | undefined> {
     if (this.#takeReserved(will)) return undefined;
-    const publish = await this.#publishing.prepare(will, { principal: author });
+    const publish = await this.#publishing.prepare(will, sender);
     // it follows what its client published before
     await this.#publishing.settled([publish.shard]);
     return publish;

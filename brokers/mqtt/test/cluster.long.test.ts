@@ -115,10 +115,10 @@ describe('a client of a cluster', () => {
   });
 
   test.each(SESSIONS)(
-    'with %s that returns at once to another node never has its will twice or late',
+    'with %s that returns at once to another node has its will published once, and in time',
     async (_, session) => {
       const ports = (await startNodes(3)).map(({ port }) => port);
-      await expectWillsInOrder(ports, session, { mayOmitWills: session.properties === undefined });
+      await expectWillsInOrder(ports, session);
     },
   );
 

@@ -8,7 +8,7 @@ export const SESSIONS = [
 ];
 
 /** A device loses its link and returns at once, to each port in turn. Each will has to come once, before the next "online". */
-export async function expectWillsInOrder(ports, session, { mayOmitWills = false } = {}) {
+export async function expectWillsInOrder(ports, session) {
   const watcher = await Peer.connect(ports[0], 'watcher');
   await watcher.subscribe('state', { qos: 0 });
   const expected = [];
@@ -25,5 +25,5 @@ export async function expectWillsInOrder(ports, session, { mayOmitWills = false 
   const seen = [];
   while (seen.at(-1) !== expected.at(-1)) seen.push(...(await watcher.take(1)));
   seen.push(...(await watcher.payloads()));
-  expect(seen).toEqual(expected.filter((text) => !mayOmitWills || text.startsWith('online') || seen.includes(text)));
+  expect(seen).toEqual(expected);
 }

@@ -66,13 +66,15 @@ class Generator {
     const kept = isWorker(client) ? this.#keptWorkers.includes(client) : this.#chance(0.8);
     const clean = version === 4 || isWorker(client) ? !kept : this.#chance(0.15);
     const isDelayed = this.#flag(version === 5 && kept ? 0.3 : 0);
+    // mosquitto may give a will to the member that it comes from, and loses it with that session
+    const unshared = isWorker(client) && !kept ? { topic: 'a' } : undefined;
     return {
       do: 'connect',
       client,
       version,
       clean,
       kept,
-      will: this.#chance(0.4) ? { ...this.#message(), isDelayed } : undefined,
+      will: this.#chance(0.4) ? { ...this.#message(), ...unshared, isDelayed } : undefined,
       receiveMaximum: client === 'narrow' ? this.#receiveMaximum : undefined,
       usesAliases: this.#flag(0.2),
       resets: this.#flag(0.5),

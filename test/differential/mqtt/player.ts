@@ -207,8 +207,10 @@ class Player {
 
   /** The protocol leaves open what becomes of queued messages when their subscription changes. */
   async #drain(client: Client): Promise<void> {
+    this.#stage.step -= 0.5;
     client.release();
     await this.#fence(client);
+    this.#stage.step += 0.5;
   }
 
   async #publish(client: Client, step: Publish, isInterruptNext: boolean): Promise<void> {
@@ -244,6 +246,7 @@ class Player {
   async #interrupt(): Promise<void> {
     const { broker, optional } = this.#stage;
     this.#wasInterrupted = true;
+    this.#group.interrupted();
     const connected = [...this.#clients.values()].filter(({ link }) => link !== undefined);
     const wills = [...this.#wills].filter(([client, { isDelayed }]) => connected.includes(client) && !isDelayed);
     for (const [client, { payload }] of wills) {

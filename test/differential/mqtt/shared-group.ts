@@ -8,6 +8,9 @@ export class SharedGroup {
   readonly #stage: Stage;
   /** Payloads of QoS 1 and 2 that were published while the group had a member. */
   readonly #owed: string[] = [];
+  /** Members that have been away since before a fault. Only their sessions know of what was published for them alone. */
+  #absent: Client[] = [];
+  readonly #forAbsent = new Set<string>();
 
   constructor(workers: readonly Client[], stage: Stage) {
     this.#workers = workers;
@@ -16,17 +19,26 @@ export class SharedGroup {
 
   published({ topic, qos }: Message, payload: string): void {
     const matches = topic.startsWith(SHARED_FILTER.slice(0, -1));
-    if (matches && qos > 0 && payload !== '' && this.#members().length > 0) this.#owed.push(payload);
+    if (!matches || qos === 0 || payload === '' || this.#members().length === 0) return;
+    this.#owed.push(payload);
+    if (!this.#members().some(({ link }) => link !== undefined)) this.#forAbsent.add(payload);
+  }
+
+  interrupted(): void {
+    this.#absent = this.#members().filter(({ link }) => link === undefined);
+    for (const payload of this.#owed) this.#forAbsent.add(payload);
   }
 
   /** We give every message to a connected member. mosquitto also queues for absent ones, and orders by markers. */
   async delivered(): Promise<void> {
+    this.#absent = this.#absent.filter(({ link }) => link === undefined);
     if (this.#stage.broker.isOriginal || !this.#members().some(({ link }) => link !== undefined)) return;
     const isTaken = (payload: string): boolean =>
       this.#workers.some(
         ({ accepted, withheld }) => accepted.includes(payload) || withheld.some((each) => each.payload === payload),
       );
-    const missing = this.#owed.filter((payload) => !isTaken(payload));
+    const mayWait = (payload: string): boolean => this.#absent.length > 0 && this.#forAbsent.has(payload);
+    const missing = this.#owed.filter((payload) => !isTaken(payload) && !mayWait(payload));
     await this.#stage.events.until(`the group to get ${missing}`, () => missing.every(isTaken));
   }
 

@@ -25,6 +25,8 @@ export interface GroupSeat {
   pump(): void;
   /** Where the group stands in each shard that it reads. */
   positions(): Map<Shard, number>;
+  /** The same, but not beyond what any member holds, where {@link positions} does not see to that. */
+  floor?(): Map<Shard, number>;
 }
 
 export interface Place {
@@ -55,6 +57,10 @@ export class SharedGroup implements DeliverySink, GroupSeat {
   readonly #members: { readonly member: GroupMember; subscription: Subscription }[] = [];
   /** What members had and did not acknowledge before they went. */
   readonly #returned: Place[] = [];
+  /** Where it began, if it began at the end of the log: after a restart, an absent member may know of a backlog. */
+  #began: Map<Shard, number> | undefined;
+  /** While it reads such a backlog: the offsets behind it that it has given out already. */
+  readonly #given = new Map<Shard, { readonly from: number; readonly to: number }>();
   #next = 0;
   #isRedelivering = false;
 
@@ -74,7 +80,21 @@ export class SharedGroup implements DeliverySink, GroupSeat {
   }
 
   take(delivery: Delivery): void {
-    this.#give(delivery);
+    if (this.#given.size === 0 || this.#isOwed(delivery)) this.#give(delivery);
+  }
+
+  beganAtEnd(): void {
+    this.#began = this.#feed.positions(this.inbox);
+  }
+
+  /** A member is back that stood at `positions`. If that was before the group began here, it gets what lies between. */
+  addBacklog(positions: ReadonlyMap<Shard, number>): void {
+    const began = this.#began;
+    if (began === undefined || ![...began].some(([shard, from]) => (positions.get(shard) ?? 0) < from)) return;
+    this.#began = undefined;
+    const reached = this.#feed.positions(this.inbox);
+    for (const [shard, to] of reached) this.#given.set(shard, { from: began.get(shard) ?? 0, to });
+    this.#feed.rewind(this.inbox, positions);
   }
 
   positions(): Map<Shard, number> {
@@ -127,6 +147,14 @@ export class SharedGroup implements DeliverySink, GroupSeat {
     if (!this.#away.delete(clientId) || until !== this.until) return;
     this.until = 0;
     for (const other of this.#away.values()) this.until = Math.max(this.until, other);
+  }
+
+  #isOwed({ tail: { shard }, offset, qos }: Delivery): boolean {
+    const given = this.#given.get(shard);
+    if (given === undefined) return true;
+    if (offset < given.to) return offset < given.from && qos > 0;
+    this.#given.delete(shard);
+    return true;
   }
 
   #give(delivery: SharedDelivery): void {
@@ -214,13 +242,14 @@ export class SharedGroups {
     const all: Subscription = { ...subscription, qos: 2, retainAsPublished: true, noLocal: false };
     group.started ??=
       positions === undefined
-        ? this.#feed.subscribe(group.inbox, all)
+        ? this.#feed.subscribe(group.inbox, all).then(group.beganAtEnd.bind(group))
         : this.#feed.resume(
             group.inbox,
             [all],
             typeof positions === 'function' ? positions : (shard) => positions.get(shard),
           );
     await group.started;
+    if (positions !== undefined && typeof positions !== 'function') group.addBacklog(positions);
     return group;
   }
 

@@ -22,6 +22,7 @@ import type { TopicMapping } from '../topics/mapping.ts';
 import { shardOf } from '../topics/partitioner.ts';
 import { CopiesElsewhere, type WantedCopies } from './copies-elsewhere.ts';
 import { type About, KeyIndex, nameIn } from './key-index.ts';
+import { recordsAt } from './records-at.ts';
 import { RETAINED_SINCE, RetainedCopy } from './retained-copy.ts';
 import {
   meaningOf,
@@ -43,6 +44,8 @@ const NO_BYTES = new Uint8Array(0);
 /** A node may hear of it later than others that a topic takes part. */
 const HEARSAY_MS = 2000;
 const LOOK_MS = 10;
+/** How long a shard is waited for that another node takes over. */
+const FAILOVER_MS = 15_000;
 
 export interface RetainedMessagesOptions {
   readonly storage: StorageAdapter;
@@ -62,7 +65,7 @@ export interface RetainedMessagesOptions {
 export class RetainedMessages {
   readonly #options: RetainedMessagesOptions;
   readonly #index: KeyIndex;
-  readonly #shards: number;
+  readonly #topic: Topic;
   readonly #maxNames: number;
   readonly #refused: Counter;
   /** Those of this node, by the index of their shard. */
@@ -89,7 +92,7 @@ export class RetainedMessages {
   private constructor(options: RetainedMessagesOptions, topic: Topic) {
     const { storage, metrics } = options;
     this.#options = options;
-    this.#shards = topic.shards;
+    this.#topic = topic;
     this.#maxNames = options.maxNames ?? MAX_NAMES;
     this.#refused = metrics.counter(
       'robust_retained_refused_total',
@@ -154,6 +157,13 @@ export class RetainedMessages {
     const { mapping, storage, clock } = this.#options;
     await this.#copied((topic) => mapping.mayHold(topic, filter));
     const pace = new Pace(clock);
+    // most records come from the same source as the one before
+    let last = { topicId: '', shard: 0, home: 0 };
+    const homeOf = (source: SourceId): number => {
+      if (source.topicId !== last.topicId || source.shard !== last.shard)
+        last = { ...source, home: this.#homeOf(source) };
+      return last.home;
+    };
     const matching = after === undefined ? this.#index.match(filter) : this.#index.matchSorted(filter, after);
     for await (const records of matching) {
       const now = deletionTime(clock);
@@ -161,7 +171,7 @@ export class RetainedMessages {
       for (const record of records) {
         const turn = pace.step();
         if (turn !== undefined) await turn;
-        const found = retainedMessage(record);
+        const found = retainedMessage(record, homeOf);
         const topic = found && storage.topicById(found.topicId);
         if (found === undefined || topic === undefined) continue;
         const message = withExpiry(found.message, record, topic.settings);
@@ -177,6 +187,18 @@ export class RetainedMessages {
       }
       if (messages.length > 0) yield messages;
     }
+  }
+
+  /**
+   * A message that {@link find} gave, also when it has been replaced or cleared since. `undefined`: compaction has removed it.
+   * @throws when it cannot be read for now
+   */
+  async at([home, offset]: NonNullable<RetainedMessage['copy']>): Promise<RetainedMessage | undefined> {
+    const { storage, clock } = this.#options;
+    const shard = storage.shard(this.#topic, home);
+    for await (const [record] of recordsAt(shard, [offset], { clock, patienceMs: FAILOVER_MS, gone: () => {} }))
+      if (record !== undefined) return retainedMessage(record, () => home)?.message;
+    return undefined;
   }
 
   async close(): Promise<void> {
@@ -284,7 +306,7 @@ export class RetainedMessages {
 
   /** The shard of `__retained` that a source is copied to. */
   #homeOf({ topicId, shard }: SourceId): number {
-    return shardOf(Buffer.from(`${topicId}/${shard}`), this.#shards);
+    return shardOf(Buffer.from(`${topicId}/${shard}`), this.#topic.shards);
   }
 
   #gain(shard: Shard): void {

@@ -19,6 +19,8 @@ export interface SourceId {
 export interface RetainedMessage extends Message {
   /** Client id of the publisher, if it was noted. */
   readonly client: string | undefined;
+  /** Shard and offset of its record in `__retained`. */
+  readonly copy?: readonly [shard: number, offset: number];
 }
 
 export type KeyedRecord = RecordToWrite & { readonly key: Uint8Array };
@@ -69,18 +71,17 @@ export function reachedIn({ key, value }: StoredRecord): number {
 }
 
 /** The message, and the topic it was published to. `undefined` where it was deleted. */
-export function retainedMessage({
-  key,
-  value,
-  timestamp,
-  headers,
-}: StoredRecord): { readonly message: RetainedMessage; readonly topicId: string } | undefined {
+export function retainedMessage(
+  { key, value, timestamp, headers, offset }: StoredRecord,
+  homeOf: (source: SourceId) => number,
+): { readonly message: RetainedMessage; readonly topicId: string } | undefined {
   if (key === null || value === null || value.length === 0) return undefined;
-  const [, topic, topicId] = utf8Text(key)?.split('\0') ?? [];
+  const [, topic, topicId, shard] = utf8Text(key)?.split('\0') ?? [];
   const envelope = fromHeaders(headers);
   if (topic === undefined || topicId === undefined || envelope === undefined) return undefined;
   const { qos, client, properties } = envelope;
-  return { message: { topic, payload: value, qos, retain: true, timestamp, properties, client }, topicId };
+  const copy = [homeOf({ topicId, shard: Number(shard) }), offset] as const;
+  return { message: { topic, payload: value, qos, retain: true, timestamp, properties, client, copy }, topicId };
 }
 
 const reached = rowCodec<{ readonly offset: number }>('r', 1, ({ offset, ...rest }) => {

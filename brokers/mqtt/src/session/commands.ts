@@ -22,6 +22,8 @@ export interface ConnectCommand extends Command {
   readonly isForced?: boolean;
   /** The client did not wait for the answer: a will of its last connection might come behind what it says now. */
   readonly isIn?: boolean;
+  /** With `isIn`: until this wall time the client's packets are held back, so a will still comes before them. */
+  readonly waitsUntil?: number;
   readonly to: Reply<ConnectAnswer>;
 }
 

@@ -13,12 +13,14 @@ import { Turn } from './turn.ts';
 /** The caller removes the will from its session in the same step. */
 export function storeDueWill(
   sessions: Sessions,
-  { client, will }: { readonly client: string; readonly will: StoredWill },
+  { client, will: given }: { readonly client: string; readonly will: StoredWill },
   now: number,
   turn: Turn,
   willIsDue: Reply<DueWill>,
 ): void {
   const id = sessions.newWillId(now);
+  const filters = [...(sessions.get(client)?.filters ?? []), ...(sessions.extras(client)?.filters.values() ?? [])];
+  const will: StoredWill = filters.some(({ noLocal }) => noLocal) ? { ...given, isNoLocal: true } : given;
   turn.put(id, {
     due: now,
     isBrief: true,

@@ -23,8 +23,10 @@ import { type ConnectWish, NOBODY, type OpenedSession, type SessionWay, type Tak
 const PATIENCE_MS = 20_000;
 /** How long another node may take to end a connection and to write down where it stood. */
 export const RELEASE_MS = 2000;
-/** How long a clean session with a will waits for the owner of its client id. */
+/** How long a clean session waits for the owner of its client id, and so for the will of its previous connection. */
 const CONFIRM_MS = 3000;
+/** A will that is not on its way after this is dropped: it might be stored behind the client's next message. */
+const WILL_DUE_MS = 2000;
 
 export interface GatewayOptions {
   readonly storage: StorageAdapter;
@@ -104,9 +106,10 @@ export class Gateway {
         if (isStorageError(err, 'FENCED')) takenOver(false);
         else this.#options.logger.debug({ err }, 'the owner of a client id does not know of it');
       });
+      const confirmed = inTime(this.#options.clock, CONFIRM_MS, settled);
       // its previous connection will have had a will too, which another node may be publishing
-      if (wish.will !== undefined) await inTime(this.#options.clock, CONFIRM_MS, settled);
-      return { isStored: false, found: undefined, way };
+      if (wish.will !== undefined) await confirmed;
+      return { isStored: false, found: undefined, way, confirmed };
     }
     if (await inTime(this.#options.clock, PATIENCE_MS, opening)) return { ...(await opening), way };
     way.isOver = true;
@@ -129,16 +132,18 @@ export class Gateway {
   }
 
   async #open(way: Here, wish: ConnectWish, isIn: boolean): Promise<ConnectAnswer> {
+    const { clock } = this.#options;
+    const waitsUntil = clock.wall() + WILL_DUE_MS;
     const ask = (isForced: boolean): Promise<ConnectAnswer> =>
       new Promise((answered, failed) => {
         const to = { answered, failed };
-        way.run({ ...wish, type: 'connect', connection: way.connection, isForced, isIn, to });
+        way.run({ ...wish, type: 'connect', connection: way.connection, isForced, isIn, waitsUntil, to });
       });
     try {
       let answer = await ask(false);
       // a newer connection is not to go for one that has ended meanwhile
       if (answer.heldBy !== undefined && !way.isOver) {
-        await this.#release({ connection: answer.heldBy, hasWill: !isIn });
+        await this.#release({ connection: answer.heldBy, hasWill: !isIn || clock.wall() < waitsUntil });
         answer = await ask(true);
       }
       return answer;

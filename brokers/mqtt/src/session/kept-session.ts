@@ -111,8 +111,17 @@ export function sentOf(inFlight: Iterable<InFlight>): Standing['sent'] {
 
 /** What a client left, with the shards as they are now. */
 export function foundSession(left: LeftSession, storage: StorageAdapter): FoundSession {
-  const flightOf = (packetId: number, qos: 1 | 2, { place, retained }: StoredSource): Omit<InFlight, 'counts'> => ({
-    ...{ packetId, qos, state: 'sent' as const, group: undefined, retained },
+  const flightOf = (
+    packetId: number,
+    qos: 1 | 2,
+    { place, retained, copy }: StoredSource,
+  ): Omit<InFlight, 'counts'> => ({
+    packetId,
+    qos,
+    state: 'sent',
+    group: undefined,
+    retained,
+    copy,
     shard: place && shardAt(storage, place),
     offset: place?.[2] ?? -1,
   });
@@ -148,9 +157,9 @@ export function storedFilter(
   };
 }
 
-function sourceOf({ shard, offset, retained }: InFlight): StoredSource {
+function sourceOf({ shard, offset, retained, copy }: InFlight): StoredSource {
   if (shard !== undefined) return { place: placeOf(shard, offset) };
-  return retained === undefined ? {} : { retained };
+  return retained === undefined ? {} : { retained, ...(copy && { copy }) };
 }
 
 function placeOf({ topic, index }: Shard, offset: number): StoredPlace {

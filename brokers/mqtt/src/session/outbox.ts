@@ -1,4 +1,4 @@
-import type { Delivery, GroupSeat, Message, Place } from '@robustmq/broker-common';
+import type { Delivery, GroupSeat, Message, Place, RetainedMessage } from '@robustmq/broker-common';
 import type { Shard } from '@robustmq/core';
 
 /** A message for the client: of the feed, or from elsewhere (retained, `$SYS`), and then without a place in a shard. */
@@ -9,6 +9,7 @@ export interface Outbound extends Pick<Delivery, 'message' | 'qos' | 'retain' | 
   readonly group?: GroupSeat;
   /** Called when it leaves the queue. From then on it is in flight, or done. */
   readonly onSent?: () => void;
+  readonly copy?: RetainedMessage['copy'];
 }
 
 /** What was sent with QoS 1 or 2 and is not done. */
@@ -26,6 +27,8 @@ export interface InFlight {
   readonly group: GroupSeat | undefined;
   /** Of a retained message: its name. */
   readonly retained: string | undefined;
+  /** And where it is stored, since another message may take that name. */
+  readonly copy?: RetainedMessage['copy'];
 }
 
 export interface OutboxLimits {
@@ -211,6 +214,7 @@ export class Outbox {
       offset,
       group,
       retained: tail === undefined && outbound.retain ? outbound.message.topic : undefined,
+      copy: outbound.copy,
     };
     this.#inFlight.set(packetId, flight);
     this.#unanswered++;

@@ -8,7 +8,7 @@
  *     u client, packet id   a message that is being sent to it with QoS 2
  *     d client              how far it has been sent messages of QoS 2
  */
-import type { StateRecord } from '@robustmq/broker-common';
+import type { RetainedMessage, StateRecord } from '@robustmq/broker-common';
 import { type Principal, type RowCodec, rowCodec, StorageError } from '@robustmq/core';
 
 const SEPARATOR = '\u0000';
@@ -29,6 +29,8 @@ export interface StoredWill {
   readonly properties: Readonly<Record<string, unknown>>;
   /** Whose rights it is published with. Earlier releases stored none: their wills are published unchecked. */
   readonly author?: Principal;
+  /** Set once it is due, if its session has a subscription with No Local: its record must say whose it is. */
+  readonly isNoLocal?: true;
 }
 
 /** As the client wrote it, `$share/name/` included. */
@@ -48,6 +50,8 @@ export interface StoredFilter {
 export interface StoredSource {
   readonly place?: StoredPlace;
   readonly retained?: string;
+  /** Which message of that name it was. Earlier releases stored only the name. */
+  readonly copy?: RetainedMessage['copy'];
 }
 
 /** Where a client stands in the log. */

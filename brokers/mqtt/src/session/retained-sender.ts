@@ -1,4 +1,4 @@
-import { type Filterable, Match, type Message, type Subscription, wants } from '@robustmq/broker-common';
+import { type Filterable, Match, type RetainedMessage, type Subscription, wants } from '@robustmq/broker-common';
 import { Pace } from '@robustmq/core';
 import type { MqttServices } from '../services.ts';
 import type { Outbound } from './outbox.ts';
@@ -132,8 +132,8 @@ export class RetainedSender {
     return !this.#session.closed;
   }
 
-  #queue(job: Job, message: Message): void {
-    const outbound = { message, ...Match.alone(job.subscription, message), retain: true };
+  #queue(job: Job, message: RetainedMessage): void {
+    const outbound = { message, ...Match.alone(job.subscription, message), retain: true, copy: message.copy };
     if (job.sent === undefined) {
       this.#sink.take(outbound);
       return;

@@ -41,13 +41,17 @@ export async function resend(
 }
 
 async function read(
-  { shard, offset, retained: name, qos }: InFlight,
+  { shard, offset, retained: name, copy, qos }: InFlight,
   inbox: Inbox,
   retained: MqttServices['retained'],
 ): Promise<Outbound | undefined> {
   if (shard !== undefined) {
     const found = await inbox.again(shard, offset);
     return found && { ...found, qos, tail: { shard }, offset };
+  }
+  if (copy !== undefined) {
+    const message = await retained.at(copy);
+    return message && { message, qos, retain: true, identifiers: inbox.matching(message).identifiers, copy };
   }
   if (name === undefined) return undefined;
   for await (const [message] of retained.find(name))

@@ -23,6 +23,7 @@ import {
   type StorageAdapter,
   type Timer,
 } from '@robustmq/core';
+import type { Sender } from '../publishing.ts';
 import { Cleanups } from './cleanups.ts';
 import type { ConnectAnswer, DueWill, EndedSession, LivingCommand, SessionCommand } from './commands.ts';
 import { Gateway } from './gateway.ts';
@@ -53,7 +54,7 @@ export interface SessionHostOptions {
   readonly wills: {
     mayPublish(author: Principal, name: string): boolean;
     /** `undefined`: there is nothing to store. @throws why it is refused */
-    prepare(will: Message, author: Principal | undefined): Promise<Publish | undefined>;
+    prepare(will: Message, sender: Sender): Promise<Publish | undefined>;
   };
   /** Resolves when the group no longer waits for the client. Never rejects. */
   forgetMember(group: string, filter: string, client: string): Promise<void> | void;
@@ -275,7 +276,8 @@ export class SessionHost {
       return undefined;
     }
     try {
-      return await wills.prepare(willMessage(willOf(will), clock), will.author);
+      const note = will.isNoLocal && client;
+      return await wills.prepare(willMessage(willOf(will), clock), { principal: will.author, note });
     } catch (err) {
       if (this.#isClosed) throw err;
       logger.warn({ client, err }, 'a will was refused');

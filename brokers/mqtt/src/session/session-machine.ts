@@ -158,12 +158,14 @@ function connect(
   around: SessionSurroundings,
 ): void {
   const isCluster = around.restored !== undefined;
-  const { client, connection, expiry, will, to, isForced = false, isIn = false } = command;
+  const { client, connection, expiry, will, to, isForced = false, waitsUntil = 0 } = command;
+  const isIn = command.isIn === true && now >= waitsUntil;
   const known = sessions.get(client);
   const { user = known?.user } = command;
-  const cleanStart = command.cleanStart || (known?.user !== undefined && known.user !== user);
   // its answer was lost on the way
   const isRepeated = known?.by === connection;
+  const isOtherUser = known?.user !== undefined && known.user !== user;
+  const cleanStart = command.cleanStart || isOtherUser || (!isRepeated && hasExpired(known, now));
   const heldBy = isCluster && !isForced && !isRepeated ? sessions.connections.get(client) : undefined;
   if (heldBy !== undefined) {
     sessions.newest.set(client, connection);
@@ -202,6 +204,11 @@ function connect(
     });
   } else sessions.connections.delete(client); // what an earlier connection still sends would be stored for no session
   turn.answer(to, { isStored, found: left && leftSession(sessions, client, left) });
+}
+
+/** A tick removes such a session, but its client may be back before that, or take it over [MQTT-3.1.2-23]. */
+function hasExpired(session: StoredSession | undefined, now: number): boolean {
+  return session !== undefined && (session.away ?? now) + session.expiry * 1000 <= now;
 }
 
 function leaveDead(sessions: Sessions, { gateways, silent }: LivingCommand, now: number): void {

@@ -16,6 +16,8 @@ export type ConnectWish = Pick<ConnectCommand, 'client' | 'cleanStart' | 'expiry
 
 export interface OpenedSession extends ConnectAnswer {
   readonly way: SessionWay;
+  /** The CONNECT can be answered now, but the packets behind it wait for this. Never rejects. */
+  readonly confirmed?: Promise<unknown>;
 }
 
 /** For those who do not want to hear what became of it. */

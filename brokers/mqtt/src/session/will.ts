@@ -19,7 +19,7 @@ export function storedWill({ message, delay }: DelayedWill, principal: Principal
   };
 }
 
-export function willOf({ payload, delay, properties, author: _, ...message }: StoredWill): DelayedWill {
+export function willOf({ payload, delay, properties, author: _, isNoLocal: __, ...message }: StoredWill): DelayedWill {
   const { correlationData, ...rest } = properties;
   return {
     delay,
