@@ -135,6 +135,8 @@ class Player {
       this.#group.published(will, `back${step}`);
       await send(linkOf(client), publishPacket(broker.prefix, will, `back${step}`, client.nextId()));
     }
+    // we answer this once a resumed session gets QoS 0 again, and so markers
+    if (isPresent) await linkOf(client).request({ cmd: 'pingreq' }, 'pingresp');
     await earlier?.closed();
     if (isWillDue) await this.#awaitWill(will, will.isDelayed);
     this.#wills.delete(client);
