@@ -3,6 +3,7 @@ import { filterCovers, type MappingRule, rulesOf } from '@robustmq/broker-common
 import { type Config, type ConfigIssue, describeIssue, dotted, type Path, unusable } from '@robustmq/core/config';
 import { ruleProblem } from '../access/rule-problem.ts';
 import { ruleUserWarning } from '../access/rule-user.ts';
+import { createsBridge, isAmqp } from './broker-order.ts';
 
 export function configIssues(config: Config): ConfigIssue[] {
   const issues = unusable(config);
@@ -53,12 +54,10 @@ function mappingIssues(config: Config): ConfigIssue[] {
 
 /** MQTT messages wait for the AMQP broker to join the bridge, so a node with such an issue does not start. */
 export function bridgeIssues(config: Config): ConfigIssue[] {
-  return config.brokers.flatMap(({ name, definition, config: settings }, index) => {
-    if (definition.name !== 'mqtt' || settings.amqpVirtualHost === undefined) return [];
-    const next = config.brokers.slice(index + 1).find((other) => other.definition.name === 'amqp');
-    if (next !== undefined) return [];
-    const hint = `Add brokers.amqp after brokers.${name}, or remove this setting`;
-    return [issueAt(config, ['brokers', name, 'amqpVirtualHost'], 'needs the AMQP broker', hint)];
+  if (config.brokers.some(isAmqp)) return [];
+  return config.brokers.filter(createsBridge).map(({ name }) => {
+    const hint = 'Add brokers.amqp, or remove this setting';
+    return issueAt(config, ['brokers', name, 'amqpVirtualHost'], 'needs the AMQP broker', hint);
   });
 }
 

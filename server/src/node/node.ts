@@ -48,6 +48,7 @@ import { PrometheusMetrics } from '../metrics/prometheus.ts';
 import { NodeSnapshots } from '../snapshot/node-snapshots.ts';
 import { VERSION } from '../version.ts';
 import { brokerMeta } from './broker-meta.ts';
+import { inOpeningOrder } from './broker-order.ts';
 import { clusterIdOf, clusterSecretOf } from './cluster-id.ts';
 import { bridgeIssues } from './config-issues.ts';
 import { type DataDirectory, openDataDirectory, refuseOtherCluster } from './data-directory.ts';
@@ -343,7 +344,7 @@ export async function startNode(
     shutdown.addStorageClient('delayed messages', () => delayed.close());
 
     const ofPlugIns = new Map<string, readonly Listener[]>();
-    for (const broker of config.brokers) {
+    for (const broker of inOpeningOrder(config.brokers)) {
       const ctx = {
         ...common,
         meta: brokerMeta(meta, broker.name),

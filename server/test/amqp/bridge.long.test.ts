@@ -64,6 +64,20 @@ test('nothing crosses by default, and the setting needs the AMQP broker', async 
   expect(checked.error + checked.out).toContain('amqpFilters[0]');
 });
 
+test('messages cross when the configuration lists AMQP before MQTT', () => {
+  const change = (config) => ({
+    ...config,
+    brokers: config.brokers.toSorted((one, other) => one.name.localeCompare(other.name)),
+  });
+  return withNode({ sets: ['brokers.amqp.port=0', BRIDGE], change }, async (node) => {
+    const [channel, peer] = [await channelOn(node), await mqttOn(node, 's', { filter: 'down/+' })];
+    await bound(channel, 'q', 'up.*');
+    await send(channel, 'amq.topic', 'down.a', 'amqp');
+    await publish(await mqttOn(node, 'p'), 'up/a', 'mqtt');
+    expect([await peer.take(1), await texts(channel, 'q')]).toEqual([['amqp'], ['mqtt']]);
+  });
+});
+
 test('messages cross once and in order in both directions, and only where a binding matches', () =>
   withBridge(async (node, channel) => {
     await bound(channel, 'q', 'a.*');
