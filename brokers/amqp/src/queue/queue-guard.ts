@@ -57,7 +57,7 @@ export class QueueGuard implements AppendGuard {
     if (!refusesWhenFull(this.#spec.rules) || (await this.#fits(shard, needed))) return;
     if (await isStored(shard, batches)) return;
     const { name } = this.#spec.identity;
-    throw new StorageError('QUEUE_FULL', `the AMQP queue '${name}' has no room for ${needed.records} more messages`, {
+    throw new StorageError('QUEUE_FULL', `the AMQP queue '${name}' has no room for a batch of ${needed.records}`, {
       hint: 'Send again when the queue has been consumed, in batches that fit its limit',
     });
   }

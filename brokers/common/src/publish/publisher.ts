@@ -35,7 +35,7 @@ export class Publisher {
     const labels = { protocol: options.protocol };
     this.#dropped = options.metrics.counter(
       'robust_publish_dropped_total',
-      'QoS 0 messages dropped on arrival because memory or storage was full, or they were too large for their topic',
+      'QoS 0 messages dropped on arrival because memory, storage or a queue was full, or they were too large for their topic',
       labels,
     );
     options.metrics.gauge(

@@ -43,7 +43,7 @@ export function onStored(session: Session, token: number, reason: number): void 
   if (!session.connected) return;
   const isFive = session.client.version === 5;
   if (reason >= FAILURE && reason !== REASON.notAuthorized && !isFive) {
-    session.end('a message could not be stored, and MQTT 3 has no word for that');
+    session.end('a message could not be stored, and MQTT 3 has no reason codes');
     return;
   }
   session.acks.settle(token, isFive ? reason : REASON.success, ({ packetId, qos }, why) => {

@@ -91,7 +91,7 @@ describe('PUBLISH from the client', () => {
     const four = connected(4).publishes('a', 1, 1);
     four.story();
     onStored(four.session, 1, 0x97);
-    expect(four.story()).toEqual(['= close: a message could not be stored, and MQTT 3 has no word for that']);
+    expect(four.story()).toEqual(['= close: a message could not be stored, and MQTT 3 has no reason codes']);
   });
 
   test('of QoS 2 that was refused is not completed for a client that releases it all the same', () => {

@@ -19,7 +19,7 @@ const queueLs: Verb = {
     return answer(call, queues, () =>
       rows.length > 0
         ? table(['QUEUE', 'MEMBERS'], rows)
-        : 'No queues yet. They come when consumers use them, or by: robust-server queue set NAME\n',
+        : 'No queues yet (AMQP queues are in topic ls). Create one with a consumer, or: robust-server queue set NAME\n',
     );
   },
 };
