@@ -25,6 +25,16 @@ export const RULES: readonly Row[] = [
     await channel.close();
     await a.ch.assertQueue(a.q);
   }, 'ok'],
+  ['an auto-delete queue sends no dead letters for what its last consumer gives back', async (a) => {
+    await a.ch.assertQueue(a.q2);
+    await a.ch.assertQueue(a.q, { autoDelete: true, maxLength: 1, deadLetterExchange: '', deadLetterRoutingKey: a.q2 });
+    const channel = await a.channel();
+    const next = await a.consume(a.q, {}, channel);
+    for (const body of 'ab') await a.send('', a.q, body);
+    await next(2);
+    await channel.close();
+    return a.drain(a.q2);
+  }, []],
   ['errata 5: a get does not end an auto-delete queue', async (a) => {
     await a.ch.assertQueue(a.q, { autoDelete: true });
     const channel = await a.channel();

@@ -54,16 +54,24 @@ export class Flow {
 
   settle(client: number, deliveries: readonly Delivery[], outcome: Outcome, action: string): void {
     const channel = this.state.channels[client];
+    const wasFull = this.#isChannelFull(client);
     channel.held = channel.held.filter((each) => !deliveries.includes(each));
     const queues = new Set(deliveries.map(({ queue }) => queue).filter((queue) => this.#exists(queue)));
     for (const { queue, message } of deliveries.filter(({ queue }) => queues.has(queue)))
       if (outcome === 'reject') this.#die(queue, message, 'rejected', [action]);
       else if (outcome === 'requeue') queue.ready.push({ ...message, isRedelivered: true });
+    for (const queue of action === 'close' ? [] : queues) {
+      // RabbitMQ settles the deliveries of each consumer, and of each get, separately and in any order
+      const parts = new Set(deliveries.filter((each) => each.queue === queue).map((each) => each.consumer ?? each));
+      const hasLetters = queue.deadLetterExchange !== undefined && (outcome === 'reject' || overflows(queue));
+      need(parts.size === 1 || (!hasLetters && queue.consumers.length <= (outcome === 'requeue' ? 0 : 1)));
+    }
     // RabbitMQ drops the head before it offers requeued messages to consumers
     for (const queue of queues) need(!(overflows(queue) && this.#nextConsumer(queue)));
     if (channel.sharedPrefetch)
       for (const queue of queuesOf(this.state, client)) {
-        // RabbitMQ hears of the channel's new credit and of the requeued message separately
+        // RabbitMQ hears of the channel's new credit and of a requeued or dead-lettered message separately
+        need(!(outcome === 'reject' && wasFull && isLimited(queue) && queue.ready.length > 0));
         need(!(outcome === 'requeue' && queues.has(queue) && queue.consumers.length > 1));
         queues.add(queue);
       }
@@ -179,6 +187,10 @@ function exceeds({ maxLength = Infinity, maxBytes = Infinity }: Queue, messages:
 
 /** The message has died in that queue, and has not been rejected since. */
 function isCycle({ deaths }: Message, { name }: Queue): boolean {
+  const entries = new Set(deaths.map(({ queue, reason }) => `${queue} ${reason}`));
+  const isRejected = deaths.map(({ reason }) => reason === 'rejected');
+  // RabbitMQ 3.10 reorders the older entries, so it may overlook a rejection or a cycle
+  need(entries.size <= 2 || isRejected[0] || !isRejected.includes(true) || deaths.every(({ queue }) => queue !== name));
   const last = deaths.find(({ queue, reason }) => reason === 'rejected' || queue === name);
   return last !== undefined && last.reason !== 'rejected';
 }

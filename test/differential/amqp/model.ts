@@ -119,6 +119,8 @@ function consume(flow: Flow, queue: Queue, step: StepOf<'consume'>): string[] {
   const { client, noAck = false, exclusive = false } = step;
   const prefetch = flow.state.channels[client].sharedPrefetch ? 0 : (step.prefetch ?? 0);
   const tag = `c${flow.step}`;
+  // RabbitMQ may hold back a no-ack consumer together with the other consumers of its channel
+  need(!(noAck && flow.state.channels[client].sharedPrefetch));
   const isShared = queue.consumers.length > 0 || queue.singleActiveConsumer;
   if ((exclusive && isShared) || queue.consumers[0]?.exclusive) refuse(flow, step);
   else {

@@ -10,7 +10,7 @@ import { CLIENTS, type Step } from './steps.ts';
 
 /** Marks a redelivered flag that only a fault can explain. */
 export const AFTER_FAULT = ' (possibly redelivered)';
-const TIMEOUT_MS = 60_000;
+const TIMEOUT_MS = 30_000;
 
 export async function play(steps: readonly (Step | Interrupt)[], broker: Broker): Promise<Transcript> {
   const player = new Player(broker);
@@ -134,11 +134,11 @@ async function wait<T>(what: string, ask: () => T | Promise<T>, expected: T): Pr
 }
 
 function describe({ content, fields, properties: { priority, expiration, headers = {} } }: Message): string {
-  const deaths = (headers['x-death'] ?? []).map((death) => {
+  const [newest, ...older] = (headers['x-death'] ?? []).map((death) => {
     const route = `${death.exchange}/${death['routing-keys']}`;
     return `${death.reason} ${death.count}x in ${death.queue} from ${route} ${death['original-expiration'] ?? ''}`;
   });
   const first = ['reason', 'queue', 'exchange'].map((part) => headers[`x-first-death-${part}`]);
-  const history = deaths.length === 0 ? '' : `, ${deaths.join('; ')}, first ${first}`;
+  const history = newest === undefined ? '' : `, ${[newest, ...older.sort()].join('; ')}, first ${first}`;
   return `${content} from ${fields.exchange}/${fields.routingKey}, ${[priority, expiration]}${history}`;
 }

@@ -46,6 +46,8 @@ export class Dispatcher {
   #paused: Promise<void> | undefined;
   #isScheduled = false;
   #isWorking = false;
+  /** What its last consumer gives back ends with the queue, and pushes out no dead letters. */
+  #isBeingDeleted = false;
   #isStopped = false;
 
   constructor(shared: Shared, spec: QueueSpec, backing: Backing) {
@@ -142,7 +144,11 @@ export class Dispatcher {
         if (!this.#consumers.delete(seat) || this.#isStopped) return;
         this.renew();
         this.#schedule();
-        if (this.#consumers.size === 0 && this.#spec.identity.autoDelete && isReplaced !== true) await this.#unused();
+        if (this.#consumers.size > 0 || !this.#spec.identity.autoDelete || isReplaced === true) return;
+        this.#isBeingDeleted = true;
+        await this.#unused();
+        this.#isBeingDeleted = false;
+        this.#schedule();
       },
     };
   }
@@ -211,7 +217,7 @@ export class Dispatcher {
     if (backing.isBurying) return false;
     for (const each of backing.lines) if ((each.first?.expiresAt ?? NEVER) <= now) return this.#drop(each, 'expired');
     const { overflow, maxLength, maxBytes } = this.#spec.rules;
-    if (line === undefined || overflow !== 'drop-head') return false;
+    if (line === undefined || overflow !== 'drop-head' || this.#isBeingDeleted) return false;
     const { count, bytes } = this.ready;
     return (count > maxLength || bytes > maxBytes) && this.#drop(line, 'maxlen');
   }
