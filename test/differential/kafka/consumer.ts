@@ -5,7 +5,7 @@ import { eventually } from '../../support/wait.ts';
 import { Fetch, Metadata, OffsetForLeaderEpoch } from './apis.ts';
 import { Client, errorIn, metadataOf, NO_ID, TIMEOUT_MS } from './client.ts';
 import type { Partition, StepOf } from './generator.ts';
-import { findOffset, timeOf } from './logs.ts';
+import { findOffset, TIME, timeOf } from './logs.ts';
 
 /** Longer than a scenario may take, so a fetch that is not woken fails it. */
 const POLL_MS = 300_000;
@@ -58,7 +58,7 @@ export class Consumer {
   /** Leaves a fetch waiting at the end of a partition. */
   async poll(step: StepOf<'poll'>): Promise<string> {
     this.stopPolling();
-    const { error, offset } = await findOffset(this.#client, step, -1, step.isolation);
+    const { error, offset } = await findOffset(this.#client, step, TIME.latest, step.isolation);
     if (error !== 'NONE') return error;
     const client = new Client(this.#client.broker);
     const outcome = pollUntilNews(client, { ...step, offset, maxBytes: 1 }).catch(String);
@@ -70,7 +70,7 @@ export class Consumer {
   async awaitPoll(): Promise<string[]> {
     if (this.#poll === undefined) return [];
     const { step, offset, outcome } = this.#poll;
-    if ((await findOffset(this.#client, step, -1, step.isolation)).offset === offset) return [];
+    if ((await findOffset(this.#client, step, TIME.latest, step.isolation)).offset === offset) return [];
     return [`the waiting fetch returns ${await outcome.finally(() => this.stopPolling())}`];
   }
 

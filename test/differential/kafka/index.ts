@@ -6,7 +6,8 @@ import { play } from './player.ts';
 
 /** Thousands of short-lived partitions must be cheap, and no background task may change a log. */
 const settings = {
-  'log.index.size.max.bytes': 4096,
+  'controller.quorum.append.linger.ms': 1,
+'log.index.size.max.bytes': 4096,
   'log.segment.delete.delay.ms': 1000,
   'log.cleaner.enable': false,
   'offsets.retention.check.interval.ms': 86_400_000,
@@ -17,7 +18,7 @@ const settings = {
 export const protocol: Protocol<Step> = {
   name: 'kafka',
   sets: ['brokers.kafka.groupInitialRebalanceDelayMs=0'],
-  batchSize: 50,
+  batchSize: 100,
   startOriginal: () => startApacheKafka({ settings }),
   generate,
   play,

@@ -6,7 +6,43 @@ import type { Partition, StepOf } from './generator.ts';
 /** Records are stamped an hour ago plus their step's `times`, so they sort before any time of an append. */
 export const BASE_TIME = Date.now() - 3_600_000;
 
-export async function findOffset(
+export const TIME = { latest: -1, earliest: -2, max: -3 };
+
+export async function findOffset(client: Client, partition: Partition, time: number, isolation: number) {
+const found = await ask(client, partition, time, isolation);
+if (time !== TIME.latest || isolation === 0) return found;
+// after DeleteRecords, Kafka's last stable offset can lag behind the start of the log
+return { ...found, offset: Math.max(found.offset, (await ask(client, partition, TIME.earliest, 0)).offset) };
+}
+
+export async function listOffsets(client: Client, step: Omit<StepOf<'listOffsets'>, 'do'>): Promise<string> {
+  const { error, offset, timestamp } = await findOffset(client, step, step.time, step.isolation);
+  // which of two appends has the later time, or whether they have the same, is up to the clock
+  if (step.time === TIME.max && timeOf(timestamp) === 'append') return `${error} @append`;
+  return `${error} ${offset}@${timeOf(timestamp)}`;
+}
+
+/** Whether DeleteRecords or an open transaction hides a part of the log. */
+export async function isPartlyHidden(client: Client, step: StepOf<'listOffsets'>): Promise<boolean> {
+const offsetAt = async (time: number, isolation: number) => (await ask(client, step, time, isolation)).offset;
+return (await offsetAt(TIME.earliest, 0)) > 0 || (await offsetAt(TIME.latest, step.isolation)) < (await offsetAt(TIME.latest, 0));
+}
+
+export async function deleteRecords(
+  client: Client,
+  { topic, partition, offset }: StepOf<'deleteRecords'>,
+): Promise<string> {
+  const topics = [{ name: client.full(topic), partitions: [{ partitionIndex: partition, offset }] }];
+  const response = await client.call({ topic, partition }, DeleteRecords, { topics, timeoutMs: TIMEOUT_MS });
+  return `${errorIn(response)} ${response.topics[0].partitions[0].lowWatermark}`;
+}
+
+export function timeOf(timestamp: number): string {
+  if (timestamp < 0) return 'none';
+  return timestamp - BASE_TIME < 1000 ? String(timestamp - BASE_TIME) : 'append';
+}
+
+async function ask(
   client: Client,
   { topic, partition }: Partition,
   time: number,
@@ -23,23 +59,3 @@ export async function findOffset(
   return { error: errorIn(response), ...response.topics[0].partitions[0] };
 }
 
-export async function listOffsets(client: Client, step: Omit<StepOf<'listOffsets'>, 'do'>): Promise<string> {
-  const { error, offset, timestamp } = await findOffset(client, step, step.time, step.isolation);
-  // which of two appends has the later time, or whether they have the same, is up to the clock
-  if (step.time === -3 && timeOf(timestamp) === 'append') return `${error} @append`;
-  return `${error} ${offset}@${timeOf(timestamp)}`;
-}
-
-export async function deleteRecords(
-  client: Client,
-  { topic, partition, offset }: StepOf<'deleteRecords'>,
-): Promise<string> {
-  const topics = [{ name: client.full(topic), partitions: [{ partitionIndex: partition, offset }] }];
-  const response = await client.call({ topic, partition }, DeleteRecords, { topics, timeoutMs: TIMEOUT_MS });
-  return `${errorIn(response)} ${response.topics[0].partitions[0].lowWatermark}`;
-}
-
-export function timeOf(timestamp: number): string {
-  if (timestamp < 0) return 'none';
-  return timestamp - BASE_TIME < 1000 ? String(timestamp - BASE_TIME) : 'append';
-}

@@ -5,7 +5,7 @@ import { Client } from './client.ts';
 import { Consumer } from './consumer.ts';
 import { GROUPS, type Step, TOPICS, TRANSACTIONAL_IDS } from './generator.ts';
 import { deleteGroup, listGroups } from './groups.ts';
-import { deleteRecords, findOffset, listOffsets } from './logs.ts';
+import { deleteRecords, findOffset, isPartlyHidden, listOffsets, TIME } from './logs.ts';
 import { Members } from './members.ts';
 import { Offsets } from './offsets.ts';
 import { Producers } from './producers.ts';
@@ -63,7 +63,8 @@ class Player {
   }
 
   async #take(step: Step | Interrupt): Promise<string> {
-    const [client, topics, producers, groups] = [this.#client, this.#topics, this.#producers, this.#groups];
+    if ('group' in step) return this.#takeInGroup(step, this.#groups[step.group]);
+const [client, topics, producers] = [this.#client, this.#topics, this.#producers];
     switch (step.do) {
       case 'createTopic':
         // an intended difference: Kafka lets a transaction continue in a new topic of the same name
@@ -85,9 +86,6 @@ class Player {
         return producers.resend(step);
       case 'initProducer':
         return producers.init(step.producer, step.keepsId);
-      case 'commitInTransaction':
-        this.#offsets.noteWriter(step, step.producer[0]);
-        return producers.commitOffset(step, groups[step.group].identity(step.member, step.isStale));
       case 'endTransaction':
         return producers.end(step);
       case 'expireTransaction':
@@ -101,30 +99,13 @@ class Player {
       case 'fetch':
         return this.#consumer.fetch(step);
       case 'listOffsets':
-        return listOffsets(client, step);
+        // an intended difference: Kafka's search for the largest timestamp includes hidden records
+if (this.#isComparedWithKafka && step.time === TIME.max && (await isPartlyHidden(client, step))) return 'skipped';
+return listOffsets(client, step);
       case 'deleteRecords':
         this.#consumer.stopPolling();
         return deleteRecords(client, step);
-      case 'join':
-        return groups[step.group].join(step);
-      case 'heartbeat':
-        return groups[step.group].heartbeat(step);
-      case 'leave':
-        return groups[step.group].leave(step.member, step.isByAdmin);
-      case 'commit':
-        return this.#offsets.commit(step, groups[step.group].identity(step.member, step.isStale));
-      case 'fetchOffsets':
-        return this.#offsets.fetch(step);
-      case 'deleteOffset':
-        // an intended difference: until the rebalance ends, Kafka counts the subscription of a member that has left
-        await groups[step.group].settle();
-        return this.#offsets.delete(step);
-      case 'describeGroup':
-        return groups[step.group].describe();
-      case 'listGroups':
-        return listGroups(client);
-      case 'deleteGroup':
-        return deleteGroup(client, step.group);
+case 'listGroups': return listGroups(client);
       case 'reconnect':
         client.disconnect();
         return '';
@@ -159,10 +140,36 @@ class Player {
     await this.#topics.discard(TOPICS);
   }
 
+async #takeInGroup(step: Extract<Step, { group: string }>, members: Members): Promise<string> {
+switch (step.do) {
+      case 'join':
+        return members.join(step);
+      case 'heartbeat':
+        return members.heartbeat(step);
+      case 'leave':
+        return members.leave(step.member, step.isByAdmin);
+      case 'commit':
+        return this.#offsets.commit(step, members.identity(step.member, step.isStale));
+      case 'fetchOffsets':
+        return this.#offsets.fetch(step);
+      case 'deleteOffset':
+        // an intended difference: until the rebalance ends, Kafka counts the subscription of a member that has left
+        await members.settle();
+        return this.#offsets.delete(step);
+      case 'describeGroup':
+        return members.describe();
+      case 'deleteGroup':
+        return deleteGroup(this.#client, step.group);
+      case 'commitInTransaction':
+        this.#offsets.noteWriter(step, step.producer[0]);
+        return this.#producers.commitOffset(step, members.identity(step.member, step.isStale));
+}
+}
+
   async *#auditLogs(isolation: number): AsyncGenerator<Step> {
     for (const topic of TOPICS)
       for (let partition = (await this.#client.partitionCount(topic)) - 1; partition >= 0; partition--) {
-        const { offset } = await findOffset(this.#client, { topic, partition }, -2, isolation);
+        const { offset } = await findOffset(this.#client, { topic, partition }, TIME.earliest, isolation);
         yield { do: 'fetch', topic, partition, offset, isolation, maxBytes: 100_000 };
         if (isolation === 0) yield { do: 'describeProducers', topic, partition };
       }

@@ -196,7 +196,6 @@ export class Producers {
     return this.#label(producerId, producerEpoch);
   }
 
-  /** Keys are unique, so compaction has nothing to remove. */
   #batch(
     { times, shape, do: kind }: ProduceStep,
     producer?: { id: number; epoch: number; sequence: number },

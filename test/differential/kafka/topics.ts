@@ -14,6 +14,8 @@ import { CONFIGS, type StepOf } from './generator.ts';
 const RESOURCE = { topic: 2, group: 32 };
 const OPERATION = { set: 0, delete: 1 };
 const SET_ON_TOPIC = 1;
+/** Compaction removes aborted records at a time of its own choosing. */
+const NO_COMPACTION_YET = { name: 'min.compaction.lag.ms', value: '86400000' };
 
 export class Topics {
   readonly #client: Client;
@@ -25,7 +27,7 @@ export class Topics {
 
   async create({ topic, partitions, configs }: StepOf<'createTopic'>): Promise<string> {
     const name = this.#client.full(topic);
-    const topics = [{ name, numPartitions: partitions, replicationFactor: 1, assignments: [], configs }];
+    const topics = [{ name, numPartitions: partitions, replicationFactor: 1, assignments: [], configs: [...configs, NO_COMPACTION_YET] }];
     return await this.#settle(topic, await this.#client.call('any', CreateTopics, { topics }));
   }
 
