@@ -7,7 +7,7 @@ import { play } from './player.ts';
 /** Thousands of short-lived partitions must be cheap, and no background task may change a log. */
 const settings = {
   'controller.quorum.append.linger.ms': 1,
-'log.index.size.max.bytes': 4096,
+  'log.index.size.max.bytes': 4096,
   'log.segment.delete.delay.ms': 1000,
   'log.cleaner.enable': false,
   'offsets.retention.check.interval.ms': 86_400_000,

@@ -9,10 +9,10 @@ export const BASE_TIME = Date.now() - 3_600_000;
 export const TIME = { latest: -1, earliest: -2, max: -3 };
 
 export async function findOffset(client: Client, partition: Partition, time: number, isolation: number) {
-const found = await ask(client, partition, time, isolation);
-if (time !== TIME.latest || isolation === 0) return found;
-// after DeleteRecords, Kafka's last stable offset can lag behind the start of the log
-return { ...found, offset: Math.max(found.offset, (await ask(client, partition, TIME.earliest, 0)).offset) };
+  const found = await ask(client, partition, time, isolation);
+  if (time !== TIME.latest || isolation === 0) return found;
+  // after DeleteRecords, Kafka's last stable offset can lag behind the start of the log
+  return { ...found, offset: Math.max(found.offset, (await ask(client, partition, TIME.earliest, 0)).offset) };
 }
 
 export async function listOffsets(client: Client, step: Omit<StepOf<'listOffsets'>, 'do'>): Promise<string> {
@@ -24,8 +24,11 @@ export async function listOffsets(client: Client, step: Omit<StepOf<'listOffsets
 
 /** Whether DeleteRecords or an open transaction hides a part of the log. */
 export async function isPartlyHidden(client: Client, step: StepOf<'listOffsets'>): Promise<boolean> {
-const offsetAt = async (time: number, isolation: number) => (await ask(client, step, time, isolation)).offset;
-return (await offsetAt(TIME.earliest, 0)) > 0 || (await offsetAt(TIME.latest, step.isolation)) < (await offsetAt(TIME.latest, 0));
+  const offsetAt = async (time: number, isolation: number) => (await ask(client, step, time, isolation)).offset;
+  return (
+    (await offsetAt(TIME.earliest, 0)) > 0 ||
+    (await offsetAt(TIME.latest, step.isolation)) < (await offsetAt(TIME.latest, 0))
+  );
 }
 
 export async function deleteRecords(
@@ -42,12 +45,7 @@ export function timeOf(timestamp: number): string {
   return timestamp - BASE_TIME < 1000 ? String(timestamp - BASE_TIME) : 'append';
 }
 
-async function ask(
-  client: Client,
-  { topic, partition }: Partition,
-  time: number,
-  isolationLevel: number,
-) {
+async function ask(client: Client, { topic, partition }: Partition, time: number, isolationLevel: number) {
   const partitions = [{ partitionIndex: partition, timestamp: time < 0 ? time : BASE_TIME + time }];
   const request = {
     replicaId: -1,
@@ -58,4 +56,3 @@ async function ask(
   const response = await client.call({ topic, partition }, ListOffsets, request);
   return { error: errorIn(response), ...response.topics[0].partitions[0] };
 }
-

@@ -64,7 +64,7 @@ class Player {
 
   async #take(step: Step | Interrupt): Promise<string> {
     if ('group' in step) return this.#takeInGroup(step, this.#groups[step.group]);
-const [client, topics, producers] = [this.#client, this.#topics, this.#producers];
+    const [client, topics, producers] = [this.#client, this.#topics, this.#producers];
     switch (step.do) {
       case 'createTopic':
         // an intended difference: Kafka lets a transaction continue in a new topic of the same name
@@ -100,12 +100,14 @@ const [client, topics, producers] = [this.#client, this.#topics, this.#producers
         return this.#consumer.fetch(step);
       case 'listOffsets':
         // an intended difference: Kafka's search for the largest timestamp includes hidden records
-if (this.#isComparedWithKafka && step.time === TIME.max && (await isPartlyHidden(client, step))) return 'skipped';
-return listOffsets(client, step);
+        if (this.#isComparedWithKafka && step.time === TIME.max && (await isPartlyHidden(client, step)))
+          return 'skipped';
+        return listOffsets(client, step);
       case 'deleteRecords':
         this.#consumer.stopPolling();
         return deleteRecords(client, step);
-case 'listGroups': return listGroups(client);
+      case 'listGroups':
+        return listGroups(client);
       case 'reconnect':
         client.disconnect();
         return '';
@@ -140,8 +142,8 @@ case 'listGroups': return listGroups(client);
     await this.#topics.discard(TOPICS);
   }
 
-async #takeInGroup(step: Extract<Step, { group: string }>, members: Members): Promise<string> {
-switch (step.do) {
+  async #takeInGroup(step: Extract<Step, { group: string }>, members: Members): Promise<string> {
+    switch (step.do) {
       case 'join':
         return members.join(step);
       case 'heartbeat':
@@ -163,8 +165,8 @@ switch (step.do) {
       case 'commitInTransaction':
         this.#offsets.noteWriter(step, step.producer[0]);
         return this.#producers.commitOffset(step, members.identity(step.member, step.isStale));
-}
-}
+    }
+  }
 
   async *#auditLogs(isolation: number): AsyncGenerator<Step> {
     for (const topic of TOPICS)

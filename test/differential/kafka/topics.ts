@@ -27,7 +27,15 @@ export class Topics {
 
   async create({ topic, partitions, configs }: StepOf<'createTopic'>): Promise<string> {
     const name = this.#client.full(topic);
-    const topics = [{ name, numPartitions: partitions, replicationFactor: 1, assignments: [], configs: [...configs, NO_COMPACTION_YET] }];
+    const topics = [
+      {
+        name,
+        numPartitions: partitions,
+        replicationFactor: 1,
+        assignments: [],
+        configs: [...configs, NO_COMPACTION_YET],
+      },
+    ];
     return await this.#settle(topic, await this.#client.call('any', CreateTopics, { topics }));
   }
 
