@@ -151,6 +151,7 @@ export class QueueHandle implements StoredQueue {
 
   close(): void {
     const attached = [...this.#attached];
+    if (this.#server instanceof Relay) this.#server.isQueueDeleted = true;
     this.stop();
     this.#guard(undefined);
     for (const { consumer } of attached) consumer.cancelled();

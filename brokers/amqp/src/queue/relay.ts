@@ -34,6 +34,8 @@ interface Local {
 
 export class Relay implements Server {
   readonly node: number;
+  /** The session then ends with the queue. Ending it earlier would hand what it holds to other consumers. */
+  isQueueDeleted = false;
   readonly #shared: Shared;
   readonly #address: Pick<RelayRequest, 'queue' | 'session'>;
   readonly #lost: () => void;
@@ -113,7 +115,7 @@ export class Relay implements Server {
   async stop(): Promise<void> {
     this.#isStopping = true;
     this.#consumers.clear();
-    if (!this.#isFirst) this.#order({ type: 'end' });
+    if (!this.#isFirst && !this.isQueueDeleted) this.#order({ type: 'end' });
     await inTime(this.#shared.clock, STOP_PATIENCE_MS, Promise.resolve(this.#telling));
     this.#end();
   }

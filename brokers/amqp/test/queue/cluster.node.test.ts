@@ -81,6 +81,17 @@ test('a message that a relayed consumer requeues does not pass to a consumer of 
   expect([high.bodies(), low.bodies()]).toEqual([['1', '1'], []]);
 });
 
+test('a node that hears first that a queue is deleted does not requeue what it holds', async () => {
+  const { all, declare } = await start([1, 2]);
+  const [near, far] = await declare('q', {}, { node: 1 });
+  await far.put('1');
+  await far.get();
+  const other = await near.consume();
+  far.queue.close();
+  await all[1].store.close();
+  expect([await near.ready(), other.bodies()]).toEqual([0, []]);
+});
+
 test('when the serving node dies, consumers go on, and get at once what it held', async () => {
   const { all, declare, move } = await start([1, 2, 3]);
   const [first, , last] = await declare('q');
