@@ -65,6 +65,8 @@ export class Flow {
       const parts = new Set(deliveries.filter((each) => each.queue === queue).map((each) => each.consumer ?? each));
       const hasLetters = queue.deadLetterExchange !== undefined && (outcome === 'reject' || overflows(queue));
       need(parts.size === 1 || (!hasLetters && queue.consumers.length <= (outcome === 'requeue' ? 0 : 1)));
+      // it sorts the dead letters of one nack by priority
+      need(!(hasLetters && queue.maxPriority && outcome === 'reject' && deliveries.length > 1));
     }
     // RabbitMQ drops the head before it offers requeued messages to consumers
     for (const queue of queues) need(!(overflows(queue) && this.#nextConsumer(queue)));
