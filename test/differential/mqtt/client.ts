@@ -37,6 +37,8 @@ export class Client {
   /** Packet ids of QoS 2 that the broker has not released, and those of them with a PUBREC on this connection. */
   readonly #received = new Set<number>();
   readonly #awaitedReleases = new Set<number>();
+  /** Those of messages that are not recorded. Their PUBCOMP is never withheld. */
+  readonly #ignored = new Set<number>();
   readonly #aliases = new Map<number, string>();
   #lastMarker = 0;
   #lastId = 0;
@@ -127,6 +129,7 @@ export class Client {
     this.seen.add(payload);
     if (qos === 0) return;
     if (qos === 2) this.#received.add(messageId);
+    if (qos === 2 && isIgnored) this.#ignored.add(messageId);
     const answer = (): void => {
       if (delivery !== undefined && !(isKnownId && delivery.isAcknowledged)) this.accepted.push(payload);
       if (delivery !== undefined) delivery.isAcknowledged = true;
@@ -143,7 +146,7 @@ export class Client {
     if (!this.#awaitedReleases.delete(messageId)) this.observations.redelivered(this.#stage.step, 'PUBREL');
     this.#received.delete(messageId);
     const answer = (): void => this.#answer(link, { cmd: 'pubcomp', messageId });
-    if (this.holds === 'pubrel') this.withheld.push({ answer });
+    if (!this.#ignored.delete(messageId) && this.holds === 'pubrel') this.withheld.push({ answer });
     else answer();
   }
 

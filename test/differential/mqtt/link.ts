@@ -3,7 +3,7 @@ import { connect, type Socket } from 'node:net';
 import mqttPacket, { type Packet } from 'mqtt-packet';
 
 /** Only a failing scenario waits this long. */
-const TIMEOUT_MS = Number(process.env.ROBUST_STEP_TIMEOUT_MS ?? 45_000);
+const TIMEOUT_MS = 45_000;
 
 /** Wakes whoever waits for a condition, after each event on any link of a scenario. */
 export class Events {
