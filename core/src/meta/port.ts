@@ -1,6 +1,7 @@
 /**
- * The port to the Meta Service: cluster metadata, small and strongly consistent. Behind it is a database on `level` for a single node, or
- * an etcd, so: a call may take long, may fail with the outcome unknown, and nothing on the data path waits for one per record.
+ * The interface to Meta, the strongly consistent store of cluster metadata. It is implemented by `level` on a single
+ * node, and by Raft or etcd in a cluster. A call can be slow or fail with an unknown outcome, so the data path never
+ * makes one per record.
  */
 import { StorageError } from '../errors.ts';
 
