@@ -79,7 +79,7 @@ test('links between our own pages lead somewhere, down to the heading', () => {
       .filter(({ path }) => path.endsWith('.md'))
       .map(({ path, text }) => [path, text]),
   );
-  for (const path of ['README.md', 'CONTRIBUTING.md', 'CHANGELOG.md', 'test/README.md'])
+  for (const path of ['README.md', 'CONTRIBUTING.md', 'CHANGELOG.md', 'test/README.md', 'bench/README.md'])
     pages.set(path, readFileSync(join(ROOT, path), 'utf8'));
   const broken = [...pages].flatMap(([path, text]) =>
     [...text.matchAll(/\]\(([^)#\s]*)(?:#([^)\s]+))?\)/g)]
