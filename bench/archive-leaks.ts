@@ -18,7 +18,10 @@ interface Described {
   readonly shards: readonly { readonly segments: readonly { id: string; instance: string }[] }[];
 }
 
-/** Objects in the bucket that no segment of the topics lies in, besides the mark, manifests and probes. Asks the bucket alone. */
+/**
+ * Objects in the bucket that no segment of the topics lies in, besides the mark, manifests and probes. Asks the bucket
+ * alone.
+ */
 export async function strayObjects(server: S3Server, bucket: string, cwd: string, topics: string[]): Promise<string[]> {
   const named = new Set<string>();
   for (const topic of topics) {
@@ -48,8 +51,9 @@ export async function strayObjects(server: S3Server, bucket: string, cwd: string
 }
 
 /**
- * Uploads in parts that nobody has ended, and that hold one: what was begun and died before Meta knew of it holds none, and nothing is to be paid for it. MinIO lists the uploads
- * of a key only to who knows the key, so its disk is asked: `.minio.sys/multipart/<key's hash>/<upload>/.../part.1`.
+ * Uploads in parts that nobody has ended, and that hold one: what was begun and died before Meta knew of it holds none,
+ * and nothing is to be paid for it. MinIO lists the uploads of a key only to who knows the key, so its disk is asked:
+ * `.minio.sys/multipart/<key's hash>/<upload>/.../part.1`.
  * @throws when MinIO has no such directory: nothing was looked at
  */
 export async function strayUploads(directory: string): Promise<string[]> {

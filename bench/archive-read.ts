@@ -17,7 +17,9 @@ export interface Found {
   changed: number;
 }
 
-/** Reads all partitions over Kafka's protocol: the value at each offset must be the one that was sent as this number. */
+/**
+ * Reads all partitions over Kafka's protocol: the value at each offset must be the one that was sent as this number.
+ */
 export async function readBack(port: number, topic: string, acknowledged: readonly number[]): Promise<Found> {
   const found: Found = { lost: 0, repeated: 0, renumbered: 0, changed: 0 };
   const seen = acknowledged.map((values) => new Uint8Array(values));
@@ -126,7 +128,10 @@ export async function whileHot(port: number, run: () => Promise<number[]>): Prom
   return { times, hot, MBs: 0 };
 }
 
-/** The same while another process reads all partitions of another topic from their beginning, over and over, as fast as they come. */
+/**
+ * The same while another process reads all partitions of another topic from their beginning, over and over, as fast as
+ * they come.
+ */
 export async function whileReadCold(
   port: number,
   { topic, acknowledged }: { readonly topic: string; readonly acknowledged: readonly number[] },

@@ -27,7 +27,10 @@ const META = 'Meta: something is written';
 const GONE = 'disk: a local file is deleted';
 const MADE = 'disk: a local file is made';
 
-/** Kills a node at one step of a move at a time: at its requests to the store, which come by here, and at what it does on its disk. */
+/**
+ * Kills a node at one step of a move at a time: at its requests to the store, which come by here, and at what it does
+ * on its disk.
+ */
 export class StepKills {
   readonly hits: Map<string, number> = new Map([
     ...REQUESTS.flatMap((request) => MOMENTS.map((moment): [string, number] => [`${request}, ${moment}`, 0])),
@@ -68,7 +71,10 @@ export class StepKills {
     return this.#at(`${kind} ${where}, ${moment}`);
   }
 
-  /** Chooses one of the steps that were hit least, and kills when the node comes to it. @returns the step; undefined: it did not come to it */
+  /**
+   * Chooses one of the steps that were hit least, and kills when the node comes to it.
+   * @returns the step; undefined: it did not come to it
+   */
   async next(kill: () => Promise<void>): Promise<string | undefined> {
     const least = Math.min(...this.hits.values());
     const steps = [...this.hits].filter(([, hits]) => hits <= least + 1).map(([step]) => step);

@@ -2,9 +2,10 @@ import { randomBytes } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 
 /**
- *     sequence, 6 bytes | CRC-32 of sequence and filler, 4 bytes | filler
+ * sequence, 6 bytes | CRC-32 of sequence and filler, 4 bytes | filler
  *
- * The filler is a piece of random bytes that follows from the sequence, so every byte that comes back is compared with what was sent.
+ * The filler is a piece of random bytes that follows from the sequence, so every byte that comes back is compared with
+ * what was sent.
  */
 export const VALUE_BYTES = 16_384;
 

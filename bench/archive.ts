@@ -1,9 +1,11 @@
 /**
- * `npm run bench -- archive [--gb 5 --seed S --phase 20]`: a real node on local-file that archives to a real MinIO, Kafka and MQTT clients that write.
- * First the time of sends to a topic that is not archived, to one that is, and to the first while the archive is read as fast as it gives, in turns; then
- * kill -9 at every step of a move, and at random, until everything is written and each step was hit; then every byte is read back, and the bucket and the
- * disk are searched for what nobody names. By hand: it needs three times the bytes on disk. MinIO stores in memory where there is room for it (`--store DIR`, `/dev/shm` by default): in no deployment is its disk the node's,
- * and the syncs of the one would be counted against the other.
+ * `npm run bench -- archive [--gb 5 --seed S --phase 20]`: a real node on local-file that archives to a real MinIO,
+ * Kafka and MQTT clients that write. First the time of sends to a topic that is not archived, to one that is, and to
+ * the first while the archive is read as fast as it gives, in turns; then kill -9 at every step of a move, and at
+ * random, until everything is written and each step was hit; then every byte is read back, and the bucket and the disk
+ * are searched for what nobody names. By hand: it needs three times the bytes on disk. MinIO stores in memory where
+ * there is room for it (`--store DIR`, `/dev/shm` by default): in no deployment is its disk the node's, and the syncs
+ * of the one would be counted against the other.
  */
 import { mkdtemp, rm, statfs, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

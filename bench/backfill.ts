@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- backfill [--gb 1 --seconds 20 --dir /tmp]`: three nodes hold so many GB on the journal. One is killed, loses the journal's directory and is
- * started again. A producer writes 10 MB a second while its copies come back, and for `--seconds` before the kill and after the last copy. Needs three
- * times `--gb` of disk, and 5 GB more.
+ * `npm run bench -- backfill [--gb 1 --seconds 20 --dir /tmp]`: three nodes hold so many GB on the journal. One is
+ * killed, loses the journal's directory and is started again. A producer writes 10 MB a second while its copies come
+ * back, and for `--seconds` before the kill and after the last copy. Needs three times `--gb` of disk, and 5 GB more.
  */
 import { mkdtempDisposable, readdir, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

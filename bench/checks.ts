@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- checks [--seconds 1] [--rounds 7]`: what it costs Produce that each record is decoded. Two nodes, one with `checkRecords: none`, get the same
- * batches by turns; figures are medians of the rounds.
+ * `npm run bench -- checks [--seconds 1] [--rounds 7]`: what it costs Produce that each record is decoded. Two nodes,
+ * one with `checkRecords: none`, get the same batches by turns; figures are medians of the rounds.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

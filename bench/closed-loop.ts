@@ -1,4 +1,7 @@
-/** One send; `done` is called once it has been acknowledged. Callbacks, so that the loop itself costs both sides the same little. */
+/**
+ * One send; `done` is called once it has been acknowledged. Callbacks, so that the loop itself costs both sides the
+ * same little.
+ */
 export type Send = (client: number, done: (error?: unknown) => void) => void;
 
 export interface LoopResult {
@@ -10,7 +13,10 @@ export interface LoopResult {
 /** Latencies are kept in a ring this long: enough for a p99 of any run. */
 const SAMPLES = 1 << 20;
 
-/** `clients` sends in flight, each sent again as soon as it is acknowledged, for `seconds` after a warm-up of a fifth of that. */
+/**
+ * `clients` sends in flight, each sent again as soon as it is acknowledged, for `seconds` after a warm-up of a fifth of
+ * that.
+ */
 export function closedLoop(clients: number, seconds: number, send: Send): Promise<LoopResult> {
   const samples = new Float64Array(SAMPLES);
   const measureFrom = performance.now() + seconds * 200;

@@ -1,7 +1,9 @@
 /**
- * `npm run bench -- cluster [--seconds 3 --rounds 3 --warm-up 45 --in-flight 5 --dir /tmp --systems journal,local-file,kafka --only steady,1k,16k,256k,wide,kcat --profile]`:
- * the same Kafka producers write records of 1 KB, by turns, to three nodes that are one cluster on the journal, to three single nodes on local-file, and to an
- * Apache Kafka of three that syncs each batch. With `--beside OTHER/bin/robust-server` it is the journal beside that of another commit. Figures are medians of the rounds.
+ * `npm run bench -- cluster [--seconds 3 --rounds 3 --warm-up 45 --in-flight 5 --dir /tmp --systems
+ * journal,local-file,kafka --only steady,1k,16k,256k,wide,kcat --profile]`: the same Kafka producers write records of 1
+ * KB, by turns, to three nodes that are one cluster on the journal, to three single nodes on local-file, and to an
+ * Apache Kafka of three that syncs each batch. With `--beside OTHER/bin/robust-server` it is the journal beside that of
+ * another commit. Figures are medians of the rounds.
  */
 import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- dashboard [--topics 10000 --clients 1000 --seconds 5]`: how soon each view is there in a Chromium with an empty cache, and how late the
- * node's event loop is while it is open, beside no view at all. Each topic holds a record; Kafka and MQTT clients go on writing.
+ * `npm run bench -- dashboard [--topics 10000 --clients 1000 --seconds 5]`: how soon each view is there in a Chromium
+ * with an empty cache, and how late the node's event loop is while it is open, beside no view at all. Each topic holds
+ * a record; Kafka and MQTT clients go on writing.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';

@@ -16,7 +16,10 @@ import {
 import { MemoryMeta } from '@robustmq/core/testing';
 import type { Send } from './closed-loop.ts';
 
-/** An engine without anything above it but core's wrapper: what an engine's author sees, and what the raw disk is compared with. */
+/**
+ * An engine without anything above it but core's wrapper: what an engine's author sees, and what the raw disk is
+ * compared with.
+ */
 export async function bareEngine(
   definition: EngineDefinition,
   dir: string,

@@ -19,7 +19,10 @@ const LEAST_FROM = -6;
 const MOST_FROM = -2;
 const UNTIL = 3;
 
-/** Bars of how many times better than the disk alone each engine is, on a logarithmic scale: 1 is the line in the middle. */
+/**
+ * Bars of how many times better than the disk alone each engine is, on a logarithmic scale: 1 is the line in the
+ * middle.
+ */
 export function chartOf(names: readonly string[], rows: readonly Row[], facts: string): string {
   const from = lowestPower(rows);
   const xOf = (ratio: number): number => {

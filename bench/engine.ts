@@ -1,7 +1,8 @@
 /**
- * `npm run bench -- engine <module> [<module>...] [--seconds 0.3] [--repeat 3] [--segments 100] [--in-flight 1,64,256] [--dir /tmp] [--svg FILE]`:
- * engines on the same work, by turns in one run, beside the disk alone; a table and a chart. A module is a package, a path, or the name of an engine of
- * this repository, with `=settings.yaml` behind it for settings.
+ * `npm run bench -- engine <module> [<module>...] [--seconds 0.3] [--repeat 3] [--segments 100] [--in-flight 1,64,256]
+ * [--dir /tmp] [--svg FILE]`: engines on the same work, by turns in one run, beside the disk alone; a table and a
+ * chart. A module is a package, a path, or the name of an engine of this repository, with `=settings.yaml` behind it
+ * for settings.
  */
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';

@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- engines [flags of engine]`: all engines of the house on the same work, S3 on a real MinIO and HDFS on a real one, which it starts. The chart
- * of docs/benchmarks.md: `-- --seconds 3 --repeat 3 --segments 16 --in-flight 1,64,256 --svg docs/engines.svg`.
+ * `npm run bench -- engines [flags of engine]`: all engines of the house on the same work, S3 on a real MinIO and HDFS
+ * on a real one, which it starts. The chart of docs/benchmarks.md: `-- --seconds 3 --repeat 3 --segments 16 --in-flight
+ * 1,64,256 --svg docs/engines.svg`.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

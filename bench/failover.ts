@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- failover [--kills 6] [--shards 100]`: three nodes, a topic on the journal with an open segment in each shard. By turns the leader of Meta
- * and another node are killed with -9. From then: until Meta has a leader, until Kafka's Metadata names living owners, until each shard has taken a record.
+ * `npm run bench -- failover [--kills 6] [--shards 100]`: three nodes, a topic on the journal with an open segment in
+ * each shard. By turns the leader of Meta and another node are killed with -9. From then: until Meta has a leader,
+ * until Kafka's Metadata names living owners, until each shard has taken a record.
  */
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- forwarded [--seconds 3 --rounds 3 --dir /tmp]`: two nodes on this machine, a process each, with topics on their own disks. One of them appends
- * records of 1 KB to a shard that it owns and to one that the other owns, by turns.
+ * `npm run bench -- forwarded [--seconds 3 --rounds 3 --dir /tmp]`: two nodes on this machine, a process each, with
+ * topics on their own disks. One of them appends records of 1 KB to a shard that it owns and to one that the other
+ * owns, by turns.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,7 +1,8 @@
 /**
- * `npm run bench -- handshakes [--connections 10000]`: a client publishes over TLS with QoS 1, while so many others come to the same listener at once: some say nothing, some stop within their first
- * message, some let the node begin a handshake and say no more. Printed is how long its messages take until they are acknowledged. Exits with 1 when the median is more than
- * twice that of a quiet time.
+ * `npm run bench -- handshakes [--connections 10000]`: a client publishes over TLS with QoS 1, while so many others
+ * come to the same listener at once: some say nothing, some stop within their first message, some let the node begin a
+ * handshake and say no more. Printed is how long its messages take until they are acknowledged. Exits with 1 when the
+ * median is more than twice that of a quiet time.
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';

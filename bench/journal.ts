@@ -1,6 +1,8 @@
 /**
- * `npm run bench -- journal [--seconds 3 --rounds 3 --in-flight 256 --dir /tmp]`: three nodes on this machine, a process each, that are one cluster. Records of 1 KB go to topics on the journal, where two of
- * three disks have synced them, and to topics on each node's own disk, by turns: as fast as they are taken on all three nodes at once, and 10 MB a second on one.
+ * `npm run bench -- journal [--seconds 3 --rounds 3 --in-flight 256 --dir /tmp]`: three nodes on this machine, a
+ * process each, that are one cluster. Records of 1 KB go to topics on the journal, where two of three disks have synced
+ * them, and to topics on each node's own disk, by turns: as fast as they are taken on all three nodes at once, and 10
+ * MB a second on one.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,7 +1,8 @@
 /**
- * `npm run bench -- groups [--members 1000 --groups 200 --seconds 30 --seed S]`: members join, crash, leave and come back over real sockets, against the real
- * server, while a producer goes on. Prints how long rebalances take to end once nobody holds them up any more, and the producer's pace before and meanwhile.
- * Exit code 1 when one takes longer than 5 s.
+ * `npm run bench -- groups [--members 1000 --groups 200 --seconds 30 --seed S]`: members join, crash, leave and come
+ * back over real sockets, against the real server, while a producer goes on. Prints how long rebalances take to end
+ * once nobody holds them up any more, and the producer's pace before and meanwhile. Exit code 1 when one takes longer
+ * than 5 s.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

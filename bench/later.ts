@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- later [--messages 1000000] [--rate 1000] [--seconds 10]`: so many delayed messages of 100 bytes wait, for up to a year. What they need of memory
- * and disk, and how long a restart takes. Beside them: how late an MQTT subscriber gets `rate` others a second, and how long a tenth as many take that are due at once.
+ * `npm run bench -- later [--messages 1000000] [--rate 1000] [--seconds 10]`: so many delayed messages of 100 bytes
+ * wait, for up to a year. What they need of memory and disk, and how long a restart takes. Beside them: how late an
+ * MQTT subscriber gets `rate` others a second, and how long a tenth as many take that are due at once.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

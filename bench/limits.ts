@@ -1,7 +1,8 @@
 /**
- * `npm run bench -- limits [--only REGEXP]`: the most expensive lawful requests of each protocol, each against a new node in its own process.
- * Meanwhile another client produces one record after the other. A row shows that client's longest wait before and during the request, and
- * how far the node's resident memory rose. The command fails if a row misses the target. Linux only.
+ * `npm run bench -- limits [--only REGEXP]`: the most expensive lawful requests of each protocol, each against a new
+ * node in its own process. Meanwhile another client produces one record after the other. A row shows that client's
+ * longest wait before and during the request, and how far the node's resident memory rose. The command fails if a row
+ * misses the target. Linux only.
  */
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

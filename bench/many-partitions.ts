@@ -1,7 +1,8 @@
 /**
- * `npm run bench -- partitions [--partitions 10000 --topics 1000]`: what requests that name thousands of partitions cost everybody else. While
- * each is answered, another producer writes one record after the other to a topic of its own. For each step: how long it took, that producer's
- * longest wait, and the longest turn of the node's event loop in processor time, which other processes on the machine do not lengthen.
+ * `npm run bench -- partitions [--partitions 10000 --topics 1000]`: what requests that name thousands of partitions
+ * cost everybody else. While each is answered, another producer writes one record after the other to a topic of its
+ * own. For each step: how long it took, that producer's longest wait, and the longest turn of the node's event loop in
+ * processor time, which other processes on the machine do not lengthen.
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,4 +1,7 @@
-/** A member of a cluster as a process: `meta.ts` starts it with directory, port, the address of the first member, and the token's file. */
+/**
+ * A member of a cluster as a process: `meta.ts` starts it with directory, port, the address of the first member, and
+ * the token's file.
+ */
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';

@@ -1,7 +1,9 @@
 /**
- * `npm run bench -- sessions [--gb 1 --clients 10000 --message 10000]`: what sleeping MQTT clients cost. So many of them subscribe, each to its own name, and leave; a backlog is written
- * for them, and one message for another client. That one comes back, then all others at once. Printed are the bytes that the node read beside those that it delivered, and how long
- * another client's messages take meanwhile, and the node's memory. Exits with 1 when a bar is missed. Then a million sessions are put into memory, as a start reads them.
+ * `npm run bench -- sessions [--gb 1 --clients 10000 --message 10000]`: what sleeping MQTT clients cost. So many of
+ * them subscribe, each to its own name, and leave; a backlog is written for them, and one message for another client.
+ * That one comes back, then all others at once. Printed are the bytes that the node read beside those that it
+ * delivered, and how long another client's messages take meanwhile, and the node's memory. Exits with 1 when a bar is
+ * missed. Then a million sessions are put into memory, as a start reads them.
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -35,7 +37,10 @@ const AT_ONCE = 200;
 const MAX_MESSAGE_BYTES = 2_000_000;
 const MAX_READ_RATIO = 3;
 const MAX_SESSION_MEMORY = 300_000_000;
-/** What the node may hold by its own limits, in MiB: what V8 lets grow before it collects its whole heap, buffers counted, and the defaults of three settings. */
+/**
+ * What the node may hold by its own limits, in MiB: what V8 lets grow before it collects its whole heap, buffers
+ * counted, and the defaults of three settings.
+ */
 const ACCOUNT = { "V8's heap": 256, 'memory.requestBytes': 128, ringBytes: 32, tailBytes: 64 };
 const MAX_RESIDENT = Object.values(ACCOUNT).reduce((sum, each) => sum + each) * 1024 * 1024;
 

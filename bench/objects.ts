@@ -1,7 +1,9 @@
 /**
- * `npm run bench -- objects [--store s3,hdfs --mib 256 --rounds 5 --seconds 3 --client aws --only archive]`: the S3 engine on a real MinIO, then the HDFS engine on
- * a real HDFS, both of which it starts. Produce latency at the default flush; cold reads of a sealed segment beside plain ranged reads of the same bytes; archiving beside a plain
- * upload of them; by turns, so that what disturbs the machine disturbs both. Ends with a verdict for each bar; exit code 1 when a ratio is below it.
+ * `npm run bench -- objects [--store s3,hdfs --mib 256 --rounds 5 --seconds 3 --client aws --only archive]`: the S3
+ * engine on a real MinIO, then the HDFS engine on a real HDFS, both of which it starts. Produce latency at the default
+ * flush; cold reads of a sealed segment beside plain ranged reads of the same bytes; archiving beside a plain upload of
+ * them; by turns, so that what disturbs the machine disturbs both. Ends with a verdict for each bar; exit code 1 when a
+ * ratio is below it.
  */
 
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -122,7 +124,10 @@ async function archive(): Promise<void> {
   await close();
 }
 
-/** The same bytes in small segments, one after the other, which share files, beside one plain upload of them. Has no bar. */
+/**
+ * The same bytes in small segments, one after the other, which share files, beside one plain upload of them. Has no
+ * bar.
+ */
 async function archiveSmall(): Promise<void> {
   const batches = makeBatches();
   const many = SMALL_BYTES / BATCH_BYTES;
@@ -148,7 +153,10 @@ async function archiveSmall(): Promise<void> {
   await close();
 }
 
-/** A sealed segment from its beginning to its end, with nothing cached, beside plain reads of the same pieces, as many at once as the engine reads ahead. */
+/**
+ * A sealed segment from its beginning to its end, with nothing cached, beside plain reads of the same pieces, as many
+ * at once as the engine reads ahead.
+ */
 async function coldReads(): Promise<void> {
   const batches = makeBatches();
   const first = await openEngine();

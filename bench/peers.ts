@@ -1,6 +1,9 @@
 /**
- * `npm run bench -- node [--only kafka-produce,mqtt-one --seconds 5 --rounds 3 --profile]`: this node beside Apache Kafka, mosquitto, aedes, RabbitMQ and Apache RocketMQ, each given the same work by the same client, by turns. Prints
- * medians, this node's rate as a share of each peer's, processor time and memory. With `--tls` it is the node over TLS beside the node without, with `--beside OTHER/bin/robust-server` beside another commit. The chart of the README: `--svg docs/peers.svg`.
+ * `npm run bench -- node [--only kafka-produce,mqtt-one --seconds 5 --rounds 3 --profile]`: this node beside Apache
+ * Kafka, mosquitto, aedes, RabbitMQ and Apache RocketMQ, each given the same work by the same client, by turns. Prints
+ * medians, this node's rate as a share of each peer's, processor time and memory. With `--tls` it is the node over TLS
+ * beside the node without, with `--beside OTHER/bin/robust-server` beside another commit. The chart of the README:
+ * `--svg docs/peers.svg`.
  */
 import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,7 @@
-/** `--profile` of the benchmarks `node` and `cluster`: where our nodes spend processor time, and what they ask of the disk. */
+/**
+ * `--profile` of the benchmarks `node` and `cluster`: where our nodes spend processor time, and what they ask of the
+ * disk.
+ */
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import type { Profiler } from 'node:inspector';
 import { tmpdir } from 'node:os';

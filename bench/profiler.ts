@@ -1,4 +1,7 @@
-/** Loaded into a node by `--import`: one SIGWINCH starts V8's profiler, the next writes the profile into `ROBUST_BENCH_PROFILES`. */
+/**
+ * Loaded into a node by `--import`: one SIGWINCH starts V8's profiler, the next writes the profile into
+ * `ROBUST_BENCH_PROFILES`.
+ */
 import { renameSync, writeFileSync } from 'node:fs';
 import { Session } from 'node:inspector';
 import { join } from 'node:path';

@@ -6,8 +6,9 @@ const FILE_BYTES = 256 * 1024 * 1024;
 const SCRATCH_BYTES = 4 * 1024 * 1024;
 
 /**
- * What the disk gives to JavaScript at best, with the same promise: a file of zeroes, opened with O_DSYNC; all that waits is copied into one
- * buffer and written at once, one write in flight; then everybody in it is told. No framing, no CRC, no index, no segment files.
+ * What the disk gives to JavaScript at best, with the same promise: a file of zeroes, opened with O_DSYNC; all that
+ * waits is copied into one buffer and written at once, one write in flight; then everybody in it is told. No framing,
+ * no CRC, no index, no segment files.
  */
 export class RawGroupCommit {
   readonly #path: string;

@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- recovery [--sealed 10 --wal 1 --dir /tmp --drop-caches]`: GiB of sealed segments, then a write-ahead log of so much that is
- * not in synced segment files yet, then kill -9; and how long the next start takes until every shard answers, and how many bytes it reads.
+ * `npm run bench -- recovery [--sealed 10 --wal 1 --dir /tmp --drop-caches]`: GiB of sealed segments, then a
+ * write-ahead log of so much that is not in synced segment files yet, then kill -9; and how long the next start takes
+ * until every shard answers, and how many bytes it reads.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

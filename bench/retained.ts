@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- retained [--names 1000000]`: retained messages of so many names. How long it takes to publish them, and until the last can be found; the
- * memory that they need; the same after a restart; then lookups. The longest turn of the event loop is in processor time.
+ * `npm run bench -- retained [--names 1000000]`: retained messages of so many names. How long it takes to publish them,
+ * and until the last can be found; the memory that they need; the same after a restart; then lookups. The longest turn
+ * of the event loop is in processor time.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,7 @@
-/** `npm run bench -- NAME [flags]`: runs one benchmark, and brings what it needs first. Without a name it says which there are. */
+/**
+ * `npm run bench -- NAME [flags]`: runs one benchmark, and brings what it needs first. Without a name it says which
+ * there are.
+ */
 import { install } from '../tools/install.ts';
 
 interface Benchmark {

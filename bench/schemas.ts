@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- schemas [--seconds 3]`: what it costs that a topic checks its records. Readings of five fields go to topics in memory: from 4 Kafka
- * producers in batches of 500, and with QoS 1 from one MQTT client with 100 in flight, and from 100 with one each.
- * Processor time is that of the node, with all its threads.
+ * `npm run bench -- schemas [--seconds 3]`: what it costs that a topic checks its records. Readings of five fields go
+ * to topics in memory: from 4 Kafka producers in batches of 500, and with QoS 1 from one MQTT client with 100 in
+ * flight, and from 100 with one each. Processor time is that of the node, with all its threads.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

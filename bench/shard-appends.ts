@@ -1,7 +1,10 @@
 import { encodeBatch, type Shard } from '@robustmq/core';
 import type { Send } from './closed-loop.ts';
 
-/** Appends of one batch each, by turns to all of the shards. A client's batch is its own and used again once it has settled. */
+/**
+ * Appends of one batch each, by turns to all of the shards. A client's batch is its own and used again once it has
+ * settled.
+ */
 export function shardAppends(
   shards: readonly Shard[],
   batch: { readonly records: number; readonly valueBytes: number },

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- snapshots [--mib 2048] [--topics 16]`: a snapshot of a node into a directory, a second one after 1% more was appended, and its restore.
- * All runs in one process, so the memory is that of node and command together.
+ * `npm run bench -- snapshots [--mib 2048] [--topics 16]`: a snapshot of a node into a directory, a second one after 1%
+ * more was appended, and its restore. All runs in one process, so the memory is that of node and command together.
  */
 import { randomBytes } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';

@@ -1,6 +1,7 @@
 /**
- * `npm run soak -- --hours 24`: a node under a small steady load of Kafka and MQTT clients, with topics in memory, on the disk, on a real S3 server (MinIO) and archived there, all
- * kept for minutes only: what it holds must stay what it is. Clients check all that arrives. Each minute becomes a line of `--out`. Exits with 1 when memory grew by more than
+ * `npm run soak -- --hours 24`: a node under a small steady load of Kafka and MQTT clients, with topics in memory, on
+ * the disk, on a real S3 server (MinIO) and archived there, all kept for minutes only: what it holds must stay what it
+ * is. Clients check all that arrives. Each minute becomes a line of `--out`. Exits with 1 when memory grew by more than
  * `--limit` MB an hour after the warm-up, or when anything was lost or failed.
  */
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- start [--starts 10]`: from the start of the process to the first connection a listener accepts, and to the ready line, on a
- * fresh data directory and on one with data; and the resident memory of the idle node.
+ * `npm run bench -- start [--starts 10]`: from the start of the process to the first connection a listener accepts, and
+ * to the ready line, on a fresh data directory and on one with data; and the resident memory of the idle node.
  */
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { connect } from 'node:net';

@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- storage [--seconds 0.5 --repeat 6 --dir /tmp]`: local-file, bare and behind core's shards, against the raw disk, by turns in one run,
- * so that what disturbs the machine disturbs both; the lag of the event loop meanwhile; and the memory engine in batches of 100.
+ * `npm run bench -- storage [--seconds 0.5 --repeat 6 --dir /tmp]`: local-file, bare and behind core's shards, against
+ * the raw disk, by turns in one run, so that what disturbs the machine disturbs both; the lag of the event loop
+ * meanwhile; and the memory engine in batches of 100.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- takeover [--shards 1000 --full 10 --dir /tmp --drop-caches]`: open segments of which the last 4 MiB are behind any checkpoint,
- * some with 128 MB in all, then kill -9; and how long the next start takes to own every shard.
+ * `npm run bench -- takeover [--shards 1000 --full 10 --dir /tmp --drop-caches]`: open segments of which the last 4 MiB
+ * are behind any checkpoint, some with 128 MB in all, then kill -9; and how long the next start takes to own every
+ * shard.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,7 +1,8 @@
 /**
- * `npm run bench -- tenfold [--only topics,amqp] [--scale 1] [--profile]`: each job runs against a new node, at a usual number and at ten times that. For each step: the
- * node's processor time, with what it then does in the background, and its memory. Exits with 1 when a step grows much faster than the job. `--scale 10` begins at ten times
- * the usual numbers. `limits` goes beyond limits that the manual states, and prints what clients are told.
+ * `npm run bench -- tenfold [--only topics,amqp] [--scale 1] [--profile]`: each job runs against a new node, at a usual
+ * number and at ten times that. For each step: the node's processor time, with what it then does in the background, and
+ * its memory. Exits with 1 when a step grows much faster than the job. `--scale 10` begins at ten times the usual
+ * numbers. `limits` goes beyond limits that the manual states, and prints what clients are told.
  */
 import { readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';

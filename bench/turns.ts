@@ -57,7 +57,8 @@ export function longestTurns(): { take(): Promise<LongestTurn>; stop(): void } {
         for (let at = next; (collections[at]?.from ?? one.to) < one.to; at++)
           collecting += (collections[at]?.to ?? 0) - (collections[at]?.from ?? 0);
         longest.all = Math.max(longest.all, one.processor);
-        // V8 tells how long it took by the clock: if other processes came in between, that is too much or too little, but not both
+        // V8 tells how long it took by the clock: if other processes came in between, that is too much or too little,
+        // but not both
         longest.work = Math.max(longest.work, Math.min(one.processor, one.to - one.from - collecting));
       }
       turns = [];

@@ -1,4 +1,6 @@
-/** The real command, with a real client of each protocol: what one process stored, the next one serves without a write. */
+/**
+ * The real command, with a real client of each protocol: what one process stored, the next one serves without a write.
+ */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,5 +1,6 @@
-// The public types of every published package, one page each in docs/api/: node tools/api-report.ts compares them with what the build has
-// written, --write writes them. test/packed/api-report.long.test.ts compares too, so that a break is a decision: docs/versioning.md.
+// The public types of every published package, one page each in docs/api/: node tools/api-report.ts compares them with
+// what the build has written, --write writes them. test/packed/api-report.long.test.ts compares too, so that a break is
+// a decision: docs/versioning.md.
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,5 +1,6 @@
-// Three nodes on this machine that are one cluster: npm run cluster [-- FOLDER] [flags of `robust-server start`, for each of them]
-// What they store, their configurations and their logs are in FOLDER (data/cluster), and there again at the next start.
+// Three nodes on this machine that are one cluster: npm run cluster [-- FOLDER] [flags of `robust-server start`, for
+// each of them] What they store, their configurations and their logs are in FOLDER (data/cluster), and there again at
+// the next start.
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';

@@ -2,7 +2,7 @@
 //   --docs          writes conformance/promises.md instead
 //   --engine NAME   only this one
 //   --only ID,ID    only these checks
-//   --short         of the journal and the template only the checks that copies on several disks could get wrong, as in CI
+//   --short of the journal and the template only the checks that copies on several disks could get wrong, as in CI
 //   --seed N        of the random parts
 // For one engine at a time, with everything it has to say: conformance/bin/robust-conformance.js
 import { existsSync, readdirSync } from 'node:fs';
@@ -36,7 +36,10 @@ const { values } = parseArgs({
 
 /** Proven against real servers. */
 const NEEDS_SERVERS: readonly string[] = ['s3', 'hdfs'];
-/** Three nodes in one process; three processes over TCP; an owner that has no replica. Each takes as long as all other engines. */
+/**
+ * Three nodes in one process; three processes over TCP; an owner that has no replica. Each takes as long as all other
+ * engines.
+ */
 const JOURNALS: ReadonlyMap<string, string> = new Map([
   ['journal', './engines/journal/test/ensemble.ts'],
   ['journal-tcp', './engines/journal/test/processes/ensemble.ts'],
@@ -50,7 +53,9 @@ const SHORT: readonly string[] = checks
 /** What engines share is none. */
 const SHARED: readonly string[] = ['objects', 'segment-store'];
 
-/** By name: what the house ships, what a new author starts from, and what was written by others from the guide alone. */
+/**
+ * By name: what the house ships, what a new author starts from, and what was written by others from the guide alone.
+ */
 function engines(): ReadonlyMap<string, string> {
   const own = readdirSync(join(ROOT, 'engines'))
     .filter((name) => ![...SHARED, ...NEEDS_SERVERS, ...JOURNALS.keys()].includes(name))

@@ -9,13 +9,16 @@ export interface Declaration {
 }
 
 /**
- * Reads `.d.ts` files as the compiler writes them: every statement begins at the start of a line. Throws on a form it does not know, so
- * that nothing public is passed over in silence.
+ * Reads `.d.ts` files as the compiler writes them: every statement begins at the start of a line. Throws on a form it
+ * does not know, so that nothing public is passed over in silence.
  */
 export class Declarations {
   readonly #modules = new Map<string, Module>();
 
-  /** What an entry exports: the name that users import, and what it stands for (nothing for what comes from another package). */
+  /**
+   * What an entry exports: the name that users import, and what it stands for (nothing for what comes from another
+   * package).
+   */
   exportsOf(entry: string): ReadonlyMap<string, Declaration | undefined> {
     const found = new Map<string, Declaration | undefined>();
     for (const name of [...this.#namesOf(entry, new Set())].toSorted()) {

@@ -1,4 +1,5 @@
-// The pages of docs/ that follow from the source: error codes, metrics, settings. `npm run docs` writes them; test/docs.node.test.ts compares.
+// The pages of docs/ that follow from the source: error codes, metrics, settings. `npm run docs` writes them;
+// test/docs.node.test.ts compares.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { STORAGE_CODES } from '@robustmq/core';
@@ -16,7 +17,10 @@ import { ERRORS } from '../server/src/errors-explained.ts';
 
 export const ROOT: string = join(import.meta.dirname, '..');
 
-/** The parts of our pages that follow from the source: path and the text each page should have. What stands outside of the marks is kept. */
+/**
+ * The parts of our pages that follow from the source: path and the text each page should have. What stands outside of
+ * the marks is kept.
+ */
 export async function pages(): Promise<readonly { readonly path: string; readonly text: string }[]> {
   return [
     {

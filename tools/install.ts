@@ -1,4 +1,7 @@
-/** A need names a script `tools/install-NAME.sh` and its arguments: `kafka`, `commands kcat`. Each script does nothing when all is there. */
+/**
+ * A need names a script `tools/install-NAME.sh` and its arguments: `kafka`, `commands kcat`. Each script does nothing
+ * when all is there.
+ */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 

@@ -1,4 +1,5 @@
-// Runs the conformance suite over engines and wrappers with one thing wrong, each in a process of its own: `npm test -- mutants`.
+// Runs the conformance suite over engines and wrappers with one thing wrong, each in a process of its own: `npm test --
+// mutants`.
 //   --only NAME   those with NAME in their name or file
 //   --quick       without the checks that take long, but the one that is meant
 //   --meant       the check meant for each, alone

@@ -1,10 +1,16 @@
 import { execFileSync } from 'node:child_process';
 
 const TRIES = 3;
-/** npm (11.19, seen twice in one evening) may wait for ever with no connection open: one that takes so long is ended, and begun again. */
+/**
+ * npm (11.19, seen twice in one evening) may wait for ever with no connection open: one that takes so long is ended,
+ * and begun again.
+ */
 const TRY_MS = 150_000;
 
-/** `npm install` of `words` in `cwd`, from npm's cache where it can. @throws when it fails, or has been ended each time */
+/**
+ * `npm install` of `words` in `cwd`, from npm's cache where it can.
+ * @throws when it fails, or has been ended each time
+ */
 export function npmInstall(
   cwd: string,
   env: NodeJS.ProcessEnv,

@@ -10,7 +10,10 @@ export interface Step {
   readonly env?: Readonly<Record<string, string>>;
   /** It counts as hung after this time, which does not include installation. */
   readonly minutes: number;
-  /** It selects tests by name, or has some that need optional reference files. Elsewhere a skipped test counts as failed. */
+  /**
+   * It selects tests by name, or has some that need optional reference files. Elsewhere a skipped test counts as
+   * failed.
+   */
   readonly maySkip?: true;
 }
 

@@ -1,5 +1,6 @@
-// What a package must be before anybody may install it: node tools/publish-checks.ts DIRECTORY_OF_TARBALLS, after `npm run pack`.
-// Our own rules are in tools/publish-rules.ts; publint and are-the-types-wrong look at how others' tools will see the package.
+// What a package must be before anybody may install it: node tools/publish-checks.ts DIRECTORY_OF_TARBALLS, after `npm
+// run pack`. Our own rules are in tools/publish-rules.ts; publint and are-the-types-wrong look at how others' tools
+// will see the package.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,7 +1,10 @@
 import type { Facts, Proof } from '@robustmq/conformance';
 import { countInWords, inWords } from '../conformance/src/cli/verdict.ts';
 
-/** Engines whose every step of I/O goes through `ctx.fs`: were it not seen any more, the suite would call that "not claimed" and pass. */
+/**
+ * Engines whose every step of I/O goes through `ctx.fs`: were it not seen any more, the suite would call that "not
+ * claimed" and pass.
+ */
 const SHOWN: ReadonlySet<string> = new Set(['local-file', 'template']);
 
 /** What each of these leaves on the card once it was asked. */

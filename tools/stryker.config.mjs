@@ -1,4 +1,6 @@
-/** For `npm test -- stryker` and `npm test -- stryker-engine`. engines/segment-store/test/README.md says what survives. */
+/**
+ * For `npm test -- stryker` and `npm test -- stryker-engine`. engines/segment-store/test/README.md says what survives.
+ */
 const project = process.env.ROBUST_TEST_PROJECT ?? 'mutation';
 
 /** What is mutated, by the project of `vitest.config.ts` that has its tests. */

@@ -18,7 +18,9 @@ export interface Outcome {
   readonly maySkip?: boolean | undefined;
 }
 
-/** A suite that does not count its tests counts as one. A suite that exits with an error, or ran no test, has a failure. */
+/**
+ * A suite that does not count its tests counts as one. A suite that exits with an error, or ran no test, has a failure.
+ */
 export function tally({ exitCode, output, report, maySkip = false }: Outcome): Tally {
   const counted = report === undefined ? fromOutput(output) : fromReport(report, maySkip);
   const { passed, failed } = counted ?? { passed: exitCode === 0 ? 1 : 0, failed: 0 };

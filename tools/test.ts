@@ -1,6 +1,7 @@
 /**
- * `npm test` runs the quick tests. `npm test -- NAME [flags]` runs one suite, or all that a change to one package needs;
- * `npm test -- help` lists the names. `npm test -- PATH... [flags]` runs the tests of these files, with vitest's flags.
+ * `npm test` runs the quick tests. `npm test -- NAME [flags]` runs one suite, or all that a change to one package
+ * needs; `npm test -- help` lists the names. `npm test -- PATH... [flags]` runs the tests of these files, with vitest's
+ * flags.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

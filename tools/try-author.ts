@@ -1,4 +1,5 @@
-// What an author of an engine has before anything else, from tarballs alone: an engine that passes, and failures that lead to the line. Part of try-packed.ts.
+// What an author of an engine has before anything else, from tarballs alone: an engine that passes, and failures that
+// lead to the line. Part of try-packed.ts.
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,5 +1,6 @@
-// Uses the packed packages as strangers would: node tools/try-packed.ts DIRECTORY_OF_TARBALLS [--short] [MAJOR...]. For each Node an empty folder
-// outside the workspace, the tarballs installed with npm, and the programs of test/packed/user run there, in JavaScript and TypeScript.
+// Uses the packed packages as strangers would: node tools/try-packed.ts DIRECTORY_OF_TARBALLS [--short] [MAJOR...]. For
+// each Node an empty folder outside the workspace, the tarballs installed with npm, and the programs of
+// test/packed/user run there, in JavaScript and TypeScript.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,5 @@
-// Installs the root as users do who have no clone: from the tarball of `npm pack` and from a git URL, each in an empty folder. Part of try-packed.ts.
+// Installs the root as users do who have no clone: from the tarball of `npm pack` and from a git URL, each in an empty
+// folder. Part of try-packed.ts.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';

@@ -20,7 +20,10 @@ const FILE_RECORDS = 32_000;
 /** Told how many bytes of records were acknowledged so far. */
 export type GoesOn = (bytes: number) => boolean;
 
-/** As fast as they are taken: each request has a batch of so many records for each partition. @returns bytes acknowledged */
+/**
+ * As fast as they are taken: each request has a batch of so many records for each partition.
+ * @returns bytes acknowledged
+ */
 export async function flood(leader: Leader, records: number, goesOn: GoesOn, inFlight = IN_FLIGHT): Promise<number> {
   const wire = await KafkaWire.open(leader.port);
   const request = requestOf(leader, records);
@@ -47,7 +50,10 @@ export function writeRecords(file: string): Promise<void> {
   return writeFile(file, `${RECORD}\n`.repeat(FILE_RECORDS));
 }
 
-/** 10 MB a second to one partition, in batches of what has come meanwhile. A record's time includes its wait for a free request. */
+/**
+ * 10 MB a second to one partition, in batches of what has come meanwhile. A record's time includes its wait for a free
+ * request.
+ */
 export async function steady(leader: Leader, seconds: number): Promise<Latencies> {
   const wire = await KafkaWire.open(leader.port);
   const latencies = new Latencies();

@@ -4,7 +4,10 @@ export const MIB: number = 1024 * 1024;
 
 export interface Case {
   readonly node?: Omit<StartOptions, 'data'>;
-  /** Not measured. @returns the request, which resolves when the node has done its work and throws if the node refused it */
+  /**
+   * Not measured.
+   * @returns the request, which resolves when the node has done its work and throws if the node refused it
+   */
   prepare(ports: Ports): Promise<() => Promise<unknown>>;
 }
 

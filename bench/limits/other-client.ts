@@ -5,7 +5,10 @@ import { parentPort, Worker, workerData } from 'node:worker_threads';
 import { encodeBatch } from '@robustmq/core';
 import { KafkaWire } from '../../test/support/kafka-wire.ts';
 
-/** Produces one record after the other to a topic of its own. It has its own thread, so that the work of a case does not delay it. */
+/**
+ * Produces one record after the other to a topic of its own. It has its own thread, so that the work of a case does not
+ * delay it.
+ */
 export class OtherClient {
   readonly #worker: Worker;
 

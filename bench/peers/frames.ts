@@ -1,4 +1,7 @@
-/** Finds MQTT packets in a stream and looks at no more of them than their length, so that the client is not what is measured. */
+/**
+ * Finds MQTT packets in a stream and looks at no more of them than their length, so that the client is not what is
+ * measured.
+ */
 export class Frames {
   readonly #on: (type: number, packetId: number) => void;
   #rest: Buffer = Buffer.alloc(0);

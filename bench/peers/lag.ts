@@ -1,6 +1,6 @@
 /**
- * Preloaded into a node that is measured (`--import`): whenever SIGUSR2 comes, it writes how late timers were since the last time, the 99th
- * percentile in ms, into the file that ROBUST_BENCH_LAG names.
+ * Preloaded into a node that is measured (`--import`): whenever SIGUSR2 comes, it writes how late timers were since the
+ * last time, the 99th percentile in ms, into the file that ROBUST_BENCH_LAG names.
  */
 import { renameSync, writeFileSync } from 'node:fs';
 import { monitorEventLoopDelay } from 'node:perf_hooks';

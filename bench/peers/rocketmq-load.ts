@@ -22,7 +22,10 @@ const WARM_SECONDS = 2;
 const PATIENCE_SECONDS = 90;
 let runs = 0;
 
-/** Apache's clients for Java: a producer and a push consumer on a topic of four queues. What counts is both acknowledged and consumed. */
+/**
+ * Apache's clients for Java: a producer and a push consumer on a topic of four queues. What counts is both acknowledged
+ * and consumed.
+ */
 export async function rocketLoad(ports: RocketPorts, shape: RocketShape, seconds: number): Promise<Outcome> {
   const { protocol, bytes, underWay } = shape;
   const topic = `bench-${runs++}`;

@@ -1,6 +1,6 @@
 /**
- * Loaded into the node that is watched: says each minute what its heap holds once it is collected, which at a low rate V8 would not do for hours.
- * SIGUSR2 writes a heap snapshot: two of them, hours apart, show what grows.
+ * Loaded into the node that is watched: says each minute what its heap holds once it is collected, which at a low rate
+ * V8 would not do for hours. SIGUSR2 writes a heap snapshot: two of them, hours apart, show what grows.
  */
 import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -6,7 +6,9 @@ const VALUE_BYTES = 1024;
 const GROUP = 'soak';
 const PATIENCE_MS = 60_000;
 
-/** Producers that write numbers at their own offsets, and a consumer group that reads them while members come and go. */
+/**
+ * Producers that write numbers at their own offsets, and a consumer group that reads them while members come and go.
+ */
 export class KafkaLoad {
   readonly #kafka: Kafka;
   readonly #topics: readonly string[];

@@ -8,7 +8,10 @@ const PATIENCE_MS = 60_000;
 const LEVELS = [0, 1, 2] as const;
 type Qos = (typeof LEVELS)[number];
 
-/** One publisher of numbers at each QoS; a subscriber that stays, one with a kept session that comes and goes, and newcomers who look at what is retained. */
+/**
+ * One publisher of numbers at each QoS; a subscriber that stays, one with a kept session that comes and goes, and
+ * newcomers who look at what is retained.
+ */
 export class MqttLoad {
   readonly #port: number;
   readonly #tally: Tally;

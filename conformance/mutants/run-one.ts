@@ -1,5 +1,5 @@
-// One mutant in a process of its own, which it may leave in any state: `node run-one.ts <file> <scope> <seed>`. Prints the verdict as JSON.
-// `sound/memory` and the like are the engines without a fault.
+// One mutant in a process of its own, which it may leave in any state: `node run-one.ts <file> <scope> <seed>`. Prints
+// the verdict as JSON. `sound/memory` and the like are the engines without a fault.
 import { checks, runScorecard, type Scorecard } from '@robustmq/conformance';
 import { STAGES, stageOf } from '../src/cli/stages.ts';
 import { isLong } from '../src/run-check.ts';
@@ -13,7 +13,8 @@ process.on('unhandledRejection', () => {});
 const [file = '', scope = 'quick', seed = '1'] = process.argv.slice(2);
 const mutant = (await allMutants()).find((each) => each.file === file);
 const verdict =
-  mutant === undefined ? await soundVerdict(file, Number(seed)) : await runMutant(mutant, scope as Scope, Number(seed)); // as the tool says
+  // as the tool says
+  mutant === undefined ? await soundVerdict(file, Number(seed)) : await runMutant(mutant, scope as Scope, Number(seed));
 process.stdout.write(JSON.stringify(verdict), () => process.exit());
 
 async function soundVerdict(name: string, seed: number): Promise<Verdict> {

@@ -28,7 +28,9 @@ export interface Verdict {
 const SEARCHES: ReadonlySet<string> = new Set(
   checks.filter(({ id, area }) => area === 'model' || area === 'process' || id === 'SHARD-304').map(({ id }) => id),
 );
-/** What these find in large segments others find in small ones: they are asked of a mutant that is meant for them alone. */
+/**
+ * What these find in large segments others find in small ones: they are asked of a mutant that is meant for them alone.
+ */
 const SIZES: ReadonlySet<string> = new Set(checks.filter(({ area }) => area === 'scale').map(({ id }) => id));
 /** One that hangs is to hang for a short time. */
 const TIMEOUT_MS = { meant: 3000, else: 15_000 } as const;

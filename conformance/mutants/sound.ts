@@ -3,7 +3,9 @@ import { loadSubject, type Subject } from '@robustmq/conformance';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 
-/** Engines without a fault, each by its name, and what is imported of it: what fails of one of these is a false alarm. */
+/**
+ * Engines without a fault, each by its name, and what is imported of it: what fails of one of these is a false alarm.
+ */
 export const SOUND: Readonly<Record<string, string>> = {
   'sound/memory': './engines/memory',
   'sound/one-file': './conformance/mutants/one-file/one-file.ts',

@@ -2,12 +2,12 @@ import { encodeBatch, forEachBatch, nextOffset, patchOffsetAndEpoch } from '@rob
 import type { Log } from './check.ts';
 
 export interface BatchOptions {
-  /** The value of each record begins with it. */
+  /** Prefix of each record's value. */
   readonly tag?: string;
   readonly records?: number;
-  /** Of each record's value. */
+  /** Size of each record's value. */
   readonly valueBytes?: number;
-  /** Of the records; the last one for those behind it. */
+  /** One timestamp per record; any further records reuse the last one. */
   readonly timestamps?: readonly number[];
   readonly base?: number;
   readonly producer?: { readonly id: number; readonly epoch: number; readonly sequence: number };
@@ -29,7 +29,7 @@ export function batch(options: BatchOptions = {}): Uint8Array {
   return at(base, bytes);
 }
 
-/** A batch of exactly so many bytes. */
+/** A batch of exactly the given size. */
 export function batchOfBytes(bytes: number, base = 0): Uint8Array {
   let valueBytes = bytes - 100;
   for (;;) {
@@ -47,7 +47,7 @@ export function at(base: number, bytes: Uint8Array): Uint8Array {
 export interface Stored {
   readonly base: number;
   readonly next: number;
-  /** Everything but the offset and the epoch, which are core's to write. */
+  /** Everything except the offset and the epoch, which core writes. */
   readonly body: Buffer;
 }
 
@@ -64,20 +64,21 @@ export function bodyOf(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.subarray(16));
 }
 
-/** Everything committed, a piece at a time. */
+/** Reads all committed batches, in chunks of `maxBytes`. */
 export async function readAll(log: Pick<Log, 'read' | 'offsets'>, maxBytes: number = 64 * 1024): Promise<Stored[]> {
   const found: Stored[] = [];
   const { start, committed } = await log.offsets();
   for (let from = start; from < committed; ) {
     const { bytes, next } = await log.read(from, maxBytes);
     found.push(...stored(bytes));
-    if (next <= from) throw new Error(`a read from ${from} of ${committed} says to go on at ${next}`);
+    if (next <= from)
+      throw new Error(`a read from ${from} made no progress: next is ${next}, committed is ${committed}`);
     from = next;
   }
   return found;
 }
 
-/** The same of one reader or writer of a segment. */
+/** Adapts a segment reader or writer for {@link readAll}. */
 export function logOf(reader: {
   offsets(): { readonly base: number; readonly committed: number };
   read(from: number, options: { readonly maxBytes: number }): Promise<{ bytes: Uint8Array; next: number }>;

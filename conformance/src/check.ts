@@ -34,24 +34,27 @@ export type Area =
   | 'producers'
   | 'chains';
 
-/** What a check is about, for people: the table behind promises.md. */
+/** The human-readable description of a check. promises.md is generated from these. */
 export interface Promised {
-  /** `SHARD-017`. Stays with its promise for ever; a promise that goes leaves its number unused. */
+  /** For example `SHARD-017`. An id never changes, and the id of a removed promise is not reused. */
   readonly id: string;
   readonly level: 'MUST' | 'SHOULD';
   readonly area: Area;
-  /** What comes after `MUST`. */
+  /** The text that follows `MUST`. */
   readonly promise: string;
-  /** What breaks without it, and who learned that the hard way. */
+  /** What breaks without the promise, and which systems it has affected. */
   readonly why: string;
-  /** A check that may take longer than the rest says how long, in ms. */
+  /** Overrides the default timeout of a check, in ms. */
   readonly timeoutMs?: number;
 }
 
-/** A check throws this when only its run can tell that the engine does not make the promise: it does no I/O that could be failed, say. */
+/**
+ * Thrown by a check that finds out while running that the promise does not apply, for example because the engine does
+ * no I/O that faults could be injected into.
+ */
 export class NotClaimed extends Error {}
 
-/** A failure, and the seed that shows it again: not that of the run where a check draws seeds of its own. */
+/** A failure with the seed that reproduces it. It differs from the run's seed if the check generates its own seeds. */
 export class FailedWithSeed extends Error {
   readonly seed: number;
 
@@ -61,50 +64,70 @@ export class FailedWithSeed extends Error {
   }
 }
 
-/** What checks count beside passing, for the card. */
+/** Coverage figures that checks record for the scorecard. */
 export interface Facts {
-  /** Name and version of what keeps the data, where the engine tells. */
+  /** Name and version of the backing store, if the engine reports them. */
   readonly store?: string;
-  /** I/O steps at which the engine was crashed or failed, and how many there were; `n/a`: its I/O does not go through `ctx.fs`. */
+  /**
+   * I/O steps at which the engine was crashed or failed, out of all steps. `n/a`: its I/O does not go through `ctx.fs`.
+   */
   readonly crashPoints?: { readonly tried: number; readonly of: number } | 'n/a';
-  /** Different disks that power cuts at these steps may leave, by the choices made of what survives. */
+  /** Distinct disk states that power cuts at these steps can leave, depending on which writes survive. */
   readonly powerCutDisks?: { readonly tried: number; readonly of: number };
-  /** Steps at which the process was killed, the next one started and closed, and the power cut then; of those after which something was not synced. */
+  /**
+   * Steps at which the process was killed, restarted and closed, followed by a power cut, out of all steps that left
+   * something unsynced.
+   */
   readonly cutsAfterKills?: { readonly tried: number; readonly of: number };
-  /** Ways to cut or garble the last, unproven group, and those tried. */
+  /** Ways tried to truncate or corrupt the last, unconfirmed group of writes, out of all ways. */
   readonly tornTails?: { readonly tried: number; readonly of: number } | 'n/a';
-  /** Choices of which sectors of that group reached the disk, and those tried. */
+  /** Combinations tried of which sectors of that group reached the disk, out of all combinations. */
   readonly tornSectors?: { readonly tried: number; readonly of: number } | 'n/a';
-  /** Bytes of which one bit was turned, and how many there are: with sealed segments, and with open ones. */
+  /** Bytes in which one bit was flipped, out of all bytes: with sealed segments, and with open ones. */
   readonly bitFlips?: { readonly tried: number; readonly of: number } | 'n/a';
   readonly bitFlipsOpen?: { readonly tried: number; readonly of: number } | 'n/a';
-  /** I/O steps that were made to fail, each in a run of its own, over all kinds of failure; `n/a`: there is no seam to fail them at. */
+  /**
+   * I/O steps that were made to fail, one per run, summed over all kinds of fault. `n/a`: there is nowhere to inject
+   * faults.
+   */
   readonly faultSteps?: { readonly tried: number; readonly of: number } | 'n/a';
-  /** Reads, opens and looks at sizes and names that were made to fail one at a time, after a restart on what was acknowledged. */
+  /** Reads, opens, stats and listings that were made to fail one at a time, after a restart with acknowledged data. */
   readonly failedReads?: { readonly tried: number; readonly of: number } | 'n/a';
-  /** Requests that were held back, or their answers, until the engine had given them up, and how many it makes. */
+  /** Requests or responses that were delayed until the engine had abandoned them, out of all its requests. */
   readonly lateRequests?: { readonly tried: number; readonly of: number };
-  /** There when files were changed past `ctx.fs`, while others were changed through it: steps that nobody could fail are in no count. */
+  /**
+   * Set if the engine changed some files through `ctx.fs` and others without it. The latter steps cannot be failed and
+   * are not counted.
+   */
   readonly faultsPastCtxFs?: string;
-  /** How one of 200 segments was made to fail beside the others. */
+  /** How one of 200 segments was made to fail while the others continued. */
   readonly crowdFault?: string;
-  /** Segments that lay idle beside each other in one engine; with words where a descriptor for each would not have been seen. */
+  /**
+   * Number of idle segments held by one engine; a string with a caveat if one file descriptor per segment would have
+   * gone undetected.
+   */
   readonly idleSegments?: number | string;
-  /** The most that was tried in one: 200,000 batches, and 4112 MiB, unless there was no time or no room for it. */
+  /** The largest segment tested: 200,000 batches and 4112 MiB, unless time or space ran out. */
   readonly largestSegment?: { readonly batches?: number; readonly mebibytes?: number };
-  /** How far the clock went while data lay there, and whose; with words where it was not shown. */
+  /**
+   * How many days the clock was advanced with data stored, and which clock; a string with the reason if this was not
+   * tested.
+   */
   readonly daysPassed?: number | string;
-  /** Whether what lies behind the engine was started again. */
+  /** Whether the backing store was restarted. */
   readonly storeRestart?: string;
   /** Commands that the model ran against the oracle. */
   readonly modelCommands?: number;
-  /** Processes killed with -9 under load, and the calls whose answers were checked; `n/a`: no child can be started (`module` is not given). */
+  /**
+   * Rounds of kill -9 under load, and the calls whose results were checked. `n/a`: no child process can be started,
+   * because `module` is not given.
+   */
   readonly kills?: { readonly rounds: number; readonly calls: number } | 'n/a';
 }
 
 /**
- * `engine`: of an engine alone. `log`: of whatever appends and reads, so it is checked of an engine's segments and again of a shard above
- * them. `shard`: of a shard alone.
+ * The subject says what a check runs against. `engine`: an engine alone. `log`: anything that appends and reads, so it
+ * runs once against an engine's segments and once against a shard on top of them. `shard`: a shard alone.
  */
 export type Check = Promised &
   (
@@ -113,7 +136,7 @@ export type Check = Promised &
     | { readonly subject: 'shard'; readonly claimed?: Claim; run(trial: ShardTrial): Promise<void> }
   );
 
-/** Whether the promise is made at all: by what the engine declares, and by nothing else. */
+/** Decides whether a promise applies, based only on what the engine declares. */
 export type Claim = (capabilities: EngineCapabilities, harness: { readonly canCrash: boolean }) => boolean;
 
 export const durable: Claim = ({ durability }) => durability !== 'none';
@@ -126,12 +149,12 @@ export interface EngineTrial {
   readonly definition: EngineDefinition;
   readonly harness: EngineHarness;
   readonly random: Random;
-  /** Of the run: what prints and replays random choices that are not `random`'s. */
+  /** The run's seed, used to report and replay random choices that do not come from `random`. */
   readonly seed: number;
-  /** How much longer than usual checks that look for something by chance may look: 1 is usual. */
+  /** Multiplier for how long randomized checks run. The default is 1. */
   readonly effort: number;
   note(facts: Facts): void;
-  /** Of `harness`: another one after a reopen. */
+  /** The harness's current engine. It is a new object after each reopen. */
   readonly engine: StorageEngine;
 }
 
@@ -151,75 +174,90 @@ export interface ShardTrial {
   readonly shard: Shard;
 }
 
-/** How the store behind an engine is started again, by whoever has started it: as hard as it may happen, so kill -9 in place of a stop. Both resolve when it is on its way. */
+/**
+ * Restarts the engine's backing store; provided by whoever started the store. Use the harshest method, such as kill -9
+ * instead of a clean stop. Both functions resolve once the restart has begun.
+ */
 export interface ServiceControl {
   readonly restartService?: (() => Promise<unknown>) | undefined;
-  /** With a clock that is so many days ahead of the machine's; 0 puts it right. */
+  /** Restarts the store with its clock this many days ahead of the machine's; 0 restores the clock. */
   readonly restartServiceAhead?: ((days: number) => Promise<unknown>) | undefined;
 }
 
-/** One engine instance on a medium of its own. */
+/** One engine instance on its own storage. */
 export interface EngineHarness extends ServiceControl {
-  /** Open, and behind core's wrapper. Another object after each reopen. */
+  /** The open engine, behind core's wrapper. It is a new object after each reopen. */
   readonly engine: StorageEngine;
-  /** What the engine has answered against its contract and core's wrapper has put right. */
+  /** Contract violations in the engine's results that core's wrapper has corrected. */
   readonly corrected?: readonly string[];
-  /** True when `reopen({crash: true})` works: what was open is abandoned, can do nothing more to the medium, and was not closed. */
+  /**
+   * True if `reopen({crash: true})` works: the open instance is abandoned without being closed and can no longer change
+   * the storage.
+   */
   readonly canCrash: boolean;
   reopen(options: { readonly crash: boolean }): Promise<void>;
-  /** Closes, and removes what is left. */
+  /** Closes the engine and removes its data. */
   dispose(): Promise<void>;
-  /** For checks that make worlds of their own. With a `link` their medium is the service's, reached without it: `dir` alone says nothing of the data. */
+  /**
+   * For checks that open their own instances. With a `link`, these store their data in the service and bypass the link,
+   * so `dir` alone does not identify the data.
+   */
   readonly workshop?: Workshop;
   /**
-   * Of an engine that talks to a service: all its connections go through it, and the checks of I/O faults spoil its requests. They call `reopen`
-   * again where it has failed because of that.
+   * For an engine that talks to a service. All its connections go through this link, and the I/O fault checks inject
+   * faults into its requests. They retry a `reopen` that fails because of an injected fault.
    */
   readonly link?: FlakyLink | undefined;
 }
 
-/** How the engine under test is opened on other media than the harness's own. */
+/** Opens the engine under test on storage other than the harness's own. */
 export interface Workshop {
   readonly definition: EngineDefinition;
-  /** The settings that `open` gives an instance on this Meta, for who opens one elsewhere. */
+  /** The settings that `open` gives an instance on this Meta, for callers that open an instance elsewhere. */
   configOn(meta: Meta): unknown;
-  /** What of `meta` is the instance's own, as it is given to the engine. */
+  /** The instance's own part of `meta`, as it is passed to the engine. */
   partOf(meta: Meta): Meta;
-  /** What a child process imports to get at the engine: a URL. `undefined`: nobody has said, no child can be started. */
+  /**
+   * URL of the module that a child process imports to load the engine. If `undefined`, no child process can be started.
+   */
   readonly module: string | undefined;
-  /** Opens an instance on what `dir` and `meta` hold. The caller closes it; `dir` stays. Its lock goes with it, or with `unlock`. */
+  /**
+   * Opens an instance on the contents of `dir` and `meta`. The caller closes it; `dir` is kept. Closing the instance or
+   * calling `unlock` releases its lock.
+   */
   open(options: {
     readonly dir: string;
     readonly meta: Meta;
     readonly fs?: FileSystem;
     readonly clock?: Clock;
-    /** Settings; those that go with `meta` unless given. */
+    /** Settings; defaults to those for `meta`. */
     readonly config?: unknown;
-    /** Of the node that opens it; 1 unless it is another one's. */
+    /** Id of the node that opens the instance; defaults to 1. */
     readonly node?: number;
   }): Promise<{ readonly instance: OpenEngineInstance; unlock(): Promise<void> }>;
 }
 
-/** One shard whose segments lie on the engine under test. */
+/** One shard whose segments are stored on the engine under test. */
 export interface ShardHarness {
-  /** The only shard of a topic. Another object after each reopen. */
+  /** The only shard of a topic. It is a new object after each reopen. */
   readonly shard: Shard;
   readonly canCrash: boolean;
   reopen(options: { readonly crash: boolean }): Promise<void>;
   /**
-   * Another owner takes the shard over, on the same engine, while the one before still runs and can only not reach Meta any more.
-   * @returns the shard as the one before has it
+   * Lets a new owner take over the shard on the same engine, while the previous owner keeps running but can no longer
+   * reach Meta.
+   * @returns the previous owner's shard
    */
   takeOver?(): Promise<Shard>;
   dispose(): Promise<void>;
 }
 
-/** The least that an engine's segments and a shard have in common. */
+/** The operations that an engine's segments and a shard have in common. */
 export interface Log {
   readonly canCrash: boolean;
-  /** As {@link EngineHarness.corrected}. */
+  /** See {@link EngineHarness.corrected}. */
   readonly corrected?: readonly string[] | undefined;
-  /** Offsets are given in the order of the calls. */
+  /** Offsets are assigned in call order. */
   append(
     batches: readonly Uint8Array[],
     options?: { readonly signal?: AbortSignal },
@@ -228,6 +266,6 @@ export interface Log {
   read(from: number, maxBytes: number): Promise<{ readonly bytes: Uint8Array; readonly next: number }>;
   offsets(): Promise<{ readonly start: number; readonly committed: number }>;
   offsetForTimestamp(timestamp: number): Promise<number | undefined>;
-  /** Afterwards the log goes on at its end. */
+  /** After reopening, appends continue at the end of the log. */
   reopen(options: { readonly crash: boolean }): Promise<void>;
 }

@@ -6,7 +6,9 @@ const SUBJECTS = {
   shard: 'a shard',
 } as const;
 
-/** promises.md. A test keeps the file in step; `node tools/conformance.ts --docs` writes it. */
+/**
+ * Generates promises.md. `node tools/conformance.ts --docs` writes the file, and a test checks that it is up to date.
+ */
 export function describePromises(): string {
   const areas = [...new Set(promises.map(({ area }) => area))];
   const sections = areas.map((area) => {
@@ -20,10 +22,10 @@ export function describePromises(): string {
 
 const HEAD = `# What an engine promises, and what is checked
 
-This page is generated from the suite (\`@robustmq/conformance\`): \`node tools/conformance.ts --docs\`. An id stays with its promise for
-ever. Promises marked "an engine and a shard" are checked twice: of an engine's segments directly, and of core's shard above them.
-What an engine does not claim in its capabilities is not asked of it; the scorecard counts it as not claimed.
+This page is generated from the suite (\`@robustmq/conformance\`) by \`node tools/conformance.ts --docs\`. The id of a promise never
+changes. Promises marked "an engine and a shard" are checked twice: directly on an engine's segments, and on core's shard on top of them.
+Checks for capabilities that an engine does not declare are skipped, and the scorecard counts them as not claimed.
 
-An engine that talks to a service is proven against that service (\`npx @robustmq/conformance <module> --config file --service host:port\`, or \`serviceConformance\` with a test runner):
-the checks of I/O faults then refuse, cut, lose and delay its requests, or have them arrive when it has long gone on, a crash cuts its connections and its Meta, and what is about a disk of its own (200, 220 to 223, full disks, failed syncs)
-counts as not claimed. [testcontainers.md](testcontainers.md) has the few lines that do it.`;
+An engine that talks to a service is tested against that service (\`npx @robustmq/conformance <module> --config file --service host:port\`, or \`serviceConformance\` with a test runner).
+The I/O fault checks then refuse, cut, drop and delay its requests, or deliver them long after it has abandoned them. A crash cuts its connections and its access to Meta.
+Checks that need a local disk (200, 220 to 223, full disks, failed syncs) count as not claimed. [testcontainers.md](testcontainers.md) shows the setup.`;

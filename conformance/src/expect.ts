@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { isStorageError, type Outcome, type Recovered, type StorageCode, type StorageError } from '@robustmq/core';
 import type { Stored } from './batches.ts';
 
-/** The promise is rejected, with a typed error of one of these codes. */
+/** Asserts that the promise rejects with a StorageError that has one of these codes. */
 export async function refused(
   promise: Promise<unknown> | undefined,
   codes: StorageCode | readonly StorageCode[],
@@ -13,34 +13,37 @@ export async function refused(
   try {
     given = await promise;
   } catch (error) {
-    assert.ok(isStorageError(error), `a StorageError was wanted, it was ${String(error)}`);
-    assert.ok(wanted.includes(error.code), `${wanted.join(' or ')} was wanted, it was ${error.code}: ${error.message}`);
+    assert.ok(isStorageError(error), `expected a StorageError, got ${String(error)}`);
+    assert.ok(wanted.includes(error.code), `expected ${wanted.join(' or ')}, got ${error.code}: ${error.message}`);
     if (outcome !== undefined) assert.equal(error.outcome, outcome, `outcome of ${error.code}`);
     return error;
   }
-  assert.fail(`${wanted.join(' or ')} was wanted, it succeeded with ${JSON.stringify(given)}`);
+  assert.fail(`expected ${wanted.join(' or ')}, but the call succeeded with ${JSON.stringify(given)}`);
 }
 
-/** What the promise came to, without throwing. */
+/** Returns the promise's value or its StorageError. Any other error fails the check. */
 export async function settled<T>(
   promise: Promise<T>,
 ): Promise<{ readonly value: T } | { readonly error: StorageError }> {
   try {
     return { value: await promise };
   } catch (error) {
-    assert.ok(isStorageError(error), `a StorageError was wanted, it was ${String(error)}`);
+    assert.ok(isStorageError(error), `expected a StorageError, got ${String(error)}`);
     return { error };
   }
 }
 
-/** Of a sound segment without checkpoints. An optional member may be left out, `undefined` or `false`: core reads all three alike. */
-export function assertEnd(recovered: Recovered, end: number, what = 'the end that recovery gives'): void {
-  assert.equal(recovered.end, end, `${what}: ${recovered.end} in place of ${end}`);
-  assert.ok(!recovered.mayBeShort, 'recovery says `mayBeShort`, and no loss was accepted');
-  assert.equal(recovered.checkpoint, undefined, 'recovery gives a checkpoint, and none was stored');
+/**
+ * Asserts the recovery result of an intact segment without checkpoints. An optional member may be missing, `undefined`
+ * or `false`; core treats all three alike.
+ */
+export function assertEnd(recovered: Recovered, end: number, what = 'the recovered end'): void {
+  assert.equal(recovered.end, end, `${what}: expected ${end}, got ${recovered.end}`);
+  assert.ok(!recovered.mayBeShort, 'recovery returned `mayBeShort`, but no loss was accepted');
+  assert.equal(recovered.checkpoint, undefined, 'recovery returned a checkpoint, but none was stored');
 }
 
-/** The batches lie one behind the other from `base`, and are these. */
+/** Asserts that the batches are contiguous from `base` and have exactly these bodies. */
 export function assertHolds(found: readonly Stored[], base: number, bodies: readonly Buffer[]): void {
   let next = base;
   for (const [i, batch] of found.entries()) {

@@ -1,6 +1,4 @@
-/**
- * The suite that proves a RobustMQ storage engine. See README.md for ten lines that run it.
- */
+/** The conformance suite for RobustMQ storage engines. See README.md for how to run it. */
 export type {
   Area,
   Check,

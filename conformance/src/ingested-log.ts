@@ -8,12 +8,15 @@ interface Segment {
   readonly end: number;
 }
 
-/** A log over an engine that takes whole segments only: what was appended since the last look is taken in as one by the next. */
+/**
+ * A log over an engine that only ingests whole segments. Each read first ingests everything appended since the previous
+ * one as one segment.
+ */
 export class IngestedLog implements Log {
   readonly #harness: EngineHarness;
   #segments: Segment[] = [];
   #waiting: Uint8Array[] = [];
-  #takingIn: Promise<void> = Promise.resolve();
+  #ingesting: Promise<void> = Promise.resolve();
   #next = 0;
 
   constructor(harness: EngineHarness) {
@@ -39,18 +42,18 @@ export class IngestedLog implements Log {
   }
 
   async read(from: number, maxBytes: number): Promise<{ readonly bytes: Uint8Array; readonly next: number }> {
-    await this.#takeIn();
+    await this.#flush();
     const { reader } = this.#segments.find(({ end }) => from < end) ?? this.#segments.at(-1) ?? nothing();
     return await reader.read(from, { maxBytes });
   }
 
   async offsets(): Promise<{ readonly start: number; readonly committed: number }> {
-    await this.#takeIn();
+    await this.#flush();
     return { start: 0, committed: this.#segments.at(-1)?.end ?? 0 };
   }
 
   async offsetForTimestamp(timestamp: number): Promise<number | undefined> {
-    await this.#takeIn();
+    await this.#flush();
     for (const { reader } of this.#segments) {
       const offset = await reader.offsetForTimestamp(timestamp);
       if (offset !== undefined) return offset;
@@ -59,7 +62,7 @@ export class IngestedLog implements Log {
   }
 
   async reopen(options: { readonly crash: boolean }): Promise<void> {
-    await this.#takeIn();
+    await this.#flush();
     await this.#harness.reopen(options);
     const { engine } = this.#harness;
     this.#segments = await Promise.all(
@@ -67,13 +70,13 @@ export class IngestedLog implements Log {
     );
   }
 
-  /** Readers that come at once wait for the same one. */
-  #takeIn(): Promise<void> {
-    if (this.#waiting.length === 0) return this.#takingIn;
+  /** Concurrent readers wait for the same ingest. */
+  #flush(): Promise<void> {
+    if (this.#waiting.length === 0) return this.#ingesting;
     const [made, end] = [this.#waiting, this.#next];
     this.#waiting = [];
-    this.#takingIn = this.#takingIn.then(() => this.#ingest(made, end));
-    return this.#takingIn;
+    this.#ingesting = this.#ingesting.then(() => this.#ingest(made, end));
+    return this.#ingesting;
   }
 
   async #ingest(made: readonly Uint8Array[], end: number): Promise<void> {
@@ -81,7 +84,7 @@ export class IngestedLog implements Log {
     const id = idOf(this.#segments.length);
     const base = this.#segments.at(-1)?.end ?? 0;
     await engine.ingest(id, { base, end, epoch: 1, state: new Uint8Array(0), uid: id }, chunks(...made));
-    // it is the caller's again
+    // the buffers belong to the caller again, so overwrite them
     for (const bytes of made) bytes.fill(0xee);
     this.#segments.push({ reader: await engine.openReader(id), end });
   }

@@ -1,6 +1,6 @@
 import { type Meta, StorageError } from '@robustmq/core';
 
-/** Meta as one life of a process reaches it: after a crash nothing gets through any more. */
+/** One process's connection to Meta. After a crash, no call gets through. */
 export class Lifeline implements Meta {
   readonly #meta: Meta;
   #cut = false;

@@ -1,5 +1,7 @@
 import type { Check, Promised } from './check.ts';
+import { abortChecks } from './checks/aborts.ts';
 import { acceptedLossChecks } from './checks/accepted-loss.ts';
+import { agingChecks } from './checks/aging.ts';
 import { atomicityChecks } from './checks/atomicity.ts';
 import { boundChecks } from './checks/bounds.ts';
 import { capabilityChecks } from './checks/capabilities.ts';
@@ -12,7 +14,6 @@ import { durabilityChecks } from './checks/durability.ts';
 import { failingChecks } from './checks/failing.ts';
 import { fencingChecks } from './checks/fencing.ts';
 import { fullDiskChecks } from './checks/full-disks.ts';
-import { givingUpChecks } from './checks/giving-up.ts';
 import { ingestChecks } from './checks/ingest.ts';
 import { ioFaultChecks, laterIoFaultChecks } from './checks/io-faults.ts';
 import { isolationChecks } from './checks/isolation.ts';
@@ -24,7 +25,6 @@ import { modelChecks } from './checks/model.ts';
 import { multiplexingChecks } from './checks/multiplexing.ts';
 import { nodeChecks } from './checks/nodes.ts';
 import { orderChecks } from './checks/order.ts';
-import { passingChecks } from './checks/passing.ts';
 import { processChecks } from './checks/process.ts';
 import { producerChecks } from './checks/producers.ts';
 import { quietChecks } from './checks/quiet.ts';
@@ -81,13 +81,13 @@ export const checks: readonly Check[] = [
   ...laterIoFaultChecks,
   ...rollingChecks,
   ...failingChecks,
-  ...givingUpChecks,
+  ...abortChecks,
   ...shelfChecks,
   ...laterUpkeepChecks,
   ...lateAnswerChecks,
   ...laterCrashPointChecks,
   ...scaleChecks,
-  ...passingChecks,
+  ...agingChecks,
   ...checkpointChecks,
   ...compactionChecks,
   ...acceptedLossChecks,
@@ -99,14 +99,17 @@ export const promises: readonly (Promised & { readonly subject: Check['subject']
   ({ id, level, area, promise, why, subject }) => ({ id, level, area, promise, why, subject }),
 );
 
-/** Ids that have gone, and the check that looks for their faults now. They are never given out again. What no engine can break is proven by core's own tests. */
+/**
+ * Retired ids, each mapped to the check that now covers it. They are never reused. Guarantees that no engine can break
+ * are covered by core's own tests.
+ */
 const MERGED: ReadonlyMap<string, string> = new Map([
   ['SHARD-045', 'SHARD-041'],
   ...['150', '151', '282', '283', '284'].map((id) => [`SHARD-${id}`, 'SHARD-152'] as const),
   ...['211', '212', '213', '214', '274', '288'].map((id) => [`SHARD-${id}`, 'SHARD-210'] as const),
 ]);
 
-/** The ids of the checks that are meant: whoever wrote an id down may go on using it. */
+/** Maps retired ids to their replacements, so that old ids keep working. */
 export function currentIds(ids: readonly string[]): string[] {
   return [...new Set(ids.map((id) => MERGED.get(id) ?? id))];
 }

@@ -3,7 +3,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { type Clock, systemClock, type Timer } from '@robustmq/core';
 
-/** Descriptors of this process; `undefined` on a system that does not tell. */
+/** Number of open file descriptors in this process; `undefined` if the system does not report it. */
 export function openFiles(): number | undefined {
   try {
     return readdirSync('/proc/self/fd').length;
@@ -12,13 +12,13 @@ export function openFiles(): number | undefined {
   }
 }
 
-/** What they are open on: paths, sockets, pipes. */
+/** What the open descriptors refer to: paths, sockets and pipes. */
 export function openFileNames(): string[] {
   return (openFiles() === undefined ? [] : readdirSync('/proc/self/fd')).flatMap((fd) => {
     try {
       return [readlinkSync(`/proc/self/fd/${fd}`)];
     } catch {
-      return []; // the one that was just used to look
+      return []; // the descriptor that was used for the listing itself
     }
   });
 }
@@ -30,14 +30,14 @@ export function activeResources(): ReadonlyMap<string, number> {
   return counts;
 }
 
-/** Bytes on and off the heap that something still holds. */
+/** Bytes still in use, on and off the heap, after garbage collection. */
 export function heldBytes(): number {
   collect();
   const { heapUsed, external } = process.memoryUsage();
-  return heapUsed + external; // buffers are among what is external
+  return heapUsed + external; // `external` includes buffers
 }
 
-/** The system's clock, with a count of its timers that are still to run. */
+/** The system clock, with a count of its pending timers. */
 export class CountedClock implements Clock {
   readonly #waiting = new Set<object>();
 
@@ -69,16 +69,19 @@ export class CountedClock implements Clock {
   }
 }
 
-/** Looks again for a while: threads and descriptors that are let go of are gone a moment later. @returns the last look */
-export async function eventually<T>(look: () => T, good: (seen: T) => boolean): Promise<T> {
+/**
+ * Polls for a while, since released threads and descriptors take a moment to disappear.
+ * @returns the last value polled
+ */
+export async function eventually<T>(poll: () => T, isDone: (seen: T) => boolean): Promise<T> {
   for (let wait = 10; ; wait *= 2) {
-    const seen = look();
-    if (good(seen) || wait > LAST_WAIT_MS) return seen;
+    const seen = poll();
+    if (isDone(seen) || wait > LAST_WAIT_MS) return seen;
     await pause(wait);
   }
 }
 
-/** Some 2.5 s in all. */
+/** About 2.5 s in total. */
 const LAST_WAIT_MS = 1280;
 
 export function pause(ms: number): Promise<void> {

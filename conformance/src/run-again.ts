@@ -2,17 +2,20 @@ import { isAbsolute, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { ServiceAddress } from './service-world.ts';
 
-/** What the command proves, in words for its line. */
-export interface Asked {
-  /** As a user names it: a package or a path; a URL becomes a path. */
+/** What is being tested, as needed for the command line. */
+export interface CommandOptions {
+  /** A package or a path, as a user would type it. A URL is converted to a path. */
   readonly module?: string | undefined;
   readonly config?: string | undefined;
   readonly service?: ServiceAddress | 'host:port' | undefined;
   readonly restartService?: string | undefined;
 }
 
-/** What to type to run it again, but for the check and the seed. By the package's name: npx would look for that of a command which is not installed in the registry, where anybody may take it. */
-export function commandFor({ module, config, service, restartService }: Asked): string {
+/**
+ * The command that reruns the suite, without the check and the seed. It uses the package name, because npx would look
+ * up an uninstalled command's name in the registry, where anyone could claim it.
+ */
+export function commandFor({ module, config, service, restartService }: CommandOptions): string {
   return [
     'npx @robustmq/conformance',
     module === undefined ? '<module>' : quoted(typed(module)),
@@ -24,13 +27,13 @@ export function commandFor({ module, config, service, restartService }: Asked): 
   ].join(' ');
 }
 
-/** The whole line. An effort is told where less of it might not come as far as the failure. */
+/** The full command line. It includes a raised effort, since a lower one might not reach the failure. */
 export function runAgain(command: string, again: { id: string; seed: number; effort: number }): string {
   const effort = again.effort > 1 ? `ROBUST_CONFORMANCE_EFFORT=${again.effort} ` : '';
   return `${effort}${command} --only ${again.id} --seed ${again.seed}`;
 }
 
-/** One word to a shell, whatever is in it. */
+/** Quotes any string as a single shell word. */
 function quoted(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 }

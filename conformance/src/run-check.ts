@@ -14,23 +14,26 @@ import { commandFor, runAgain } from './run-again.ts';
 import { SegmentLog } from './segment-log.ts';
 import { ShardLog } from './shard-log.ts';
 
-/** Where the checks of one run happen. */
+/** What a check runs on: an engine alone, or a shard on top of it. */
 export type Stage =
   | { readonly kind: 'engine'; readonly open: () => Promise<EngineHarness> }
   | { readonly kind: 'shard'; readonly open: () => Promise<ShardHarness> };
 
 export interface RunOptions {
   readonly seed?: number;
-  /** A check that takes longer has failed; one that says so may take longer. */
+  /** A check that takes longer fails, unless it declares its own timeout. */
   readonly timeoutMs?: number;
-  /** Times as long as usual for checks that look for something by chance; `ROBUST_CONFORMANCE_EFFORT` unless given, else 1. */
+  /** Multiplier for how long randomized checks run. Defaults to `ROBUST_CONFORMANCE_EFFORT`, or 1. */
   readonly effort?: number;
-  /** What a failure says to type, but for the check and the seed: `npx @robustmq/conformance`, and what it needs. */
+  /**
+   * The rerun command that a failure prints, without the check and the seed: `npx @robustmq/conformance` and its
+   * arguments.
+   */
   readonly command?: string;
   onFacts?(facts: Facts): void;
 }
 
-/** Checks that ask for more time than this are left out of a quick run. */
+/** Checks with a longer timeout than this are skipped in a quick run. */
 const QUICK_MS = 20_000;
 
 export function isLong({ timeoutMs = 0 }: Check): boolean {
@@ -42,7 +45,10 @@ export function belongsOn(check: Check, kind: Stage['kind']): boolean {
   return check.subject === 'log' || check.subject === kind;
 }
 
-/** Whether it is promised, by what the engine declares. No shard can be written on one that takes whole segments only. */
+/**
+ * Whether the engine's capabilities make this promise. Shard checks do not apply to an engine that only ingests whole
+ * segments.
+ */
 export function isClaimed(
   check: Check,
   { capabilities }: Pick<EngineDefinition, 'capabilities'>,
@@ -53,30 +59,30 @@ export function isClaimed(
   return check.claimed?.(capabilities, harness) ?? true;
 }
 
-/** Runs one check in a world of its own. @returns false when the engine does not make the promise */
+/** Runs one check on a fresh harness. @returns false if the engine does not make the promise */
 export async function runCheck(
   check: Check,
   definition: EngineDefinition,
   stage: Stage,
   options: RunOptions = {},
 ): Promise<boolean> {
-  // most claims hang on the declaration alone: no world is opened for what is not claimed
+  // most claims depend only on the declared capabilities, so do not open a harness for an unclaimed check
   const claimed = (canCrash: boolean): boolean => isClaimed(check, definition, stage.kind, { canCrash });
   if (!claimed(true)) return false;
   const effort = effortOf(options);
   const timeoutMs = Math.max(1, effort) * (check.timeoutMs ?? options.timeoutMs ?? 20_000);
-  // timers of the world keep no process alive: one that waits for nothing else would end in the middle of a check
+  // the harness's timers do not keep the process alive, so it could otherwise exit in the middle of a check
   const alive = setInterval(() => {}, 60_000);
-  // a rejection that nobody hears of ends a process, and with it what all other checks have to say
-  const unheard = new Map<Promise<unknown>, unknown>();
-  const unhandled = (reason: unknown, promise: Promise<unknown>): void => void unheard.set(promise, reason);
-  const handled = (promise: Promise<unknown>): void => void unheard.delete(promise);
+  // an unhandled rejection would end the process and lose the results of all other checks
+  const unhandledRejections = new Map<Promise<unknown>, unknown>();
+  const unhandled = (reason: unknown, promise: Promise<unknown>): void => void unhandledRejections.set(promise, reason);
+  const handled = (promise: Promise<unknown>): void => void unhandledRejections.delete(promise);
   process.on('unhandledRejection', unhandled);
   process.on('rejectionHandled', handled);
   try {
     const harness = await within<EngineHarness | ShardHarness>(timeoutMs, stage.open(), 'open').catch(
       (error: unknown) => {
-        throw named(check, options, error);
+        throw checkFailure(check, options, error);
       },
     );
     let runs = claimed(harness.canCrash);
@@ -92,12 +98,12 @@ export async function runCheck(
     } catch (error) {
       failure ??= { error };
     }
-    // they are told of when the turn is over
+    // unhandled rejections are reported at the end of the tick
     await new Promise((resolve) => setImmediate(resolve));
-    // of a check that has failed they are a part of the failure
-    for (const reason of unheard.values())
-      failure ??= { error: new Error(`a promise was rejected, and nobody heard it: ${reason}`, { cause: reason }) };
-    if (failure !== undefined) throw named(check, options, failure.error);
+    // if the check has already failed, they are treated as part of that failure
+    for (const reason of unhandledRejections.values())
+      failure ??= { error: new Error(`unhandled promise rejection: ${reason}`, { cause: reason }) };
+    if (failure !== undefined) throw checkFailure(check, options, failure.error);
     return runs;
   } finally {
     process.off('unhandledRejection', unhandled);
@@ -124,11 +130,12 @@ async function runOn(
     const trial = { definition, harness, random, seed, effort, note: onFacts };
     await check.run(
       Object.defineProperty(trial, 'engine', { get: () => harness.engine }) as typeof trial & EngineHarness,
-    ); // as just added
+    ); // the property was just defined
   } else if (check.subject === 'shard' && 'shard' in harness) {
     const trial = { definition, harness, random, seed, effort, note: onFacts };
-    await check.run(Object.defineProperty(trial, 'shard', { get: () => harness.shard }) as typeof trial & ShardHarness); // as just added
-  } else throw new Error(`${check.id} is no check of a ${kind}`);
+    // the property was just defined
+    await check.run(Object.defineProperty(trial, 'shard', { get: () => harness.shard }) as typeof trial & ShardHarness);
+  } else throw new Error(`${check.id} does not apply to the ${kind} stage`);
 }
 
 async function logOver(harness: EngineHarness | ShardHarness, { capabilities }: EngineDefinition): Promise<Log> {
@@ -152,8 +159,8 @@ async function within<T>(ms: number, work: Promise<T>, what = 'it'): Promise<T> 
   }
 }
 
-/** What a person needs to go on: the promise, why it exists, what was seen instead, how to see it again alone. */
-function named(check: Check, options: RunOptions, error: unknown): Error {
+/** Builds the failure message: the promise, its reason, what happened instead, and how to rerun only this check. */
+function checkFailure(check: Check, options: RunOptions, error: unknown): Error {
   const { id, level, promise, why } = check;
   const { command = commandFor({}) } = options;
   const seed = error instanceof FailedWithSeed ? error.seed : (options.seed ?? 1);

@@ -49,8 +49,9 @@ export async function runScorecard(
 }
 
 /**
- * One row for an engine, from the cards of its stages: `memory   passed 93 (engine 72, shard 21)   failed 0   not claimed 16   0.8 s`.
- * @param seconds that it took, when its checks did not run one after the other
+ * Formats one row for an engine from the scorecards of its stages: `memory passed 93 (engine 72, shard 21) failed 0 not
+ * claimed 16 0.8 s`.
+ * @param seconds the elapsed time, if the checks ran in parallel
  */
 export function formatScorecard(
   name: string,
@@ -69,7 +70,7 @@ export function formatScorecard(
   ].join('   ');
 }
 
-/** What was counted so far, and what one more check has counted. */
+/** Merges the facts of one more check into those recorded so far. */
 export function withFacts(facts: Facts, more: Facts): Facts {
   const { largestSegment } = facts;
   return {
@@ -80,7 +81,7 @@ export function withFacts(facts: Facts, more: Facts): Facts {
   };
 }
 
-/** Several checks count fault steps, each of its own kind of failure. */
+/** Several checks count fault steps, each for its own kind of fault, so the counts are summed. */
 function addedUp(so: Facts['faultSteps'], more: Facts['faultSteps']): Pick<Facts, 'faultSteps'> {
   if (so === undefined || so === 'n/a' || more === undefined || more === 'n/a')
     return more === undefined ? {} : { faultSteps: more };

@@ -2,7 +2,10 @@ import { checkBatch, nextOffset, type SegmentReader, type SegmentWriter } from '
 import { at } from './batches.ts';
 import type { EngineHarness, Log } from './check.ts';
 
-/** Just enough of a shard over an engine: gives offsets, and after each reopen recovers the last segment and goes on in a new one. */
+/**
+ * A minimal shard over an engine. It assigns offsets, and after each reopen it recovers the last segment and continues
+ * in a new one.
+ */
 export class SegmentLog implements Log {
   readonly #harness: EngineHarness;
   #sealed: { readonly id: string; readonly base: number; readonly end: number }[] = [];

@@ -8,8 +8,9 @@ export interface ServiceConformanceOptions extends Runner, SuiteOptions, Service
 }
 
 /**
- * Defines all checks of an engine that talks to a service, which is there already: of the engine alone, and of a shard above it. Its requests are lost, cut and
- * delayed; a crash cuts its connections. With `module`, processes that talk to the service are killed with -9, too.
+ * Defines all checks for an engine that talks to an already running service, both alone and under a shard. Its requests
+ * are dropped, cut and delayed, and a crash cuts its connections. With `module`, processes that talk to the service are
+ * also killed with -9.
  */
 export function serviceConformance(options: ServiceConformanceOptions): void {
   const { engine, module, service } = options;

@@ -5,30 +5,42 @@ import { type FlakyProxy, flakyProxy } from './faults-net/flaky-proxy.ts';
 import { LinkFaults } from './faults-net/link-faults.ts';
 import { type Settings, settingsOf } from './settings.ts';
 import { type ShardWorldOptions, shardOn } from './shard-world.ts';
-import { type EngineWorld, type Outside, openWorldWith, type Reach, type WorldOptions } from './world.ts';
+import {
+  type EngineWorld,
+  type ExternalStore,
+  openWorldWith,
+  type StoreConnection,
+  type WorldOptions,
+} from './world.ts';
 
 export interface ServiceAddress {
   readonly host: string;
   readonly port: number;
 }
 
-/** Where an instance finds the service, and what tells its medium from others. */
+/** The service's address, and the name that separates this instance's data from others. */
 export interface ServiceCorner extends ServiceAddress {
-  /** 32 hexadecimal digits, the same for all instances of one medium: for a prefix, a bucket, a database of their own. */
+  /**
+   * 32 hexadecimal digits, the same for all instances that share storage. Use it for a separate prefix, bucket or
+   * database.
+   */
   readonly world: string;
 }
 
 export interface ServiceWorldOptions extends Omit<WorldOptions, 'config'> {
-  /** The service itself; a function for one that is started first. */
+  /** The service's address, or a function that returns it if the service has to be started first. */
   readonly service: ServiceAddress | (() => ServiceAddress | Promise<ServiceAddress>);
   /**
-   * The instance's settings, with which it connects to that address and nowhere else: the suite puts a connection in between that it can spoil and cut.
-   * The address is another one after each reopen. What is missing has the defaults of the engine's schema.
+   * Returns the instance's settings, which must connect only to the given address: the suite puts a proxy there to
+   * inject faults. The address changes with each reopen. Missing settings default to the engine's schema.
    */
   settings(corner: ServiceCorner): Settings;
 }
 
-/** A world for an engine whose data is kept by a service: all that one life of it says to the service goes through a connection of that life, and through `link`. */
+/**
+ * Opens a harness for an engine that stores its data in a service. Each start of the engine gets its own proxy, and all
+ * traffic goes through `link`.
+ */
 export async function openServiceWorld(
   definition: EngineDefinition,
   options: ServiceWorldOptions,
@@ -36,7 +48,7 @@ export async function openServiceWorld(
   const { service, restartService, restartServiceAhead } = options;
   const find = async (): Promise<ServiceAddress> => (typeof service === 'function' ? await service() : service);
   const outside = new Service(definition, await find(), (corner) => options.settings(corner));
-  // a container that was started again may have another port
+  // a restarted container may have a different port
   const follow = async (restarted: Promise<unknown>): Promise<void> => {
     await restarted;
     outside.address = await find();
@@ -60,7 +72,7 @@ export async function openServiceShardWorld(
   return await shardOn(await openServiceWorld(definition, options), options.segmentBytes);
 }
 
-class Service implements Outside {
+class Service implements ExternalStore {
   readonly #definition: EngineDefinition;
   address: ServiceAddress;
   readonly #settings: ServiceWorldOptions['settings'];
@@ -76,7 +88,7 @@ class Service implements Outside {
     const { host } = address;
     const [one, other] = [1, 2].map((port) => JSON.stringify(settings({ host, port, world: this.#world })));
     if (one === other)
-      throw new Error('the settings are the same for every port: they have to name the one that they are given');
+      throw new Error('the settings are the same for every port: they must use the port that they are given');
   }
 
   get link(): FlakyLink {
@@ -99,7 +111,7 @@ class Service implements Outside {
     };
   }
 
-  async reach(): Promise<Reach> {
+  async reach(): Promise<StoreConnection> {
     const proxy = await flakyProxy({ ...this.address, faults: this.#faults });
     this.#proxies.add(proxy);
     const close = async (): Promise<void> => {

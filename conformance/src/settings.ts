@@ -10,20 +10,23 @@ import {
   validatePart,
 } from '@robustmq/core/config';
 
-/** Settings as a node hands them to an engine: checked, units as numbers, defaults filled in. */
+/** Settings as a node passes them to an engine: validated, with units converted to numbers and defaults filled in. */
 export type Settings = Readonly<Record<string, unknown>>;
 
-/** Of settings in code; those that are missing have their defaults. @throws ConfigError */
+/** Validates settings given in code and fills in the defaults. @throws ConfigError */
 export function settingsOf(definition: EngineDefinition, given: Settings = {}): Settings {
   // plain data, as a file would have it
-  return settle(new Draft(structuredClone(given) as JsonObject), definition);
+  return validateDraft(new Draft(structuredClone(given) as JsonObject), definition);
 }
 
-/** Of a YAML or JSON file: what stands below the instance's name in a node's config. @throws ConfigError with file and line */
+/**
+ * Reads settings from a YAML or JSON file that holds what a node's config has under the instance's name.
+ * @throws ConfigError with file and line
+ */
 export async function readSettings(definition: EngineDefinition, file: string, cwd: string): Promise<Settings> {
   const draft = await readConfigFile(resolve(cwd, file), relative(cwd, resolve(cwd, file)));
   draft.remove(['use']);
-  return settle(draft, definition);
+  return validateDraft(draft, definition);
 }
 
 /** `{host}`, `{port}` and `{world}` in the values of a file. */
@@ -34,7 +37,8 @@ export interface Placeholders {
 }
 
 /**
- * Of a file in which values may say {@link Placeholders}: settings for each address that are put in their places. Checked at once, with those of `first`.
+ * Reads a file whose values may contain {@link Placeholders}, and returns a function that fills them in. The file is
+ * validated immediately, using `first`.
  * @throws ConfigError with file and line
  */
 export async function readSettingsFor(
@@ -42,30 +46,30 @@ export async function readSettingsFor(
   file: string,
   cwd: string,
   first: Placeholders,
-): Promise<{ readonly namesPort: boolean; with(corner: Placeholders): Settings }> {
+): Promise<{ readonly namesPort: boolean; with(placeholders: Placeholders): Settings }> {
   const draft = await readConfigFile(resolve(cwd, file), relative(cwd, resolve(cwd, file)));
   draft.remove(['use']);
   const template = structuredClone(draft.root);
   for (const [key, value] of Object.entries(template)) draft.set([key], filled(value, first), draft.origin([key]));
-  settle(draft, definition);
+  validateDraft(draft, definition);
   return {
     namesPort: JSON.stringify(template).includes('{port}'),
-    with: (corner) => filled(template, corner) as Settings, // of an object comes an object
+    with: (placeholders) => filled(template, placeholders) as Settings, // an object in, an object out
   };
 }
 
-/** A value that is nothing but `{port}` becomes a number. */
-function filled(value: Json, corner: Placeholders): Json {
+/** A value that is exactly `{port}` becomes a number. */
+function filled(value: Json, placeholders: Placeholders): Json {
   if (typeof value === 'string')
     return value === '{port}'
-      ? corner.port
-      : value.replace(/\{(host|port|world)\}/g, (_, name: keyof Placeholders) => String(corner[name]));
-  if (Array.isArray(value)) return value.map((each) => filled(each, corner));
+      ? placeholders.port
+      : value.replace(/\{(host|port|world)\}/g, (_, name: keyof Placeholders) => String(placeholders[name]));
+  if (Array.isArray(value)) return value.map((each) => filled(each, placeholders));
   if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, filled(each, corner)]));
+  return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, filled(each, placeholders)]));
 }
 
-function settle(draft: Draft, definition: EngineDefinition): Settings {
+function validateDraft(draft: Draft, definition: EngineDefinition): Settings {
   const [first, ...more] = validatePart(draft, [], inferUnits(definition.configSchema));
   if (first !== undefined) throw new ConfigError([first, ...more]);
   return draft.root;

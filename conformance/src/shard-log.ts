@@ -1,6 +1,6 @@
 import type { Log, ShardHarness } from './check.ts';
 
-/** A shard as the checks of both kinds see it. */
+/** Adapts a shard to {@link Log}, for the checks that run on both engines and shards. */
 export class ShardLog implements Log {
   readonly #harness: ShardHarness;
 

@@ -15,7 +15,7 @@ import { Lifeline } from './lifeline.ts';
 import { type EngineWorld, openWorld, type WorldOptions } from './world.ts';
 
 export interface ShardWorldOptions extends WorldOptions {
-  /** Segments of this size: small, so that the checks cross many of them. */
+  /** Segment size. It is small so that the checks cross many segment boundaries. */
   readonly segmentBytes?: number;
 }
 
@@ -24,7 +24,7 @@ export async function openShardWorld(definition: EngineDefinition, options: Shar
   return await shardOn(await openWorld(definition, options), options.segmentBytes);
 }
 
-/** The same over any world; it goes with it. */
+/** Like {@link openShardWorld}, over any world. Disposing the harness disposes the world. */
 export async function shardOn(world: EngineWorld, segmentBytes: number = 64 * 1024): Promise<ShardHarness> {
   const shards = new ShardWorld(world, segmentBytes);
   try {
@@ -39,7 +39,7 @@ export async function shardOn(world: EngineWorld, segmentBytes: number = 64 * 10
 class ShardWorld implements ShardHarness {
   readonly #world: EngineWorld;
   readonly #segmentBytes: number;
-  #life: Life | undefined;
+  #running: RunningShard | undefined;
   readonly #abandoned: Storage[] = [];
 
   constructor(world: EngineWorld, segmentBytes: number) {
@@ -48,7 +48,7 @@ class ShardWorld implements ShardHarness {
   }
 
   get shard(): Shard {
-    return this.#alive.shard;
+    return this.#current.shard;
   }
 
   get canCrash(): boolean {
@@ -68,12 +68,12 @@ class ShardWorld implements ShardHarness {
       metrics: unreadMetrics,
     });
     const topic = await storage.ensureTopic('proven');
-    this.#life = { storage, meta, shard: storage.shard(topic, 0) };
+    this.#running = { storage, meta, shard: storage.shard(topic, 0) };
   }
 
   async reopen({ crash }: { readonly crash: boolean }): Promise<void> {
-    const { storage, meta } = this.#alive;
-    this.#life = undefined;
+    const { storage, meta } = this.#current;
+    this.#running = undefined;
     if (crash) {
       meta.cut();
       this.#abandoned.push(storage);
@@ -86,8 +86,8 @@ class ShardWorld implements ShardHarness {
   }
 
   async takeOver(): Promise<Shard> {
-    const { storage, meta, shard } = this.#alive;
-    this.#life = undefined;
+    const { storage, meta, shard } = this.#current;
+    this.#running = undefined;
     meta.cut();
     this.#abandoned.push(storage);
     await this.start();
@@ -95,16 +95,16 @@ class ShardWorld implements ShardHarness {
   }
 
   async dispose(): Promise<void> {
-    await this.#life?.storage.close();
-    // a round of theirs may wait for an engine whose Meta is gone: that ends with the engine
+    await this.#running?.storage.close();
+    // their background work may be waiting for an engine that has lost Meta, which only ends when the engine is closed
     const closing = this.#abandoned.map((storage) => storage.close().catch(() => {}));
     await this.#world.dispose();
     await Promise.all(closing);
   }
 
-  get #alive(): Life {
-    if (this.#life === undefined) throw new Error('the world is closed');
-    return this.#life;
+  get #current(): RunningShard {
+    if (this.#running === undefined) throw new Error('the world is closed');
+    return this.#running;
   }
 
   #settings(): TopicSettings {
@@ -124,7 +124,7 @@ class ShardWorld implements ShardHarness {
   }
 }
 
-interface Life {
+interface RunningShard {
   readonly storage: Storage;
   readonly meta: Lifeline;
   readonly shard: Shard;

@@ -7,27 +7,31 @@ import { type Settings, settingsOf } from './settings.ts';
 import { openShardWorld } from './shard-world.ts';
 import { openWorld, type WorldOptions } from './world.ts';
 
-/** What any test runner has. */
+/** The functions that every test runner provides. */
 export interface Runner {
   describe(name: string, define: () => void): unknown;
-  /** The last one for runners with a time limit of their own that can be told a longer one so; others ignore it. */
+  /** `limitMs` raises the timeout in runners that accept one as the third argument. Others ignore it. */
   it(name: string, run: () => Promise<void>, limitMs: number): unknown;
 }
 
 export interface SuiteOptions extends RunOptions {
-  /** Without the checks that take long: every fault, power cuts, models, kills. For runs between two commits; nothing is proven by it. */
+  /**
+   * Skips the slow checks: fault injection, power cuts, models and kills. Useful during development, but it proves
+   * nothing.
+   */
   readonly quick?: boolean;
 }
 
 export interface ConformanceOptions extends Runner, SuiteOptions, Omit<WorldOptions, 'config'> {
   readonly engine: EngineDefinition;
-  /** Of the instance; what is missing has the defaults of the engine's schema. */
+  /** The instance's settings. Missing ones default to the engine's schema. */
   readonly settings?: Settings;
 }
 
 /**
- * Defines all checks of an engine that lives on this machine: of it alone, and of a shard above it. `module` is what a child process
- * imports to get at the engine (`import.meta.resolve('../src/index.ts')`): without it nothing can be killed with -9.
+ * Defines all checks for an engine that stores its data on this machine, both alone and under a shard. `module` is what
+ * a child process imports to load the engine (`import.meta.resolve('../src/index.ts')`). Without it, the kill -9 checks
+ * cannot run.
  */
 export function conformance(options: ConformanceOptions): void {
   const { engine, settings, module, adjust, restartService, restartServiceAhead } = options;
@@ -51,16 +55,16 @@ export interface EngineConformanceOptions extends Runner, SuiteOptions {
 
 export interface ShardConformanceOptions extends Runner, SuiteOptions {
   readonly engine: EngineDefinition;
-  /** A fresh shard whose segments lie on a fresh instance. */
+  /** A fresh shard whose segments are stored on a fresh instance. */
   open(): Promise<ShardHarness>;
 }
 
-/** Defines the checks of an engine by itself. What it does not claim is not defined. */
+/** Defines the checks for an engine alone, omitting those that it does not claim. */
 export function engineConformance(options: EngineConformanceOptions): void {
   define(`engine ${options.engine.name}`, options, { kind: 'engine', open: () => options.open() });
 }
 
-/** Defines the checks of a shard above an engine. */
+/** Defines the checks for a shard on top of an engine. */
 export function shardConformance(options: ShardConformanceOptions): void {
   define(`shard on ${options.engine.name}`, options, { kind: 'shard', open: () => options.open() });
 }
@@ -77,14 +81,14 @@ function define(
       !(options.quick === true && isLong(check)) &&
       isClaimed(check, engine, stage.kind, { canCrash: true }),
   );
-  // runners take one without tests for a mistake
+  // test runners treat an empty suite as an error
   if (defined.length === 0) return;
   describe(title, () => {
     for (const check of defined) {
       const run = async (): Promise<void> => {
         await runCheck(check, engine, stage, options);
       };
-      // the check's own limit is told first: it says which promise hangs
+      // let the check's own timeout fire first, since its message says which promise hangs
       it(
         `${check.id} ${check.level} ${check.promise}`,
         run,

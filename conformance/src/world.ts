@@ -26,48 +26,51 @@ import { Lifeline } from './lifeline.ts';
 export interface WorldOptions extends ServiceControl {
   /** The instance's settings, with defaults filled in. */
   readonly config: unknown;
-  /** A URL that a child process can import the engine from, for checks that kill one. */
+  /** A URL from which a child process can import the engine, for the kill checks. */
   readonly module?: string;
-  /** Changes what the instance is given. */
+  /** Modifies the context that is passed to the instance. */
   readonly adjust?: (
     context: Omit<EngineContext, 'health' | 'node' | 'usage'>,
   ) => Omit<EngineContext, 'health' | 'node' | 'usage'>;
 }
 
-/** An engine instance that can be stopped and pulled the plug of. */
+/** An engine instance that can be closed or crashed. */
 export interface EngineWorld extends EngineHarness {
   readonly instance: OpenEngineInstance;
-  /** Survives both. */
+  /** Survives both a close and a crash. */
   readonly meta: Meta;
 }
 
-/** What an engine reaches beside its directory and Meta. */
-export interface Outside {
+/** The external resources that an engine uses besides its directory and Meta. */
+export interface ExternalStore {
   readonly link?: FlakyLink;
-  /** As one life of the instance reaches it. */
-  reach(): Promise<Reach>;
-  /** Settings for other instances that share a medium if they share `meta`, and nothing else. */
+  /** Opens a connection for one start of the instance. */
+  reach(): Promise<StoreConnection>;
+  /** Settings for other instances, which share storage if and only if they share `meta`. */
   configOn(meta: Meta): unknown;
 }
 
-export interface Reach {
+export interface StoreConnection {
   readonly config: unknown;
-  /** Nothing of this life gets through any more. */
+  /** Blocks all further traffic on this connection. */
   cut(): void;
   close(): Promise<void>;
 }
 
-/** A world for an engine that lives on this machine: a directory of its own, real time and files, a Meta in memory. */
+/**
+ * Opens a harness for an engine that stores its data on this machine: its own directory, the real clock and file
+ * system, and an in-memory Meta.
+ */
 export function openWorld(definition: EngineDefinition, options: WorldOptions): Promise<EngineWorld> {
   const { config } = options;
-  const reach: Reach = { config, cut: () => {}, close: async () => {} };
+  const reach: StoreConnection = { config, cut: () => {}, close: async () => {} };
   return openWorldWith(definition, options, { reach: async () => reach, configOn: () => config });
 }
 
 export async function openWorldWith(
   definition: EngineDefinition,
   options: Omit<WorldOptions, 'config'>,
-  outside: Outside,
+  outside: ExternalStore,
 ): Promise<EngineWorld> {
   const dir = await mkdtemp(join(tmpdir(), `robust-${definition.name}-`));
   const world = new World(definition, options, outside, dir);
@@ -85,37 +88,45 @@ const INSTANCE = 'proven';
 class World implements EngineWorld {
   readonly #definition: EngineDefinition;
   readonly #options: Omit<WorldOptions, 'config'>;
-  readonly #outside: Outside;
+  readonly #store: ExternalStore;
   readonly #dir: string;
   readonly meta: Meta = new MemoryMeta();
   readonly corrected: string[] = [];
-  #life: Life | undefined;
-  readonly #abandoned: Life[] = [];
-  /** Of starts that have failed. */
-  readonly #left: Reach[] = [];
+  #running: RunningInstance | undefined;
+  readonly #abandoned: RunningInstance[] = [];
+  /** Connections of failed starts. */
+  readonly #failedStarts: StoreConnection[] = [];
 
-  constructor(definition: EngineDefinition, options: Omit<WorldOptions, 'config'>, outside: Outside, dir: string) {
+  constructor(
+    definition: EngineDefinition,
+    options: Omit<WorldOptions, 'config'>,
+    outside: ExternalStore,
+    dir: string,
+  ) {
     this.#definition = definition;
     this.#options = options;
-    this.#outside = outside;
+    this.#store = outside;
     this.#dir = dir;
   }
 
   get engine(): StorageEngine {
-    return this.#alive.instance.engine;
+    return this.#current.instance.engine;
   }
 
-  /** Memory goes with the process, and this process goes on: there is nothing that a crash here could show. */
+  /**
+   * False for an engine that is not durable: a simulated crash does not clear this process's memory, so it would show
+   * nothing.
+   */
   get canCrash(): boolean {
     return this.#definition.capabilities.durability !== 'none';
   }
 
   get instance(): OpenEngineInstance {
-    return this.#alive.instance;
+    return this.#current.instance;
   }
 
   get link(): FlakyLink | undefined {
-    return this.#outside.link;
+    return this.#store.link;
   }
 
   get restartService(): ServiceControl['restartService'] {
@@ -129,7 +140,7 @@ class World implements EngineWorld {
   get workshop(): Workshop {
     return {
       definition: this.#definition,
-      configOn: (meta) => this.#outside.configOn(meta),
+      configOn: (meta) => this.#store.configOn(meta),
       module: this.#options.module,
       partOf: (meta) => metaOfInstance(meta, INSTANCE),
       open: async ({
@@ -138,7 +149,7 @@ class World implements EngineWorld {
         fs = nodeFileSystem,
         clock = systemClock,
         node = 1,
-        config = this.#outside.configOn(meta),
+        config = this.#store.configOn(meta),
       }) => {
         const { instance, locks } = await this.#open({ dir, meta, fs, clock, config, node });
         return { instance, unlock: () => releaseAll(locks) };
@@ -150,7 +161,7 @@ class World implements EngineWorld {
     const plan = new FaultPlan();
     const meta = new Lifeline(this.meta);
     const giveUp = new AbortController();
-    const reach = await this.#outside.reach();
+    const reach = await this.#store.reach();
     try {
       const opened = await this.#open({
         dir: join(this.#dir, 'instance'),
@@ -160,15 +171,15 @@ class World implements EngineWorld {
         config: reach.config,
         signal: giveUp.signal,
       });
-      this.#life = { ...opened, plan, meta, reach, giveUp };
+      this.#running = { ...opened, plan, meta, reach, giveUp };
     } catch (error) {
-      // what it has sent may still be on its way
-      this.#left.push(reach);
+      // its requests may still be in flight
+      this.#failedStarts.push(reach);
       throw error;
     }
   }
 
-  async #open(given: Given): Promise<Pick<Life, 'instance' | 'locks'>> {
+  async #open(given: Given): Promise<Pick<RunningInstance, 'instance' | 'locks'>> {
     const locks: { release(): Promise<void> }[] = [];
     await mkdir(given.dir, { recursive: true });
     const context = {
@@ -192,11 +203,11 @@ class World implements EngineWorld {
   }
 
   async reopen({ crash }: { readonly crash: boolean }): Promise<void> {
-    // none: the last start has failed
-    const life = this.#life;
-    this.#life = undefined;
+    // undefined if the last start failed
+    const life = this.#running;
+    this.#running = undefined;
     if (life !== undefined && crash) {
-      // from here on it can do nothing any more, and it never learns why
+      // from here on the instance can no longer change anything, and it is not notified
       life.meta.cut();
       life.reach.cut();
       await life.plan.cut();
@@ -208,29 +219,29 @@ class World implements EngineWorld {
 
   async dispose(): Promise<void> {
     try {
-      if (this.#life !== undefined) await end(this.#life);
-      // only to let go of threads and descriptors
+      if (this.#running !== undefined) await end(this.#running);
+      // only to release threads and descriptors
       for (const life of this.#abandoned) {
         life.giveUp.abort();
         await end(life).catch(() => {});
       }
     } finally {
-      for (const reach of this.#left) await reach.close();
+      for (const reach of this.#failedStarts) await reach.close();
       await rm(this.#dir, { recursive: true, force: true });
     }
   }
 
-  get #alive(): Life {
-    if (this.#life === undefined) throw new Error('the world is closed');
-    return this.#life;
+  get #current(): RunningInstance {
+    if (this.#running === undefined) throw new Error('the world is closed');
+    return this.#running;
   }
 }
 
-interface Life {
+interface RunningInstance {
   readonly instance: OpenEngineInstance;
   readonly plan: FaultPlan;
   readonly meta: Lifeline;
-  readonly reach: Reach;
+  readonly reach: StoreConnection;
   readonly giveUp: AbortController;
   readonly locks: readonly { release(): Promise<void> }[];
 }
@@ -245,7 +256,7 @@ interface Given {
   readonly signal?: AbortSignal;
 }
 
-async function end({ instance, reach }: Life): Promise<void> {
+async function end({ instance, reach }: RunningInstance): Promise<void> {
   try {
     await instance.close();
   } finally {

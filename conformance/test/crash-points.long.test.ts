@@ -24,13 +24,13 @@ const faults: readonly (readonly [Fault, string, RegExp])[] = [
   ['acknowledges before it syncs', POWER, /ends at \d+, appends up to \d+ were acknowledged|is gone/],
   ['never syncs its directory', POWER, /is gone: SEGMENT_UNKNOWN/],
   ['gives an ingested file its name before it is synced', POWER, /segment c /],
-  ['syncs a seal only when it is closed', POWER, /segment b was sealed, and cannot be read/],
-  ['fences without a sync', POWER, /had been fenced, and was recovered in a lower epoch/],
-  ['removes a file and never syncs that', POWER, /was deleted, and is back/],
+  ['syncs a seal only when it is closed', POWER, /segment b was sealed but cannot be read/],
+  ['fences without a sync', POWER, /had been fenced, but was recovered with a lower epoch/],
+  ['removes a file and never syncs that', POWER, /was deleted but has reappeared/],
   ['takes a torn tail for damage', CUT, /CORRUPT/],
   ['takes a torn tail for damage', SECTORS, /CORRUPT/],
   ['believes lengths without a checksum', CUT, /segment (a|b) /],
-  ['cuts the log at the first damage', SEALED_BITS, /ends at \d+, it was sealed at \d+/],
+  ['cuts the log at the first damage', SEALED_BITS, /ends at \d+ but was sealed at \d+/],
   ['cuts the log at the first damage', OPEN_BITS, /ends at \d+, appends up to \d+ were acknowledged/],
 ];
 
@@ -56,7 +56,7 @@ describe('an engine of one file a segment', { timeout: 120_000 }, () => {
     const first = new Set<string>();
     for (const seed of [1, 2, 3, 4]) {
       const { failed } = await card(oneFileEngine('cuts the log at the first damage'), [OPEN_BITS], undefined, seed);
-      const [, at = ''] = /bit \d of (byte \d+ of \S+) turned/.exec(failed[0]?.error.message ?? '') ?? [];
+      const [, at = ''] = /bit \d of (byte \d+ of \S+) flipped/.exec(failed[0]?.error.message ?? '') ?? [];
       first.add(at);
     }
     expect(first).not.toContain('');

@@ -1,4 +1,7 @@
-/** An engine whose data is kept by a service that it reaches over HTTP: the one of the template, with a file server in place of a disk. */
+/**
+ * An engine whose data is kept by a service that it reaches over HTTP: the one of the template, with a file server in
+ * place of a disk.
+ */
 import { mkdir } from 'node:fs/promises';
 import { Agent } from 'node:http';
 import { settingsOf } from '@robustmq/conformance';

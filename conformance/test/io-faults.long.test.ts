@@ -6,7 +6,7 @@ import memory from '@robustmq/engine-memory';
 import { describe, expect, it } from 'vitest';
 import type { Facts } from '../src/check.ts';
 import { ioFaultChecks, laterIoFaultChecks } from '../src/checks/io-faults.ts';
-import { patience } from '../src/faults-io/ledger.ts';
+import { timeouts } from '../src/faults-io/ledger.ts';
 import { type Flaws, tinyFileEngine } from './tiny-file-engine.ts';
 
 async function run(
@@ -48,7 +48,7 @@ describe('checks of I/O faults', () => {
     ['commits by arrival', 'SHARD-215', { commitsByArrival: true }],
     ['acknowledges before the sync', 'SHARD-216', { syncsLater: true }],
   ])('catch an engine that %s (%s)', { timeout: 60_000 }, async (_, id, flaws) => {
-    patience.hangsAfterMs = flaws.hangs === true ? 1000 : 10_000;
+    timeouts.hangsAfterMs = flaws.hangs === true ? 1000 : 10_000;
     let failure: unknown;
     // which step is the nth is up to the moment: on a full machine the one that shows it may be passed by
     for (let tries = 0; tries < 3 && !(failure instanceof Error); tries++)

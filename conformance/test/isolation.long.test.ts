@@ -67,7 +67,7 @@ describe('checks of many segments and of what is left behind', () => {
 
   it('say when there were too few idle segments to count descriptors by', async () => {
     expect(await run('SHARD-251', SOUND, 1e-9)).toEqual({
-      idleSegments: '500, too few to say anything of descriptors',
+      idleSegments: '500, too few to detect one descriptor per segment',
     });
   });
 

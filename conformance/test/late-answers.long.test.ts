@@ -49,7 +49,7 @@ test.each([1, 2, 3])(
   'an engine whose service does not fence is caught by what lies there afterwards (seed %i)',
   async (seed) => {
     await expect(late({ fences: false, effort: 10, seed })).rejects.toThrow(
-      /SHARD-296 MUST.*let go after it had been given up: .*(CORRUPT|SEGMENT_NOT_SEALED|SEGMENT_EXISTS|holds|ends at|in the list)/s,
+      /SHARD-296 MUST.*released after the engine had abandoned it: .*(CORRUPT|SEGMENT_NOT_SEALED|SEGMENT_EXISTS|holds|not a complete append|ends at|listed, although)/s,
     );
   },
 );

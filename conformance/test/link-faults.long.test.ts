@@ -67,7 +67,9 @@ test('without time for all of them some requests go wrong, and the card says how
 });
 
 test('an engine behind a connection that takes a lost reply for a failure is caught', async () => {
-  await expect(run('SHARD-210', tinyFileEngine({ failedMeansNone: true }))).rejects.toThrow('certainly not applied');
+  await expect(run('SHARD-210', tinyFileEngine({ failedMeansNone: true }))).rejects.toThrow(
+    'which failed with outcome none',
+  );
 });
 
 test('each request after a restart is refused once, and what was acknowledged is still there', async () => {

@@ -52,9 +52,9 @@ describe('a failure', () => {
     const mutant = mutants.find(({ file }) => file === 'engine/ignores-max-bytes');
     if (mutant === undefined) throw new Error('it is gone');
     const { message } = await runMutant(mutant, 'meant', 7);
-    expect(message).toContain('SHARD-071 MUST return one batch even if it is larger than asked for');
+    expect(message).toContain('SHARD-071 MUST return at least one batch, even if it exceeds maxBytes');
     expect(message).toContain('bytes were read');
-    expect(message).toContain('why: With nothing at all a consumer');
+    expect(message).toContain('why: If nothing is returned, a consumer');
     expect(message).toContain('run just this: npx @robustmq/conformance <module> --only SHARD-071 --seed 7');
   });
 });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { type Facts, openServiceWorld, runCheck, type ServiceControl, type ServiceCorner } from '@robustmq/conformance';
 import type { EngineDefinition } from '@robustmq/core';
 import { expect, onTestFinished, test } from 'vitest';
-import { controlBy } from '../src/cli/restart-service.ts';
+import { serviceControlFor } from '../src/cli/restart-service.ts';
 import { checks } from '../src/promises.ts';
 import http from './http-engine.ts';
 import { fileServer } from './remote-files.ts';
@@ -48,12 +48,12 @@ const losesAll = async (root: string): Promise<void> => {
 
 test('a store that keeps what it has may be started again, also at another port; one that has it in memory is found out', async () => {
   expect(await ask('SHARD-303', keeps)).toEqual({ ran: true, facts: { storeRestart: 'shown' } });
-  await expect(ask('SHARD-303', losesAll)).rejects.toThrow('after the store was started again');
+  await expect(ask('SHARD-303', losesAll)).rejects.toThrow('after a restart of the store');
 });
 
 test('the card says what nobody could show', async () => {
   const { ran, facts } = await ask('SHARD-303');
-  expect([ran, facts.storeRestart]).toEqual([false, expect.stringMatching(/^not shown: --restart-service/)]);
+  expect([ran, facts.storeRestart]).toEqual([false, expect.stringMatching(/^not shown: pass --restart-service/)]);
   expect((await ask('SHARD-302')).facts.daysPassed).toMatch(/none for its store/);
 });
 
@@ -67,14 +67,16 @@ test('a store that throws away by its own clock is found out by a start that set
 test('the command may leave something in the background, says why it failed, and sets a clock only if it can', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'robust-command-'));
   onTestFinished(() => rm(dir, { recursive: true }));
-  const { restartService, restartServiceAhead } = controlBy(`(sleep 2; echo late) & echo {days} > '${dir}/started'`);
+  const { restartService, restartServiceAhead } = serviceControlFor(
+    `(sleep 2; echo late) & echo {days} > '${dir}/started'`,
+  );
   const from = performance.now();
   await restartService?.();
   await restartServiceAhead?.(7);
   expect(performance.now() - from).toBeLessThan(1900);
   expect(await readFile(join(dir, 'started'), 'utf8')).toBe('7\n');
-  expect(controlBy('true').restartServiceAhead).toBeUndefined();
-  await expect(controlBy('echo no such server >&2; exit 3').restartService?.()).rejects.toThrow(
+  expect(serviceControlFor('true').restartServiceAhead).toBeUndefined();
+  await expect(serviceControlFor('echo no such server >&2; exit 3').restartService?.()).rejects.toThrow(
     'the command of --restart-service ended with 3: no such server',
   );
 });

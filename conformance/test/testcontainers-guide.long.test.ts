@@ -8,8 +8,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { fileServer } from './remote-files.ts';
 
 /**
- * testcontainers.md does what it says. The container is a process of this machine with the same face, the server one of the suite's own: the real
- * ones are what the reader has.
+ * testcontainers.md does what it says. The container is a process of this machine with the same face, the server one of
+ * the suite's own: the real ones are what the reader has.
  */
 const ROOT = join(import.meta.dirname, '../..');
 const GUIDE = readFileSync(join(ROOT, 'conformance/testcontainers.md'), 'utf8');

@@ -40,7 +40,10 @@ export interface Flaws {
   readonly floats?: boolean;
 }
 
-/** The smallest engine whose I/O all goes through `ctx.fs`: a file of frames per segment, and a file that says where it is sealed. */
+/**
+ * The smallest engine whose I/O all goes through `ctx.fs`: a file of frames per segment, and a file that says where it
+ * is sealed.
+ */
 export function tinyFileEngine(flaws: Flaws = {}): EngineDefinition {
   return defineEngine({
     name: 'tiny',

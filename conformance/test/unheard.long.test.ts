@@ -39,6 +39,6 @@ describe('a rejection that nobody hears', () => {
     };
     const stage = { kind: 'engine', open: () => openWorld(definition, { config: settingsOf(definition) }) } as const;
     const card = await runScorecard(definition, stage, { only: ['SHARD-053'] });
-    expect(card.failed[0]?.error.message).toContain('a promise was rejected, and nobody heard it: Error: of nobody');
+    expect(card.failed[0]?.error.message).toContain('unhandled promise rejection: Error: of nobody');
   });
 });

@@ -1,28 +1,28 @@
-/** Who clients are and what they may do: the node answers, brokers ask. */
-/** Who asks. */
+/** Authentication and authorization. The node implements these interfaces, and brokers call them. */
+/** The identity behind a request. */
 export interface Principal {
   readonly name: string;
   /** Every name a client uses resolves inside this tenant; `default` for all at first. */
   readonly tenant: string;
-  /** Of somebody who is no user of the cluster, such as whom a certificate or a token names. */
+  /** Set for a principal that is not a user of the cluster, such as one identified by a certificate or a token. */
   readonly role?: Role;
-  /** What the client calls itself: rules may name it. */
+  /** The id that the client chose for itself. Rules may refer to it. */
   readonly clientId?: string;
   /** The address it connects from. */
   readonly host?: string;
-  /** Wall time from which it may do nothing any more: when its token ends. */
+  /** Wall time at which its token expires and all access ends. */
   readonly until?: number;
 }
 
 /**
- * What somebody may do where no rule says otherwise: `read` reads and lists, `write` writes and creates topics, too, `admin` does everything, whatever
- * rules say; `none` only what rules allow.
+ * The permissions that apply unless a rule says otherwise. `read` can read and list. `write` can also write and create
+ * topics. `admin` can do everything, regardless of rules. `none` can do only what rules allow.
  */
 export type Role = 'none' | 'read' | 'write' | 'admin';
 
 export const ROLES: readonly Role[] = ['none', 'read', 'write', 'admin'];
 
-/** What a client says of itself, however its protocol carries it. */
+/** The credentials that a client presents, independent of the protocol. */
 export interface Login {
   readonly protocol: string;
   /** The address it connects from. */
@@ -30,35 +30,47 @@ export interface Login {
   readonly clientId?: string;
   readonly user?: string;
   readonly password?: Uint8Array | string;
-  /** A token that vouches for itself, such as a JWT. */
+  /** A self-contained token, such as a JWT. */
   readonly token?: string;
-  /** The subject of a certificate that the listener has checked. */
+  /** The subject of a client certificate that the listener has verified. */
   readonly certificate?: string;
 }
 
-/** Who clients are: one answer for all protocols. */
+/** Authenticates the clients of all protocols. */
 export interface Authenticator {
-  /** Who a client is that says nothing more of itself than its connection does. Undefined: it has to. */
+  /**
+   * Identifies a client that presents no credentials, from its connection alone. Returns undefined if the client must
+   * log in.
+   */
   unnamed(login: Login): Principal | undefined;
-  /** Undefined: refused. Wrong logins take as long as right ones, and longer after many of them. */
+  /**
+   * Resolves to undefined if the login is refused. Failed logins take as long as successful ones, and longer after
+   * repeated failures.
+   */
   login(login: Login): Promise<Principal | undefined>;
-  /** For a protocol whose clients prove that they know the password instead of sending it. For unknown users it gives keys that nothing fits. */
+  /**
+   * For SCRAM, where clients prove that they know the password instead of sending it. For an unknown user, returns keys
+   * that match no password.
+   */
   scramKeys(user: string, mechanism: ScramMechanism): ScramKeys;
-  /** For a client that has logged in. */
+  /** Returns the quota meter for an authenticated client. */
   meter?(principal: Principal, client: { readonly clientId: string; readonly protocol: string }): QuotaMeter;
-  /** False once the user is deleted or may no longer connect, its password has changed, or its token has expired. Pass the object that the login returned. */
+  /**
+   * False once the user is deleted or may no longer connect, its password has changed, or its token has expired. Pass
+   * the object that the login returned.
+   */
   isValid?(principal: Principal): boolean;
   /** Whether a user of this name was deleted, and not created again. */
   isDeleted?(user: string): boolean;
-  /** Calls back after users or rules have changed: who is connected may no longer do what it does. */
+  /** Calls `listener` after users or rules have changed, since connected clients may have lost permissions. */
   onChange(listener: () => void): void;
-  /** The login of a user who has proved so, or has failed to. */
+  /** Completes a SCRAM login. `isRight` says whether the client's proof was valid. */
   proved(login: Login, isRight: boolean): Promise<Principal | undefined>;
 }
 
 export type ScramMechanism = 'SCRAM-SHA-256' | 'SCRAM-SHA-512';
 
-/** What a server keeps of a password, by RFC 5802. */
+/** What a server stores in place of a password (RFC 5802). */
 export interface ScramKeys {
   readonly salt: Uint8Array;
   readonly iterations: number;
@@ -77,7 +89,7 @@ export type Operation =
   | 'alter-configs'
   | 'describe-configs';
 
-/** What a rule may speak of. */
+/** The operations that a rule can name. */
 export type RuleOperation = Operation | 'all' | 'idempotent-write' | 'cluster-action';
 export const RULE_OPERATIONS: readonly RuleOperation[] = [
   ...(['read', 'write', 'create', 'delete', 'alter', 'describe', 'alter-configs', 'describe-configs'] as const),
@@ -93,39 +105,42 @@ export const RULE_RESOURCES: readonly Resource['type'][] = [
 
 export type Resource =
   | { readonly type: 'topic'; readonly name: string }
-  /** A name or a filter. `topics`: those that it is written to or read from, as rules may name them, too. */
+  /**
+   * A topic name or filter. `topics` returns the storage topics that it is written to or read from, since rules may
+   * also name those.
+   */
   | { readonly type: 'mqtt-topic'; readonly name: string; readonly topics?: () => readonly string[] }
   | { readonly type: 'group'; readonly name: string }
   | { readonly type: 'transactional-id'; readonly name: string }
-  /** `about`: what is done to it, in words for the audit log. */
+  /** `about` describes the action for the audit log. */
   | { readonly type: 'cluster'; readonly about?: string };
 
-/** One sentence of who may do what, or may not. */
+/** An ACL entry: allows or denies a user one operation on a resource. */
 export interface AccessRule {
   readonly effect: 'allow' | 'deny';
-  /** `*` for everybody. */
+  /** `*` matches every user. */
   readonly user: string;
   /** Address of the client; `*` for any. */
   readonly host: string;
   readonly operation: RuleOperation;
   readonly resource: Resource['type'];
   /**
-   * A name, the beginning of names (`orders-*`), or `*` for all. Of an `mqtt-topic` a filter, in which `%u` stands for the user and `%c` for the client
-   * id. Empty for the cluster.
+   * A name, a prefix (`orders-*`), or `*` for all. For an `mqtt-topic` it is a filter, in which `%u` stands for the
+   * user and `%c` for the client id. Empty for the cluster.
    */
   readonly name: string;
 }
 
-/** What clients may use, a second and node. */
+/** What clients may use, per second on each node. */
 export interface QuotaUse {
   readonly bytesIn?: number;
   readonly bytesOut?: number;
-  /** Records, of Kafka. */
+  /** For Kafka, this counts records. */
   readonly messagesIn?: number;
   readonly messagesOut?: number;
 }
 
-/** Of the names that are there all have to fit; `*` stands for each user or client without a quota of its own. */
+/** Applies when all the names that are set match. `*` matches each user or client that has no quota of its own. */
 export interface Quota extends QuotaUse {
   readonly user?: string;
   readonly clientId?: string;
@@ -134,31 +149,37 @@ export interface Quota extends QuotaUse {
 
 /** Counts what one connection uses. */
 export interface QuotaMeter {
-  /** @returns ms that the client has to wait before it goes on */
+  /** @returns how long to throttle the client, in ms */
   take(use: QuotaUse): number;
 }
 
-/** Users and rules at run time, for protocols that have words for them. */
+/** Manages users and rules at run time, for protocols that have admin requests for them. */
 export interface AccessControl {
-  /** Those of the settings first, which stay. */
+  /** Rules from the configuration come first, and cannot be deleted. */
   rules(): Iterable<AccessRule>;
   /** @throws RULE_INVALID */
   addRule(rule: AccessRule): Promise<void>;
-  /** @returns whether it was there; one of the settings is not */
+  /** @returns whether the rule existed; false for a rule from the configuration */
   deleteRule(rule: AccessRule): Promise<boolean>;
   users(): Iterable<{ readonly name: string; readonly scram: Readonly<Partial<Record<ScramMechanism, ScramKeys>>> }>;
-  /** `undefined` takes the keys away. A user that was not there has the role `none`. @throws USER_INVALID */
+  /** For `setScramKeys`: `undefined` removes the keys. A new user gets the role `none`. @throws USER_INVALID */
   quotas(): Iterable<Quota>;
-  /** In place of the one for the same names; without a limit it is gone. @throws QUOTA_INVALID */
+  /** Replaces the quota with the same names. A quota without any limit is deleted. @throws QUOTA_INVALID */
   setQuota(quota: Quota): Promise<void>;
   setScramKeys(user: string, mechanism: ScramMechanism, keys: ScramKeys | undefined): Promise<void>;
 }
 
-/** Asked by every handler before it acts. Synchronous: policies are kept in memory, fed by Meta. */
+/** Called by every handler before it acts. Synchronous, because policies are cached in memory and updated from Meta. */
 export interface Authorizer {
   authorize(principal: Principal, operation: Operation, resource: Resource): boolean;
-  /** The same where nothing will be done: for listings, and for who asks what it may do. Without it `authorize` is as good. */
+  /**
+   * Like `authorize`, for checks that no action follows: listings, and clients that query their permissions. If it is
+   * absent, use `authorize`.
+   */
   wouldAllow?(principal: Principal, operation: Operation, resource: Resource): boolean;
-  /** Writes an audit line for a change that has been made; `about` says what changed. See `BrokerDefinition.reportsChanges`. */
+  /**
+   * Writes an audit line for a change that has been made; `about` says what changed. See
+   * `BrokerDefinition.reportsChanges`.
+   */
   changed?(principal: Principal, operation: Operation, resource: Resource, about: string): void;
 }

@@ -1,4 +1,4 @@
-/** Archives by themselves: what `robust-server archive ls|cat|verify|restore` work with. */
+/** Access to an archive without its cluster, used by `robust-server archive ls|cat|verify|restore`. */
 export type {
   ArchivedSegment,
   ArchivedShard,

@@ -8,31 +8,31 @@ import { Pace } from './pace.ts';
 import type { ShardEnvironment } from './shard/environment.ts';
 import { needsOperator } from './shard/failure.ts';
 import type { ShardLog } from './shard/log.ts';
-import { relieve } from './shard/pressure.ts';
+import { relievePressure } from './shard/pressure.ts';
 import { upkeep } from './shard/upkeep.ts';
 import { absentEngine } from './storage-status.ts';
 import { followSegmentConfigs } from './topics/segment-configs.ts';
-import { sweepDeletedTopics, unopenedInNeed } from './topics/sweep.ts';
+import { sweepDeletedTopics, unopenedShardsWithWork } from './topics/sweep.ts';
 import type { TopicTable } from './topics/table.ts';
 
 /** Requests that an engine may make to its store in one round of housekeeping. */
 const MAINTENANCE_REQUESTS = 200;
-const REOPENED_AT_ONCE = 8;
-/** How often shards that nobody has used yet are looked through for work. */
+const REOPEN_CONCURRENCY = 8;
+/** How often unopened shards are scanned for pending work. */
 const SCAN_INTERVAL_MS: number = 10 * 60 * 1000;
 
 export interface BackgroundOptions {
   readonly environment: ShardEnvironment;
   readonly table: TopicTable;
   readonly manifests: Manifests;
-  /** Of all shards in use. */
+  /** The logs of all open shards. */
   logs(): Iterable<ShardLog>;
   isOpen(topicId: string, index: number): boolean;
-  /** Takes the shard into use if it is not. */
+  /** Opens the shard if necessary. */
   log(topic: Topic, index: number): ShardLog;
 }
 
-/** What a node does for its shards and engines beside serving them, round after round. */
+/** A node's periodic background work for its shards and engines. */
 export class Background {
   readonly loops: readonly Loop[];
   /** Instances that hold segments and are not configured, with the names of the topics concerned. */
@@ -41,8 +41,8 @@ export class Background {
   readonly #environment: ShardEnvironment;
   readonly #table: TopicTable;
   readonly configs: (instance: string) => SegmentConfigs;
-  /** Aborted as soon as the node begins to stop: housekeeping of engines is given up, it goes on after the next start. */
-  readonly #leaving = new AbortController();
+  /** Aborted as soon as the node begins to stop. Engine maintenance is cancelled, and resumes after the next start. */
+  readonly #stopping = new AbortController();
 
   constructor(options: BackgroundOptions) {
     const { environment, table, manifests } = options;
@@ -61,14 +61,14 @@ export class Background {
       loop('reopen', maintenanceIntervalMs, () => this.#reopen()),
       loop('moves', maintenanceIntervalMs, () => this.#moves()),
       loop('engines', maintenanceIntervalMs, () => this.#maintainEngines()),
-      // a loop each: a store that does not answer keeps no other waiting
+      // one loop per instance, so that an unresponsive store does not block the others
       ...manifests.instances.map((instance) =>
         loop(`manifests ${instance}`, Math.min(maintenanceIntervalMs, manifestIntervalMs), async () => {
           const { cluster } = environment;
           if (cluster === undefined || cluster.isController) await manifests.round(instance);
         }),
       ),
-      loop('pressure', 1000, () => relieve(environment, options.logs())),
+      loop('pressure', 1000, () => relievePressure(environment, options.logs())),
     ];
   }
 
@@ -76,35 +76,38 @@ export class Background {
     for (const loop of this.loops) loop.run();
   }
 
-  /** A round now. */
+  /** Runs a round now. */
   run(name: 'upkeep' | 'scan' | 'moves' | 'engines' | 'pressure'): void {
     this.#loop(name)?.run();
   }
 
-  /** A round now for one topic: `upkeep` for one that was deleted, `scan` for one that was altered. */
+  /** Runs a round now for one topic: `upkeep` after a deletion, `scan` after a change. */
   runFor(name: 'upkeep' | 'scan', topicId: string): void {
     this.#loop(name)?.runFor(topicId);
   }
 
-  /** Begins nothing more, and resolves when what runs is done. */
+  /** Starts no more rounds, and resolves when the running ones have finished. */
   async stop(): Promise<void> {
-    this.#leaving.abort();
+    this.#stopping.abort();
     await Promise.all(this.loops.map((loop) => loop.stop()));
   }
 
-  /** Apart from upkeep, which may itself wait for what the overdue ones wait for. */
+  /** Runs separately from upkeep, which may be blocked on the same thing as the overdue operations. */
   async #giveUpOverdue(): Promise<void> {
-    await this.#pace().map(this.#options.logs(), (log) => log.giveUpOverdue());
+    await this.#pace().map(this.#options.logs(), (log) => log.timeOutOverdue());
   }
 
-  /** A shard that failed to open keeps the node unready, and then no client may come whose request would try it again. */
+  /**
+   * Retries shards that failed to open. Such a shard keeps the node unready, so no client request may arrive to trigger
+   * a retry.
+   */
   async #reopen(): Promise<void> {
     const retry = async (log: ShardLog): Promise<void> => {
-      if (this.#leaving.signal.aborted || !isWorthReopening(log)) return;
-      await log.own().catch(() => {}); // it stays unavailable, and status says so
+      if (this.#stopping.signal.aborted || !isWorthReopening(log)) return;
+      await log.own().catch(() => {}); // it stays unavailable, which the status reports
       this.#loop('reopen')?.progress();
     };
-    await this.#pace().map([...this.#options.logs()].filter(isWorthReopening), retry, REOPENED_AT_ONCE);
+    await this.#pace().map([...this.#options.logs()].filter(isWorthReopening), retry, REOPEN_CONCURRENCY);
   }
 
   async #upkeep(): Promise<void> {
@@ -112,7 +115,7 @@ export class Background {
     const pace = this.#pace();
     for (const log of [...this.#options.logs()]) {
       await pace.step();
-      if (this.#leaving.signal.aborted) return;
+      if (this.#stopping.signal.aborted) return;
       try {
         await upkeep(log);
       } catch (error) {
@@ -131,26 +134,26 @@ export class Background {
   }
 
   /**
-   * Brings segments to where they belong, several shards at once: a slow engine keeps some of them waiting, not all. A shard that always has more to
-   * move, since more is written all the time, is left after a while: the others get their turn.
+   * Moves segments to their target instances, several shards at a time, so that a slow engine does not block them all.
+   * A shard under constant writes always has more to move, so it yields to the others after a while.
    */
   async #moves(): Promise<void> {
     const { clock, tuning } = this.#environment;
     const until = clock.monotonic() + tuning.maintenanceIntervalMs;
-    const move = async (log: ShardLog) => !this.#leaving.signal.aborted && (await this.#move(log, until));
+    const move = async (log: ShardLog) => !this.#stopping.signal.aborted && (await this.#move(log, until));
     const isMore = await this.#pace().map([...this.#options.logs()], move, tuning.movesAtOnce);
     if (isMore.includes(true)) this.run('moves');
   }
 
-  /** At least one move, if there is one to make. @returns whether the time was over before the last */
+  /** Makes at least one move if any is due. @returns whether time ran out before all moves were done */
   async #move(log: ShardLog, until: number): Promise<boolean> {
     const progress = (): void => this.#loop('moves')?.progress();
     try {
-      while (!this.#leaving.signal.aborted && (await log.moves.next(progress)))
+      while (!this.#stopping.signal.aborted && (await log.moves.next(progress)))
         if (this.#environment.clock.monotonic() >= until) return true;
     } catch (error) {
       if (!isStorageError(error, 'CLOSED', 'NOT_OWNER'))
-        this.#environment.logger.warn({ shard: log.where, err: error }, 'segments could not be moved yet');
+        this.#environment.logger.warn({ shard: log.where, err: error }, 'could not move segments; will retry');
     } finally {
       progress();
     }
@@ -159,9 +162,9 @@ export class Background {
 
   async #maintainEngines(): Promise<void> {
     const { engines, logger } = this.#environment;
-    const { signal } = this.#leaving;
+    const { signal } = this.#stopping;
     for (const { name, engine } of engines.values()) {
-      if (this.#leaving.signal.aborted) return;
+      if (this.#stopping.signal.aborted) return;
       try {
         await engine.maintain?.({ requestBudget: MAINTENANCE_REQUESTS, signal, configs: this.configs(name) });
       } catch (error) {
@@ -172,21 +175,21 @@ export class Background {
     }
   }
 
-  /** Shards of an earlier run that nobody has asked for: those with something to recover, to move or to delete are opened. */
+  /** Opens the shards that are unused since startup but have something to recover, move or delete. */
   async #scan(topicIds?: readonly string[]): Promise<void> {
     const absent = new Map<string, Set<string>>();
-    const needy = unopenedInNeed(this.#environment, this.#table, {
+    const needy = unopenedShardsWithWork(this.#environment, this.#table, {
       topicIds,
       isOpen: (id, index) => this.#options.isOpen(id, index),
       absent: (instance, topic) => absent.set(instance, (absent.get(instance) ?? new Set()).add(topic)),
     });
     for await (const { topicId, shard } of needy) {
       const topic = this.#table.byId(topicId)?.topic;
-      if (topic === undefined || this.#leaving.signal.aborted) continue;
+      if (topic === undefined || this.#stopping.signal.aborted) continue;
       await this.#options
         .log(topic, shard)
         .opened()
-        .catch(() => {}); // it is unavailable, and status says so
+        .catch(() => {}); // it is unavailable, which the status reports
     }
     if (topicIds !== undefined) return;
     for (const [instance, topics] of absent)

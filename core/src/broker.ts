@@ -1,6 +1,6 @@
 /**
- * What a protocol broker is to the node: a plug-in that opens listeners and speaks to clients. It gets topics and shards by
- * {@link StorageAdapter} and imports nothing of engines.
+ * The contract between the node and a protocol broker. A broker is a plug-in that opens listeners and serves clients.
+ * It accesses topics and shards through {@link StorageAdapter} and never imports an engine.
  */
 import type { AccessControl, Authenticator, Authorizer, Principal } from './access.ts';
 import type { StorageAdapter } from './adapter.ts';
@@ -21,9 +21,16 @@ export interface BrokerDefinition<Config = unknown> {
   readonly apiVersion: number;
   readonly version: string;
   readonly configSchema: JsonSchema;
-  /** The broker calls `authorizer.changed` after each change. Otherwise the audit log has each allowed `authorize` for a change, whether it was then made or not. */
+  /**
+   * Set this if the broker calls `authorizer.changed` after each change. Otherwise the audit log records every
+   * successful `authorize` call for a change, whether or not the change was then made.
+   */
   readonly reportsChanges?: boolean;
-  /** What the schema can't say of the settings, without asking anybody else: `check` calls it, too. @throws a RobustError that says what to do */
+  /**
+   * Validates what `configSchema` cannot express. It must not contact other services, because the `check` command also
+   * calls it.
+   * @throws a RobustError that says how to fix the settings
+   */
   checkConfig?(config: Config): void;
   open(ctx: BrokerContext<Config>): Promise<Broker>;
 }
@@ -38,66 +45,77 @@ export interface BrokerContext<Config = unknown> {
   readonly config: Config;
   readonly storage: StorageAdapter;
   readonly node: { readonly id: number; readonly clusterId: string };
-  /** The same broker on the other nodes; absent where there is one node. */
+  /** Calls between this broker and its counterparts on other nodes. Absent on a standalone node. */
   readonly nodes?: Nodes;
-  /** A part of the cluster's metadata that is this broker's alone, on all nodes. Snapshots bring it along. */
+  /** This broker's private part of the cluster's metadata, shared by all nodes and included in snapshots. */
   readonly meta?: Meta;
   readonly authorizer: Authorizer;
-  /** Without it all clients are anonymous. */
+  /** If absent, all clients are anonymous. */
   readonly authenticator?: Authenticator;
   readonly accessControl?: AccessControl;
-  /** Asked before records of clients are stored: `await ctx.schemas?.check(topic, [record], principal)`. */
+  /** Call it before storing a client's records: `await ctx.schemas?.check(topic, [record], principal)`. */
   readonly schemas?: SchemaCheck;
-  /** Delayed delivery. Without it a broker delays nothing. */
+  /** Delayed delivery. If absent, the broker does not delay messages. */
   readonly later?: Later;
-  /** This node's account of bytes that requests hold between socket and engine; shared by all brokers. */
+  /** This node's memory budget for requests between the socket and the engine, shared by all brokers. */
   readonly memory: MemoryShare;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** Aborted when the node stops in a hurry. */
+  /** Aborted when the node stops without a graceful shutdown. */
   readonly signal: AbortSignal;
 }
 
-/** What brokers of several nodes ask each other. Who has a shard is known from `StorageAdapter.ownerOf`. */
+/** Remote calls between brokers on different nodes. Use `StorageAdapter.ownerOf` to find the node that owns a shard. */
 export interface Nodes {
   /**
-   * Asks a service of another node, or of this one. What its handler throws is thrown here; an error that is none of storage's arrives as IO_ERROR.
-   * @throws NODE_DOWN: nothing was done; TIMEOUT, ABORTED with outcome `unknown`: it may have been; NOT_SUPPORTED: the node has no such service
+   * Calls a service on another node or on this one. An error thrown by the handler is rethrown here; anything other
+   * than a storage error arrives as IO_ERROR.
+   * @throws NODE_DOWN: the call was not executed; TIMEOUT, ABORTED with outcome `unknown`: it may have been executed;
+   * NOT_SUPPORTED: the node has no such service
    */
   call(node: number, service: string, request: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
-  /** Answers what other nodes, `from`, ask. A name is served once: take the broker's as its beginning (`mqtt.takeover`). @returns what ends it */
+  /**
+   * Registers the handler for a service; `from` is the calling node. A name can be registered only once, so prefix it
+   * with the broker's name (`mqtt.takeover`).
+   * @returns a function that unregisters the handler
+   */
   serve(service: string, handler: (request: Uint8Array, from: number) => Promise<Uint8Array>): () => void;
 }
 
 export interface CallOptions {
-  /** 10 s unless it is said. */
+  /** 10 s by default. */
   readonly timeoutMs?: number;
   readonly signal?: AbortSignal;
 }
 
 export interface Broker {
-  /** Bound by now: `port` is the real one also where the config says 0. */
+  /** The bound listeners. `port` is the actual port, even if the configuration says 0. */
   listeners(): readonly Listener[];
-  /** Stops accepting, lets what is in flight finish, tells clients to go where the protocol has a word for it. */
+  /**
+   * Stops accepting connections, lets in-flight work finish, and asks clients to disconnect if the protocol supports
+   * that.
+   */
   drain(): Promise<void>;
   /** Closes every connection, timer and listener. Idempotent. */
   close(): Promise<void>;
-  /** Who is connected, for the same. */
+  /** The connected clients, for the Admin API and the command line. */
   readonly clients?: ConnectedClients;
-  /** Of a broker whose protocol has consumer groups, for Admin HTTP and the command line. */
+  /** For a protocol with consumer groups. Used by the Admin API and the command line. */
   readonly groups?: ConsumerGroups;
-  /** What the tools of its protocol ask over HTTP: served on the admin port, and listed in its OpenAPI document. */
+  /**
+   * HTTP endpoints that the protocol's tools use. They are served on the admin port and listed in its OpenAPI document.
+   */
   readonly routes?: readonly HttpRoute[];
 }
 
 export interface HttpRoute {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
-  /** Below `/api/`; `{name}` stands for one part. */
+  /** Relative to `/api/`. `{name}` matches one path segment. */
   readonly path: string;
   readonly summary: string;
-  /** The client has logged in; what it may do is asked here. */
+  /** The client is already authenticated. The handler must check its permissions. */
   handle(request: HttpRequest): Promise<HttpAnswer>;
 }
 
@@ -118,29 +136,29 @@ export interface HttpAnswer {
 
 export interface ConnectedClients {
   list(): Iterable<ConnectedClient>;
-  /** Ends all connections of this client id. @returns how many there were */
+  /** Closes all connections with this client id. @returns how many were closed */
   disconnect(clientId: string): number;
-  /** Those that outlive their connections, as far as this node answers for them. */
+  /** The persistent sessions that this node is responsible for. */
   sessions?(query: SessionQuery): Promise<readonly SessionInfo[]>;
 }
 
 export interface SessionQuery {
   readonly most: number;
-  /** A part of the client id. */
+  /** A substring of the client id. */
   readonly search: string;
 }
 
 export interface Subscriptions {
   readonly count: number;
-  /** The first few. */
+  /** Only the first few filters. */
   readonly filters: readonly string[];
 }
 
 export interface SessionInfo {
   readonly clientId: string;
-  /** Wall time in ms; missing while the client is connected. */
+  /** When the client disconnected, as wall time in ms. Absent while it is connected. */
   readonly awaySince?: number;
-  /** How long it outlives its connection. */
+  /** How long the session is kept after a disconnect. */
   readonly expiryMs: number;
   readonly subscriptions: Subscriptions;
 }
@@ -151,7 +169,7 @@ export interface ConnectedClient {
   readonly user: string;
   /** `address:port` */
   readonly peer: string;
-  /** For how long. */
+  /** How long the client has been connected. */
   readonly connectedMs: number;
   readonly subscriptions?: Subscriptions;
 }
@@ -160,13 +178,17 @@ export interface ConsumerGroups {
   list(): Promise<readonly ConsumerGroup[]>;
   /** @throws GROUP_UNKNOWN */
   describe(group: string): Promise<ConsumerGroupDetails>;
-  /** Moves committed positions, of a group without members. @throws GROUP_UNKNOWN, GROUP_ACTIVE, TOPIC_UNKNOWN, SHARD_UNKNOWN */
+  /**
+   * Changes the committed offsets of a group that has no members.
+   * @throws GROUP_UNKNOWN, GROUP_ACTIVE, TOPIC_UNKNOWN, SHARD_UNKNOWN
+   */
   reset(group: string, positions: readonly GroupPosition[]): Promise<void>;
-  /** Forgets a group without members, and all it has committed. @throws GROUP_UNKNOWN, GROUP_ACTIVE */
+  /** Deletes a group that has no members, along with its committed offsets. @throws GROUP_UNKNOWN, GROUP_ACTIVE */
   delete(group: string): Promise<void>;
   /**
-   * What each group has committed, as it is in memory: metrics ask at each scrape, so this opens no shard and reads no log. Groups whose state is still
-   * being loaded are left out. Given out piece by piece, so that many groups do not hold up other work.
+   * The committed offsets of each group, from memory. Every metrics scrape calls this, so it opens no shard and reads
+   * no log. Groups that are still loading are left out. Results are yielded incrementally, so that many groups do not
+   * block other work.
    */
   committed(): AsyncIterable<{ readonly group: string; readonly positions: readonly GroupPosition[] }>;
 }
@@ -186,7 +208,7 @@ export interface GroupPosition {
 }
 
 export interface ConsumerGroupDetails extends ConsumerGroup {
-  /** How shards were shared out: `range`, `cooperative-sticky`, ... */
+  /** The assignment strategy: `range`, `cooperative-sticky`, ... */
   readonly protocol: string;
   readonly consumers: readonly {
     readonly id: string;
@@ -195,9 +217,9 @@ export interface ConsumerGroupDetails extends ConsumerGroup {
     readonly assigned: readonly { readonly topic: string; readonly shard: number }[];
   }[];
   readonly positions: readonly (GroupPosition & {
-    /** Where the shard's committed records end; undefined while the shard can't be served. */
+    /** The shard's high watermark; undefined while the shard is unavailable. */
     readonly end: number | undefined;
-    /** As `lagFrom` counts it. Left out: all up to `end`. */
+    /** As computed by `lagFrom`. If absent, the lag is all offsets up to `end`. */
     readonly lag?: number;
   })[];
 }
@@ -211,8 +233,8 @@ export interface Listener {
   readonly setting: string;
   /** Where clients are told to connect, when that is not `host` and `port`. */
   readonly advertised?: { readonly host: string; readonly port: number };
-  /** Nobody connects without a certificate. */
+  /** True if clients must present a certificate. */
   readonly knowsClients?: boolean;
-  /** Of its certificates that are near or past their end, for `/readyz`. */
+  /** Warnings about certificates that have expired or will soon, for `/readyz`. */
   readonly certificateWarnings?: () => readonly { readonly where: string; readonly detail: string }[];
 }

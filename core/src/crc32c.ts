@@ -1,4 +1,7 @@
-/** CRC-32C of a few bytes. A call into the native module costs more than these do; for a batch it is the other way round. */
+/**
+ * CRC-32C for a few bytes, where calling the native module would cost more than the computation. Use the native module
+ * for a whole batch.
+ */
 export function crc32cSmall(bytes: Uint8Array, from: number, to: number, initial = 0): number {
   let crc = ~initial;
   let at = from;
@@ -16,7 +19,7 @@ export function crc32cSmall(bytes: Uint8Array, from: number, to: number, initial
 
 const POLYNOMIAL = 0x82f63b78;
 
-/** Four tables of 256: by them four bytes are taken in one step. */
+/** Four tables of 256 entries, to process four bytes per step. */
 const TABLES: Int32Array = makeTables();
 
 function makeTables(): Int32Array {

@@ -1,29 +1,36 @@
 /**
- * Time that deletes. A clock that is wrong by months (a dead battery, before NTP has answered) would make everything old at once, so what is deleted for its age goes by
- * this clock: it follows the machine's, but makes no large step ahead before an operator has said that the time is right.
+ * The clock for age-based deletion. A system clock that is months ahead (a dead battery, or before NTP has
+ * synchronized) would expire all data at once. This clock follows the system clock, but makes no large jump forward
+ * until an operator confirms that the time is correct.
  */
 import type { Clock } from './world.ts';
 
-/** The wall time by which things may be deleted for their age. Where that is counted from is {@link datedTime}. */
+/** The wall time against which age-based deletion is evaluated. The stored timestamps come from {@link datedTime}. */
 export function deletionTime(clock: Clock): number {
   return clock.deletion?.() ?? clock.wall();
 }
 
-/** The wall time to write down with what is deleted for its age later. By a clock that is years behind, as before NTP has answered, it would be old as soon as that is right again. */
+/**
+ * The wall time to store with data that is later deleted by age. With a system clock that is years behind, as before
+ * NTP has synchronized, the data would expire as soon as the clock was corrected.
+ */
 export function datedTime(clock: Clock): number {
   return clock.dated?.() ?? clock.wall();
 }
 
-/** For whoever writes a time down and deletes by it alike: neither far ahead nor far behind of when the data was in use last. */
+/**
+ * For code that both stores timestamps and deletes by them. Never far ahead of or behind the time when the data was
+ * last in use.
+ */
 export function believedTime(clock: Clock): number {
-  // first: a tick between the two readings must not look like a clock that is ahead
+  // read first, so that a tick between the two readings does not look like a clock that is ahead
   const wall = clock.wall();
   const deletion = deletionTime(clock);
   return deletion < wall ? deletion : datedTime(clock);
 }
 
 export interface HeldDeletion {
-  /** The time that deletion goes by. */
+  /** The time used for deletion. */
   readonly trusted: number;
   readonly wall: number;
 }
@@ -31,11 +38,11 @@ export interface HeldDeletion {
 export class DeletionClock implements Clock {
   readonly #clock: Clock;
   readonly #maxStepMs: number;
-  /** A pair that belongs together: the latest wall time that was believed, and the monotonic one then. */
+  /** The latest trusted wall time, and the monotonic time at that moment. */
   #trusted: number;
   #at: number;
 
-  /** `lastSeen`: wall time when the data was in use last, as far as is known. */
+  /** `lastSeen` is the last known wall time at which the data was in use. */
   constructor(clock: Clock, options: { readonly lastSeen: number | undefined; readonly maxStepMs: number }) {
     this.#clock = clock;
     this.#maxStepMs = options.maxStepMs;
@@ -59,8 +66,8 @@ export class DeletionClock implements Clock {
     const expected = this.#expected;
     const wall = this.#clock.wall();
     if (wall - expected > this.#maxStepMs) return expected;
-    // one that is behind deletes nothing, and is not believed: the right time would be a large step from it
-    if (wall > expected) this.#believe(wall);
+    // a clock that is behind is harmless for deletion, but is not trusted: correcting it would look like a large jump
+    if (wall > expected) this.#trust(wall);
     return wall;
   }
 
@@ -68,23 +75,23 @@ export class DeletionClock implements Clock {
     return Math.max(this.#clock.wall(), this.#expected);
   }
 
-  /** Set while the machine's clock is too far ahead to delete by it. */
+  /** Set while the system clock is too far ahead to be used for deletion. */
   get held(): HeldDeletion | undefined {
     const trusted = this.deletion();
     const wall = this.#clock.wall();
     return wall - trusted > this.#maxStepMs ? { trusted, wall } : undefined;
   }
 
-  /** The operator has looked: the time is right. */
+  /** Call when an operator has confirmed that the system clock is correct. */
   accept(): void {
-    this.#believe(this.#clock.wall());
+    this.#trust(this.#clock.wall());
   }
 
   get #expected(): number {
     return this.#trusted + this.#clock.monotonic() - this.#at;
   }
 
-  #believe(wall: number): void {
+  #trust(wall: number): void {
     this.#trusted = wall;
     this.#at = this.#clock.monotonic();
   }

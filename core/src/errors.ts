@@ -11,14 +11,17 @@ export interface ErrorDetails {
   /** What the reader can do about it, as one sentence. */
   readonly hint?: string;
   readonly cause?: unknown;
-  /** True when the same call may succeed later without anybody changing anything. */
+  /** True if the same call may succeed later without any intervention. */
   readonly retryable?: boolean;
 }
 
 const ROBUST = Symbol.for('robustmq.error');
 const STORAGE = Symbol.for('robustmq.storage-error');
 
-/** The base of all errors of this project. Branded by `Symbol.for`, so `instanceof` works across two copies of a package. */
+/**
+ * The base of all errors of this project. Branded by `Symbol.for`, so `instanceof` works across two copies of a
+ * package.
+ */
 export class RobustError extends Error {
   readonly code: string;
   readonly hint: string | undefined;
@@ -102,9 +105,9 @@ export interface StorageErrorDetails extends ErrorDetails {
   readonly outcome?: Outcome;
   /** Which segment, shard, topic, file or key. */
   readonly where?: string;
-  /** Offsets that help the caller to go on: `start` is the first readable one, `end` the next one to be written. */
+  /** Offsets that help the caller to continue: `start` is the first readable one, `end` the next one to be written. */
   readonly offsets?: { readonly start: number; readonly end: number };
-  /** With NOT_OWNER: who has the shard, as far as that is known. */
+  /** With NOT_OWNER: the shard's owner, if known. */
   readonly owner?: { readonly node: number; readonly epoch: number };
 }
 
@@ -145,7 +148,7 @@ export function describeError(error: unknown): string {
   return `${known.code}: ${messageWithHint(known)}`;
 }
 
-/** An error as JSON says it. */
+/** The JSON form of an error. */
 export interface ToldError {
   readonly code: string;
   readonly message: string;
@@ -157,7 +160,7 @@ export function toldError({ code, message, hint }: ToldError | RobustError): Tol
   return { code, message, ...(hint === undefined ? {} : { hint }) };
 }
 
-/** Where the code stands elsewhere. */
+/** Message and hint without the code, for output that shows the code separately. */
 export function messageWithHint({ message, hint }: Omit<ToldError, 'code'> | RobustError): string {
   return hint === undefined ? message : `${message}. ${hint}`;
 }

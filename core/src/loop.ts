@@ -4,12 +4,12 @@ import type { Clock, Logger, Timer } from './world.ts';
 const STUCK_INTERVALS = 10;
 const STUCK_MIN_MS = 60_000;
 
-/** @param parts only these need it; `undefined`: everything */
+/** @param parts the parts to process; `undefined`: all */
 export type Round = (parts?: readonly string[]) => Promise<void>;
 
 /**
- * A background job that runs round after round: one timer, never two rounds at once, an error ends the round and not the loop, and
- * everybody can see when it last got through.
+ * A periodic background job. It uses one timer and never runs two rounds at once. An error ends the round but not the
+ * loop. The time since its last progress is exposed for health checks.
  */
 export class Loop {
   readonly name: string;
@@ -17,7 +17,7 @@ export class Loop {
   readonly #logger: Logger;
   readonly #intervalMs: number;
   readonly #round: Round;
-  /** Asked for, and not begun. */
+  /** Parts that were requested and have not started. */
   readonly #parts = new Set<string>();
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
@@ -43,24 +43,24 @@ export class Loop {
     return this.#stopped || this.sinceProgressMs < Math.max(STUCK_MIN_MS, STUCK_INTERVALS * this.#intervalMs);
   }
 
-  /** Starts the first round now; once more at once if one is running. */
+  /** Starts a round now, or immediately after the current one. */
   run(): void {
     this.#isWholeDue = true;
     this.#begin();
   }
 
-  /** As {@link run}, for one part of the job. Whole rounds come when they would have. */
+  /** Like {@link run}, for one part of the job. The schedule of full rounds is unaffected. */
   runFor(part: string): void {
     this.#parts.add(part);
     this.#begin();
   }
 
-  /** Tells the loop that a long round is getting on. */
+  /** Reports that a long round is making progress. */
   progress(): void {
     this.#lastProgress = this.#clock.monotonic();
   }
 
-  /** Starts no other round, and waits for the one that runs. */
+  /** Starts no more rounds, and waits for the current one. */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#timer?.cancel();

@@ -1,6 +1,6 @@
 /**
- * One account of memory for the node, with shares: bytes that are held for a while by many small owners. Whoever takes input
- * from outside takes the bytes here first, and stops reading its socket while the share is used up.
+ * A share of the node's memory budget, for bytes that many owners hold temporarily. Code that accepts external input
+ * reserves the bytes here first, and stops reading its socket while the share is exhausted.
  */
 export class MemoryShare {
   readonly name: string;
@@ -26,7 +26,7 @@ export class MemoryShare {
     return this.#waiting.length;
   }
 
-  /** Takes the bytes if the share has room, or if nothing else is held (so that one large request can always pass). */
+  /** Reserves the bytes if they fit, or if nothing else is held, so that a single large request can always proceed. */
   tryTake(bytes: number): boolean {
     if (this.#used > 0 && this.#used + bytes > this.limit) return false;
     this.#used += bytes;
@@ -34,7 +34,7 @@ export class MemoryShare {
     return true;
   }
 
-  /** Resolves when there is room for `bytes`, or when some have been given back since; ask {@link tryTake} again then. */
+  /** Resolves when `bytes` fit, or when any bytes are released. Call {@link tryTake} again then. */
   room(bytes = 1): Promise<void> {
     if (this.#used === 0 || this.#used + bytes <= this.limit) return Promise.resolve();
     return new Promise((resolve) => this.#waiting.push(resolve));

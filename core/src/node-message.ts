@@ -1,15 +1,15 @@
-/** What one node asks of another, or answers: `length u32` (big-endian), so many bytes of JSON, and behind them bytes that are sent as they are. */
+/** A request or response between nodes: `length u32` (big-endian), that many bytes of JSON, then raw bytes. */
 import { StorageError } from './errors.ts';
 
 export interface NodeMessage<Json> {
   readonly json: Json;
-  /** A view of the message. */
+  /** A view into the message, not a copy. */
   readonly data: Uint8Array;
 }
 
 const LENGTH_BYTES = 4;
 
-/** @returns its pieces: `data` is not copied */
+/** @returns the message's buffers; `data` is not copied */
 export function encodeNodeMessage(json: unknown, data: readonly Uint8Array[] = []): Uint8Array[] {
   const text = JSON.stringify(json);
   const head = Buffer.allocUnsafe(LENGTH_BYTES + Buffer.byteLength(text));
@@ -18,7 +18,8 @@ export function encodeNodeMessage(json: unknown, data: readonly Uint8Array[] = [
 }
 
 /**
- * `Json` is what the caller knows its peers to send: it is not checked. `revive` gives what stands for each value in it, the inner ones first.
+ * `Json` is the type that the caller expects from its peers; it is not validated. `revive` transforms each value in it,
+ * innermost first.
  * @throws INVALID_ARGUMENT
  */
 export function decodeNodeMessage<Json = unknown>(
@@ -33,6 +34,6 @@ export function decodeNodeMessage<Json = unknown>(
     const text = buffer.toString('utf8', LENGTH_BYTES, end);
     return { json: JSON.parse(text, revive && ((_name, value) => revive(value, data))), data };
   } catch (cause) {
-    throw new StorageError('INVALID_ARGUMENT', 'what another node has sent cannot be read', { cause });
+    throw new StorageError('INVALID_ARGUMENT', 'cannot decode a message from another node', { cause });
   }
 }

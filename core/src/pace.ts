@@ -1,43 +1,49 @@
 import type { Clock } from './world.ts';
 
-/** Jobs that have given way. One goes on a turn of the event loop, whoever's it is: else their pieces would add up. */
+/** Jobs that have yielded. Only one resumes per event loop iteration, or their time slices would add up. */
 const waiting: (() => void)[] = [];
 
-/** Small steps between two looks at the clock. */
+/** The number of small steps between reads of the clock. */
 const STEPS = 32;
-/** A job whose pieces may grow gets this part of a busy event loop at least. */
-const LEAST_SHARE = 1 / 8;
+/** The minimum share of a busy event loop for a job whose time slices may grow. */
+const MIN_SHARE = 1 / 8;
 
-/** Long work on the event loop in pieces: sockets and other shards get their turn between two of them. One for each job. */
+/**
+ * Splits long work on the event loop into time slices, so that sockets and other shards are served in between. Use one
+ * per job.
+ */
 export class Pace {
   readonly #clock: Pick<Clock, 'monotonic'>;
-  readonly #leastMs: number;
-  readonly #mostMs: number;
-  #pieceMs: number;
+  readonly #minSliceMs: number;
+  readonly #maxSliceMs: number;
+  #sliceMs: number;
   #since: number;
   #steps = 0;
-  /** While the job gives way. */
+  /** Set while the job is yielding. */
   #turn: Promise<void> | undefined;
 
-  /** A piece takes `pieceMs`, up to `mostMs` when others keep the event loop for long: short pieces would come to nothing there. */
+  /**
+   * A slice lasts `pieceMs`. It grows up to `mostMs` when other work keeps the event loop busy, since short slices
+   * would then make little progress.
+   */
   constructor(clock: Pick<Clock, 'monotonic'>, pieceMs = 5, mostMs: number = pieceMs) {
     this.#clock = clock;
-    this.#leastMs = pieceMs;
-    this.#mostMs = mostMs;
-    this.#pieceMs = pieceMs;
+    this.#minSliceMs = pieceMs;
+    this.#maxSliceMs = mostMs;
+    this.#sliceMs = pieceMs;
     this.#since = clock.monotonic();
   }
 
-  /** To be waited for, when a piece has taken its time. */
+  /** Returns a promise to await if the current slice is used up. */
   turn(): Promise<void> | undefined {
     if (this.#turn !== undefined) return this.#turn;
     const now = this.#clock.monotonic();
-    if (now - this.#since < this.#pieceMs) return undefined;
+    if (now - this.#since < this.#sliceMs) return undefined;
     this.#turn = new Promise((resolve) => {
       waiting.push(() => {
         this.#turn = undefined;
         this.#since = this.#clock.monotonic();
-        this.#pieceMs = Math.min(Math.max((this.#since - now) * LEAST_SHARE, this.#leastMs), this.#mostMs);
+        this.#sliceMs = Math.min(Math.max((this.#since - now) * MIN_SHARE, this.#minSliceMs), this.#maxSliceMs);
         resolve();
       });
       if (waiting.length === 1) setImmediate(next);
@@ -45,9 +51,12 @@ export class Pace {
     return this.#turn;
   }
 
-  /** As {@link turn}, for small steps: the first few never wait, and the clock is not read at each. Larger work counts as several `steps`. */
+  /**
+   * Like {@link turn}, for small steps: the first few never wait, and the clock is not read every time. Larger work
+   * counts as several `steps`.
+   */
   step(steps = 1): Promise<void> | undefined {
-    // while one part of the job gives way, so do the others
+    // while one part of the job yields, so do the others
     if (this.#turn !== undefined) return this.#turn;
     this.#steps += steps;
     if (this.#steps < STEPS) return undefined;
@@ -55,7 +64,7 @@ export class Pace {
     return this.turn();
   }
 
-  /** Runs a job that can give way wherever it yields. */
+  /** Runs a generator, yielding to the event loop as needed at its yield points. */
   async run<Result>(steps: Generator<undefined, Result>): Promise<Result> {
     for (let step = steps.next(); ; step = steps.next()) {
       if (step.done === true) return step.value;
@@ -64,7 +73,7 @@ export class Pace {
     }
   }
 
-  /** As `Promise.all(items.map(work))`, in pieces, and with no more than `atOnce` that wait for something. */
+  /** Like `Promise.all(items.map(work))`, in time slices and with at most `atOnce` calls pending. */
   async map<Item, Result>(
     items: Iterable<Item>,
     work: (item: Item) => Result | Promise<Result>,

@@ -1,4 +1,4 @@
-/** Whether records fit the schemas that their topic names: the node answers, every way in asks. */
+/** Validates records against their topic's schemas. The node implements it, and every write path calls it. */
 import type { Principal } from './access.ts';
 import type { Topic } from './adapter.ts';
 import type { RecordToWrite } from './batch.ts';
@@ -6,9 +6,10 @@ import { StorageError } from './errors.ts';
 
 export interface SchemaCheck {
   /**
-   * Undefined, at no cost, when the topic names no schema. Else resolves when all records fit; their bytes must not change until it has settled.
-   * Clients take turns; checks that name no `client` share one turn.
-   * @throws {@link SchemaMismatch}; a retryable StorageError, such as TIMEOUT, when it can't be told now
+   * Returns undefined, at no cost, if the topic has no schema. Otherwise resolves if all records conform; their bytes
+   * must not change until it has settled. Clients are served in turn, and all checks without a `client` count as one
+   * client.
+   * @throws {@link SchemaMismatch}; a retryable StorageError, such as TIMEOUT, if the check cannot be completed now
    */
   check(topic: Topic, records: readonly CheckedRecord[], client?: SchemaClient): Promise<void> | undefined;
 }
@@ -19,12 +20,12 @@ export type SchemaClient = Pick<Principal, 'name' | 'host'>;
 export type CheckedRecord = Pick<RecordToWrite, 'key' | 'value' | 'headers'>;
 
 export interface Misfit {
-  /** Among the records that were checked together. */
+  /** The record's index among those checked together. */
   readonly index: number;
   readonly reason: string;
 }
 
-/** SCHEMA_MISMATCH, with the records that do not fit, in order. */
+/** SCHEMA_MISMATCH, with the nonconforming records in order. */
 export class SchemaMismatch extends StorageError {
   readonly misfits: readonly Misfit[];
 
@@ -35,7 +36,7 @@ export class SchemaMismatch extends StorageError {
     this.misfits = misfits;
   }
 
-  /** That of StorageError would take any of them for this one. */
+  /** Overridden because the inherited check would match any StorageError. */
   static override [Symbol.hasInstance](value: unknown): boolean {
     return value instanceof StorageError && (value as StorageError).code === 'SCHEMA_MISMATCH';
   }

@@ -1,4 +1,7 @@
-/** Of `length` things in order, how many come in front of the first for which `holds` is not true; it is true for none behind that one. */
+/**
+ * Binary search: the number of leading indexes below `length` for which `holds` is true. Once false, `holds` must be
+ * false for all later indexes.
+ */
 export function countWhile(length: number, holds: (index: number) => boolean): number {
   let low = 0;
   let high = length;

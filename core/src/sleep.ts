@@ -1,6 +1,6 @@
 import type { Clock } from './world.ts';
 
-/** Resolves after so long by the clock, or when `signal` aborts. */
+/** Resolves after `ms` on the given clock, or when `signal` aborts. */
 export function sleep(
   { clock, signal }: { readonly clock: Clock; readonly signal?: AbortSignal },
   ms: number,

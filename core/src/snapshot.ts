@@ -1,4 +1,7 @@
-/** Snapshots of a whole cluster: what `robust-server snapshot` works with. An entry of its own, since most nodes never load it. */
+/**
+ * Snapshots of a whole cluster, used by `robust-server snapshot`. A separate entry point, since most nodes never load
+ * it.
+ */
 export { folderOf, foldersIn, type ListedSnapshot, onlyFolder, snapshotsIn } from './snapshot/catalog.ts';
 export type { AskNodes } from './snapshot/cut.ts';
 export type { SnapshotFolder } from './snapshot/folder.ts';

@@ -1,4 +1,4 @@
-/** What `/readyz` and `status` tell of the storage layer. */
+/** What `/readyz` and `status` report about the storage layer. */
 import { NO_ARCHIVE, type Topic } from './adapter.ts';
 import { messageWithHint, type StorageError } from './errors.ts';
 import type { Loop } from './loop.ts';
@@ -8,14 +8,14 @@ import type { EngineInstance, StorageProblem, StorageStatus } from './storage-op
 export interface StatusParts {
   readonly engines: ReadonlyMap<string, EngineInstance>;
   readonly topics: Iterable<Topic>;
-  /** Where new topics go. */
+  /** The engine for new topics. */
   readonly defaultEngine: string;
   readonly logs: Iterable<ShardLog>;
   readonly loops: readonly Loop[];
   /** Instances that hold segments and are not configured, with the topics concerned. */
   readonly absent: ReadonlyMap<string, ReadonlySet<string>>;
   readonly draining: boolean;
-  /** Why this node serves nothing any more. */
+  /** Set if this node has stopped serving, with the reason. */
   readonly replaced?: StorageError | undefined;
   /** What is wrong with the cluster. */
   readonly cluster?: readonly StorageProblem[];
@@ -23,10 +23,10 @@ export interface StatusParts {
   readonly impaired?: readonly StorageProblem[];
 }
 
-/** How many topics a message names. */
+/** The maximum number of topics listed in a message. */
 const NAMED = 5;
 
-/** Ready: every topic can be written and read. What keeps only an archive waiting is a warning. */
+/** Ready means that every topic can be written and read. A problem that only delays archiving is a warning. */
 export function storageStatus(parts: StatusParts): StorageStatus {
   const problems: StorageProblem[] = [...(parts.impaired ?? [])];
   const warnings: StorageProblem[] = [...(parts.cluster ?? [])];
@@ -34,7 +34,7 @@ export function storageStatus(parts: StatusParts): StorageStatus {
   if (replaced !== undefined)
     problems.push({ code: replaced.code, where: 'cluster', detail: messageWithHint(replaced) });
   for (const log of parts.logs) {
-    const { trouble } = log;
+    const { error: trouble } = log;
     if (trouble !== undefined)
       problems.push({ code: trouble.code, where: log.where, detail: messageWithHint(trouble) });
   }
@@ -79,6 +79,6 @@ export function absentEngine(instance: string, topics: readonly string[]): Stora
   return {
     code: 'ENGINE_UNKNOWN',
     where: instance,
-    detail: `the configuration has no engines.${instance}, which topics need: ${topics.slice(0, NAMED).join(', ')}${more}. Put it back, or give up what lies there: robust-server topic recover TOPIC --accept-loss`,
+    detail: `the configuration has no engines.${instance}, which topics need: ${topics.slice(0, NAMED).join(', ')}${more}. Put it back, or give up the data stored there: robust-server topic recover TOPIC --accept-loss`,
   };
 }

@@ -67,18 +67,21 @@ import { Deadlines } from './wait/deadlines.ts';
 import { type Position, type WaitOptions, waitForAny } from './wait/wait-for-any.ts';
 import type { Clock, Timer } from './world.ts';
 
-/** How long a topic that is created waits for its owners. */
-const OWNER_PATIENCE_MS = 1000;
-/** After the last of many shards that this node has got. */
-const GAINED_MS = 5000;
-/** How long a close waits for what runs in the background. */
-const CLOSE_PATIENCE_MS = 1000;
-/** As long as the others need to miss a node that says nothing. */
-const LEAVE_PATIENCE_MS = 3000;
-/** Shards that are opened at a time where many are wanted: what others open comes in between. */
-const OPENED_AT_ONCE = 64;
+/** How long to wait for the shards of a new topic to get owners. */
+const OWNER_TIMEOUT_MS = 1000;
+/** The delay between gaining the last of several shards and scanning them for work. */
+const SCAN_AFTER_GAIN_MS = 5000;
+/** How long `close` waits for background work. */
+const CLOSE_TIMEOUT_MS = 1000;
+/** The time that other nodes need anyway to detect a silent node. */
+const LEAVE_TIMEOUT_MS = 3000;
+/** How many shards a bulk open handles concurrently, so that other opens can interleave. */
+const OPEN_CONCURRENCY = 64;
 
-/** Opens the storage layer of a node: topics from Meta, shards when they are first used. @throws CORRUPT, META_UNAVAILABLE, FORMAT_TOO_NEW */
+/**
+ * Opens the storage layer of a node. Topics are loaded from Meta, and shards are opened on first use.
+ * @throws CORRUPT, META_UNAVAILABLE, FORMAT_TOO_NEW
+ */
 export async function openStorage(options: StorageOptions): Promise<Storage> {
   let storage: NodeStorage | undefined;
   const cluster = await Cluster.open({
@@ -91,7 +94,7 @@ export async function openStorage(options: StorageOptions): Promise<Storage> {
     await storage.start();
     return storage;
   } catch (error) {
-    // in a cluster the others would take it for a node that serves
+    // otherwise the rest of the cluster would consider this node to be serving
     if (cluster !== undefined) await storage.close();
     throw error;
   }
@@ -108,17 +111,17 @@ class NodeStorage implements Storage {
   readonly #changes: TopicChanges;
   readonly #background: Background;
   readonly #machineClock: Clock;
-  /** In a cluster. */
+  /** Set only in a cluster. */
   readonly #clock: ClusterClock | undefined;
   #sharedPolicy: SharedPolicy | undefined;
   #member: Member | undefined;
   #monitor: ClusterMonitor | undefined;
   readonly #membership: Pick<StorageOptions, 'pings' | 'failureTimeoutMs' | 'isStarting' | 'voters'>;
   #isStarted = false;
-  /** Another process has this node's place in the cluster. */
+  /** Set when another process has taken this node's place in the cluster. */
   #replaced: StorageError | undefined;
   #draining = false;
-  #gained: Timer | undefined;
+  #scanTimer: Timer | undefined;
 
   constructor(options: StorageOptions, cluster: Cluster | undefined) {
     const { policy, tuning, busy = loopUtilization(), ...rest } = options;
@@ -173,7 +176,7 @@ class NodeStorage implements Storage {
   async start(): Promise<void> {
     await this.#table.start();
     await this.#shards.start();
-    // before anything is written down or deleted: the others' clocks count, too
+    // join before storing timestamps or deleting anything, since the other nodes' clocks also count
     await this.#join();
     await this.#manifests.start(this.#stopping.signal);
     this.#table.listen((event) => this.#topicChanged(event));
@@ -190,37 +193,40 @@ class NodeStorage implements Storage {
 
   async createTopic(name: string, options: CreateTopicOptions = {}): Promise<Topic> {
     const topic = await this.#changes.create(name, options);
-    if (!options.validateOnly) await this.#owned(topic);
+    if (!options.validateOnly) await this.#waitForOwners(topic);
     return topic;
   }
 
   async internalTopic(name: InternalTopic): Promise<Topic> {
-    return this.#owned(await this.#changes.internal(name));
+    return this.#waitForOwners(await this.#changes.internal(name));
   }
 
   async ensureTopic(name: string): Promise<Topic> {
-    return this.#owned(await this.#changes.ensure(name));
+    return this.#waitForOwners(await this.#changes.ensure(name));
   }
 
-  /** In a cluster a new topic has owners in a moment; who uses it at once should not hear that it has none. */
-  async #owned(topic: Topic): Promise<Topic> {
-    await this.#waitForWatch(() => this.#environment.cluster?.isWhole(topic) === false);
+  /** In a cluster, waits briefly until a new topic has owners, so that a client can use it immediately. */
+  async #waitForOwners(topic: Topic): Promise<Topic> {
+    await this.#waitForWatch(() => this.#environment.cluster?.isFullyAssigned(topic) === false);
     return topic;
   }
 
-  /** Gives Meta's watch a moment to catch up. Once storage is closed it never will, and `sleep` no longer yields to the event loop. */
+  /**
+   * Gives Meta's watch a moment to catch up. Once storage is closed it never will, and `sleep` no longer yields to the
+   * event loop.
+   */
   async #waitForWatch(isBehind: () => boolean): Promise<void> {
     const { clock, signal } = this.#environment;
-    const until = clock.monotonic() + OWNER_PATIENCE_MS;
+    const until = clock.monotonic() + OWNER_TIMEOUT_MS;
     while (isBehind() && !signal.aborted && clock.monotonic() < until) await sleep(this.#environment, 5);
   }
 
   async alterTopic(name: string, changes: TopicOverrides, options: AlterTopicOptions = {}): Promise<Topic> {
     const topic = await this.#changes.alter(name, changes, options);
     if (options.validateOnly) return topic;
-    // the change is in force when this returns: whatever is appended from now on follows it
+    // apply the change before returning, so that all later appends follow it
     await Promise.all(this.#shards.logsOf(topic.id).map((log) => log.updateTopic(topic)));
-    // shards that nobody has used yet may have segments that belong elsewhere now
+    // unopened shards may have segments that now belong on another instance
     this.#background.runFor('scan', topic.id);
     return topic;
   }
@@ -304,7 +310,7 @@ class NodeStorage implements Storage {
     this.#stopping.signal.addEventListener('abort', onAbort);
     try {
       while (!signal.aborted && !this.#stopping.signal.aborted) {
-        // not one by one from the front: that would move all others each time, and at first there is one for each topic
+        // avoid shift(), which moves all other elements each time; initially there is one event per topic
         if (taken.length === 0) taken = events.splice(0).reverse();
         const event = taken.pop();
         if (event !== undefined) yield event;
@@ -323,7 +329,7 @@ class NodeStorage implements Storage {
   setPolicy(policy: TopicPolicy, { protectData = false }: PolicyOptions = {}): void {
     checkPolicy(policy, this.#environment.engines);
     if (protectData && this.#sharedPolicy === undefined) this.#refuseRisks(this.#table.rows(), policy);
-    if (this.#sharedPolicy === undefined) this.#follow(policy);
+    if (this.#sharedPolicy === undefined) this.#applyPolicy(policy);
     else this.#sharedPolicy.compare(policy);
   }
 
@@ -332,7 +338,7 @@ class NodeStorage implements Storage {
     for (const settings of [policy.defaults, ...policy.rules.map(({ overrides }) => overrides)])
       checkEnginesEverywhere(settings, this.#environment.cluster);
     if (protectData) this.#refuseRisks(await this.#table.currentRows(), policy);
-    if (this.#sharedPolicy === undefined) this.#follow(policy);
+    if (this.#sharedPolicy === undefined) this.#applyPolicy(policy);
     else await this.#sharedPolicy.set(policy);
   }
 
@@ -340,9 +346,9 @@ class NodeStorage implements Storage {
     refuseRiskyPolicy(rows, { from: this.#table.policy, to }, this.#environment.engines);
   }
 
-  #follow(policy: TopicPolicy): void {
+  #applyPolicy(policy: TopicPolicy): void {
     this.#table.setPolicy(policyFor(policy, this.#environment.engines));
-    // shards that nobody has used yet may have segments that belong elsewhere now
+    // unopened shards may have segments that now belong on another instance
     this.#background.run('scan');
   }
 
@@ -424,7 +430,7 @@ class NodeStorage implements Storage {
     const topic = topicName === undefined ? undefined : this.topic(topicName);
     if (topic === undefined) {
       if (topicName !== undefined) throw unknownTopic(topicName);
-      // one that nobody has used since the start knows nothing of its chain yet
+      // a shard that is unused since startup has not loaded its chain yet
       const logs = [...this.#shards.logs()].filter(
         (log) => log.phase !== 'new' && log.phase !== 'loading' && this.#owns(log),
       );
@@ -447,7 +453,7 @@ class NodeStorage implements Storage {
     for (const shard of this.shards(topic))
       for (const gap of (await shard.acceptLosses?.()) ?? []) given.push({ shard: shard.index, ...gap });
     this.#monitor?.refresh();
-    // an engine that is not configured may be needed no longer
+    // an unconfigured engine may no longer be needed
     if (this.#background.absent.size > 0) this.#background.run('scan');
     return given;
   }
@@ -473,7 +479,7 @@ class NodeStorage implements Storage {
     const { cluster } = this.#environment;
     if (cluster?.takesShards(to) !== true)
       throw new StorageError('INVALID_ARGUMENT', `no node ${to} is up in this cluster as a broker`, {
-        hint: 'Name one that `robust-server cluster status` shows as up, with the role broker',
+        hint: 'Specify a node that `robust-server cluster status` shows as up, with the role broker',
       });
     this.ownerOf(topic, index);
     if (refusePinned) await refusePinnedShard({ ...this.#environment, cluster }, { topic, index, to });
@@ -519,7 +525,7 @@ class NodeStorage implements Storage {
   async close(): Promise<void> {
     if (this.#stopping.signal.aborted) return;
     this.letGo();
-    this.#gained?.cancel();
+    this.#scanTimer?.cancel();
     // a count in progress may wait for an engine, which is closed after this
     void this.#monitor?.close();
     this.#draining = true;
@@ -527,21 +533,21 @@ class NodeStorage implements Storage {
     const unwatched = this.#table.close();
     for (const log of this.#shards.logs())
       log.stop(new StorageError('CLOSED', 'the node is stopping', { where: log.where }));
-    // a round may wait for an engine that answers no more; it ends when that is closed, which comes after this
-    await this.#atMost(CLOSE_PATIENCE_MS, this.#background.stop());
-    // the others find out by themselves, later; with most of them away nobody can be told
-    await this.#atMost(LEAVE_PATIENCE_MS, this.#member?.leave());
-    // what still waits for Meta then hears that it is closed, which comes after this
+    // a round may be waiting for an unresponsive engine; it ends when the engine is closed, after this
+    await this.#waitAtMost(CLOSE_TIMEOUT_MS, this.#background.stop());
+    // on timeout the other nodes detect the departure later; without a majority they cannot be notified
+    await this.#waitAtMost(LEAVE_TIMEOUT_MS, this.#member?.leave());
+    // anything still waiting for Meta fails when Meta is closed, after this
     const { cluster } = this.#environment;
     const followed = [unwatched, this.#sharedPolicy?.close(), cluster?.close(), this.#manifests.stopped()];
-    await this.#atMost(LEAVE_PATIENCE_MS, Promise.allSettled(followed));
+    await this.#waitAtMost(LEAVE_TIMEOUT_MS, Promise.allSettled(followed));
     this.#environment.deadlines.close();
     // a reader that is still opening may retry Meta until its engine closes, which comes after this
-    await this.#atMost(CLOSE_PATIENCE_MS, this.#environment.readers.close());
+    await this.#waitAtMost(CLOSE_TIMEOUT_MS, this.#environment.readers.close());
   }
 
-  /** Resolves when it has settled, in whatever way, or time is up. */
-  async #atMost(ms: number, settled: Promise<unknown> | undefined): Promise<void> {
+  /** Resolves when `settled` resolves or rejects, or after `ms`. */
+  async #waitAtMost(ms: number, settled: Promise<unknown> | undefined): Promise<void> {
     const waiting = new AbortController();
     const over = (): void => waiting.abort();
     settled?.then(over, over);
@@ -563,13 +569,13 @@ class NodeStorage implements Storage {
       clock: this.#machineClock,
       topics,
       topicById: (id) => this.topicById(id),
-      heard: (node, at) => this.#clock?.heard(node, at),
+      heard: (node, at) => this.#clock?.recordTime(node, at),
       replaced: (error) => {
         this.#replaced = error;
         for (const log of this.#shards.logs()) log.stop(error);
       },
     });
-    const policy = await SharedPolicy.open(this.#environment, this.#table.policy, (now) => this.#follow(now));
+    const policy = await SharedPolicy.open(this.#environment, this.#table.policy, (now) => this.#applyPolicy(now));
     this.#sharedPolicy = policy;
     const { voters = async () => [] } = this.#membership;
     const parts = { ...this.#environment, cluster, topics, voters, configs: this.#background.configs };
@@ -578,7 +584,7 @@ class NodeStorage implements Storage {
       ...parts,
       policy,
       balancer: this.#member.balancer,
-      ahead: () => this.#clock?.aheadOfMost(String(cluster.node)) ?? new Map(),
+      ahead: () => this.#clock?.aheadOfMajority(String(cluster.node)) ?? new Map(),
     });
   }
 
@@ -592,26 +598,26 @@ class NodeStorage implements Storage {
     this.#shards.ownerChanged(topicId, index);
     const { cluster, clock } = this.#environment;
     if (this.#shards.isInUse(topicId, index) || cluster?.owns(topicId, index) !== true) return;
-    // nobody uses it here; there may be something to do for it all the same
-    this.#gained?.cancel();
-    this.#gained = clock.timer(GAINED_MS, () => this.#background.run('scan'));
+    // the shard is unused here, but may still have pending work
+    this.#scanTimer?.cancel();
+    this.#scanTimer = clock.timer(SCAN_AFTER_GAIN_MS, () => this.#background.run('scan'));
   }
 
   #topicChanged(event: TopicEvent): void {
     this.#shards.topicChanged(event);
-    if (event.type !== 'deleted') this.#member?.look(event.topic.id);
+    if (event.type !== 'deleted') this.#member?.scheduleAssignment(event.topic.id);
   }
 
-  /** As far as they can be: one that is unavailable says so to whoever uses it. */
+  /** Opens the shards that can be opened. An unavailable one reports its error when it is used. */
   async #open(logs: readonly ShardLog[]): Promise<void> {
-    await this.#pace().map(logs, (log) => log.opened().catch(() => {}), OPENED_AT_ONCE);
+    await this.#pace().map(logs, (log) => log.opened().catch(() => {}), OPEN_CONCURRENCY);
   }
 
   #pace(): Pace {
     return new Pace(this.#environment.clock);
   }
 
-  /** Moves that an engine in trouble has made fail are made now, not when they have rested. */
+  /** Retries the moves that failed on an unhealthy engine now, without waiting for their backoff. */
   #recovered(instance: string): void {
     const woken = [...this.#shards.logs()].filter((log) => log.moves.recovered(instance));
     if (woken.length > 0) this.#background.run('moves');
@@ -632,7 +638,7 @@ class NodeStorage implements Storage {
     );
     metrics.gauge('robust_shards_unavailable', 'Shards that cannot be served', () => this.status().problems.length);
     metrics.gauge('robust_segment_readers_open', 'Open readers of sealed segments', () => readers.size);
-    metrics.gauge('robust_wait_timers', 'Timers that all waiting reads hold together', () => deadlines.timers);
+    metrics.gauge('robust_wait_timers', 'Timers held by all waiting reads', () => deadlines.timers);
     metrics.gauge('robust_shard_held_bytes', 'Bytes of appends that are not settled', () =>
       [...this.#shards.logs()].reduce((sum, log) => sum + log.heldBytes, 0),
     );

@@ -1,8 +1,11 @@
-/** The real world: the only file outside of tests, with `fs/`, that reads clocks and chance. */
+/**
+ * The real implementations of the interfaces in world.ts. Apart from tests and `fs/`, only this file reads the system's
+ * clocks and randomness.
+ */
 import { randomBytes, randomUUID } from 'node:crypto';
 import type { Clock, Counter, Histogram, Logger, Metrics, Random, Timer } from './world.ts';
 
-/** Node fires a timer of more than that, 24.8 days, at once. */
+/** Node fires a timer immediately if its delay exceeds this (24.8 days). */
 const MAX_DELAY_MS = 2 ** 31 - 1;
 
 export const systemClock: Clock = {
@@ -10,7 +13,7 @@ export const systemClock: Clock = {
   wall: () => Date.now(),
   timer: (delayMs, run) => {
     if (delayMs > MAX_DELAY_MS) return longTimer(delayMs, run);
-    // Node prints a warning for a time that is over
+    // Node prints a warning for a negative delay
     const timer = setTimeout(run, delayMs > 0 ? delayMs : 0);
     timer.unref();
     return { cancel: () => clearTimeout(timer) };
@@ -29,7 +32,7 @@ export const systemRandom: Random = {
   uuid: () => randomUUID(),
 };
 
-/** A count of its own of how busy the event loop of this thread has been. */
+/** Returns a function that measures this thread's event loop utilization since its previous call. */
 export function loopUtilization(): () => number {
   let last = performance.eventLoopUtilization();
   return () => {
@@ -48,7 +51,7 @@ export const silentLogger: Logger = {
   child: () => silentLogger,
 };
 
-/** Counts, and shows it to nobody. */
+/** Metrics that are never exported. */
 export const unreadMetrics: Metrics = {
   counter: (): Counter => ({ value: 0 }),
   gauge: () => {},

@@ -1,4 +1,4 @@
-/** For tests of core, of engines and of brokers: a world that can be replayed. */
+/** Deterministic test doubles for tests of core, engines and brokers. */
 
 export * from './meta/memory-meta.ts';
 export { type FaultCode, type FaultOperation, type FaultStep, READS } from './testing/fault-operations.ts';

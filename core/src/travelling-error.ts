@@ -9,7 +9,7 @@ import {
   toldError,
 } from './errors.ts';
 
-/** An error on its way to another thread or node, where it would lose its class. */
+/** An error serialized for another thread or node, since its class does not survive the transfer. */
 export interface TravellingError extends ToldError {
   readonly retryable: boolean;
   readonly outcome?: Outcome;

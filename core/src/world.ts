@@ -1,16 +1,19 @@
 /**
- * The world as code in this project sees it. Whatever is not a pure function of its input comes in through here, so that a
- * test can replay a run from its seed and fail any single step: time, chance, files, log lines, metrics.
+ * The interfaces for all side effects: time, randomness, files, logs and metrics. Everything that is not a pure
+ * function of its input goes through them, so that a test can replay a run from its seed and fail any single step.
  */
 
 export interface Clock {
-  /** Milliseconds that only ever grow, with a fraction; the zero point means nothing. */
+  /** Monotonic time in fractional milliseconds, from an arbitrary origin. */
   monotonic(): number;
-  /** Milliseconds since 1970 as the machine believes them; may jump. */
+  /** Milliseconds since 1970 according to the system clock. May jump. */
   wall(): number;
-  /** Wall time to write down with what is deleted for its age later, where that is not `wall()`. Ask `datedTime`. */
+  /**
+   * The wall time to store with data that is later deleted by age, if it differs from `wall()`. Call it through
+   * `datedTime`.
+   */
   dated?(): number;
-  /** Wall time by which things may be deleted for their age, where that is not `wall()`. Ask `deletionTime`. */
+  /** The wall time for age-based deletion, if it differs from `wall()`. Call it through `deletionTime`. */
   deletion?(): number;
   /** Calls `run` once after `delayMs`. The timer does not keep the process alive. */
   timer(delayMs: number, run: () => void): Timer;
@@ -36,10 +39,13 @@ export interface Logger {
   child(fields: object): Logger;
 }
 
-/** Names start with `robust_`, base units (bytes, seconds), and are listed in docs/metrics-and-errors.md. Labels stay few and bounded. */
+/**
+ * Names start with `robust_`, use base units (bytes, seconds), and are listed in docs/metrics-and-errors.md. Keep
+ * labels few and bounded.
+ */
 export interface Metrics {
   counter(name: string, help: string, labels?: Readonly<Record<string, string>>): Counter;
-  /** A value read only when somebody scrapes. */
+  /** Registers a value that is read only when metrics are scraped. */
   gauge(name: string, help: string, read: () => number, labels?: Readonly<Record<string, string>>): void;
   histogram(
     name: string,
@@ -49,7 +55,7 @@ export interface Metrics {
   ): Histogram;
 }
 
-/** Hot paths add to `value` directly; it is read when somebody scrapes. */
+/** Hot paths add to `value` directly. It is read when metrics are scraped. */
 export interface Counter {
   value: number;
 }
@@ -59,23 +65,27 @@ export interface Histogram {
 }
 
 /**
- * All file I/O of first-party engines goes through this, so that faults can be put in at every step. Errors are Node's own
- * (`error.code` is `ENOENT`, `ENOSPC`, `EIO`, ...). Writes at a position; no implicit file offset.
+ * All file I/O of first-party engines goes through this, so that tests can inject a fault at every step. Errors are
+ * Node's own (`error.code` is `ENOENT`, `ENOSPC`, `EIO`, ...). Writes take an explicit position; there is no implicit
+ * file offset.
  */
 export interface FileSystem {
   open(path: string, flags: 'r' | 'r+' | 'w+' | 'wx+'): Promise<FileHandle>;
   rename(from: string, to: string): Promise<void>;
   unlink(path: string): Promise<void>;
   readdir(path: string): Promise<string[]>;
-  /** With those above it, and their names durable: what lies in a directory whose name was never synced is gone with the power. */
+  /**
+   * Creates the directory and its parents, and makes their names durable. Otherwise a power loss could take the
+   * directory's contents with it.
+   */
   mkdir(path: string): Promise<void>;
   /** Makes creations, renames and unlinks in `path` durable. */
   syncDirectory(path: string): Promise<void>;
   /** Bytes that an unprivileged process may still write on the file system that holds `path`. */
   freeBytes(path: string): Promise<number>;
   /**
-   * The same file system for a worker thread, as a module to import there, since functions do not cross threads: its export
-   * `createSyncFileSystem(options)` returns a {@link SyncFileSystem}, or a promise of one.
+   * The same file system for a worker thread. Functions cannot be passed between threads, so this names a module to
+   * import there. Its export `createSyncFileSystem(options)` returns a {@link SyncFileSystem}, or a promise of one.
    */
   readonly worker: { readonly module: string; readonly options: unknown };
 }
@@ -93,10 +103,13 @@ export interface FileHandle {
 
 /** Blocking file I/O for a worker thread whose only job is one disk. */
 export interface SyncFileSystem {
-  /** `'r+ds'` and `'wx+ds'` open with O_DSYNC (on macOS each write is followed by a sync): a write that has returned is on the disk. */
+  /**
+   * `'r+ds'` and `'wx+ds'` open with O_DSYNC (on macOS each write is followed by a sync): a write that has returned is
+   * on the disk.
+   */
   open(path: string, flags: 'r' | 'r+' | 'wx+' | 'r+ds' | 'wx+ds'): number;
   read(fd: number, into: Uint8Array, position: number): number;
-  /** Writes all buffers one behind the other at `position`, or fails. */
+  /** Writes all buffers consecutively at `position`, or fails. */
   writev(fd: number, buffers: readonly Uint8Array[], position: number): void;
   datasync(fd: number): void;
   close(fd: number): void;

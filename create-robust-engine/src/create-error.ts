@@ -1,4 +1,4 @@
-/** Something that whoever typed the command can put right. */
+/** An error that the user of the command can fix. */
 export class CreateError extends Error {
   readonly hint: string | undefined;
 

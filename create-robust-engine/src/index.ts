@@ -1,4 +1,7 @@
-/** `npm create robust-engine my-engine`: a package with an engine that passes the conformance suite as it comes. It asks nothing. */
+/**
+ * `npm create robust-engine my-engine` generates a package with an engine that already passes the conformance suite.
+ * The command is not interactive.
+ */
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { CreateError } from './create-error.ts';
@@ -26,7 +29,7 @@ export function main(words: readonly string[], cwd: string): number {
     const [given, ...more] = positionals;
     if (given === undefined || more.length > 0)
       throw new CreateError(
-        given === undefined ? 'the engine needs a name' : `one name, and ${positionals.length} were given`,
+        given === undefined ? 'the engine needs a name' : `expected one name, but ${positionals.length} were given`,
         USAGE,
       );
     const name = engineName(given);

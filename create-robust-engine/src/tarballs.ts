@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { CreateError } from './create-error.ts';
 
-/** The packages that an engine is written against, by name: the file of each. @throws CreateError */
+/** Maps each package that an engine depends on to its tarball. @throws CreateError */
 export function tarballsIn(folder: string): ReadonlyMap<string, string> {
   let files: string[];
   try {
@@ -19,7 +19,7 @@ export function tarballsIn(folder: string): ReadonlyMap<string, string> {
       if (file === undefined)
         throw new CreateError(
           `there is no tarball of @robustmq/${name} in ${folder}`,
-          'npm run pack in the repository of RobustMQ makes them',
+          'Run npm run pack in the RobustMQ repository to build the tarballs',
         );
       return [`@robustmq/${name}`, join(folder, file)];
     }),

@@ -12,14 +12,14 @@ import {
 import { dirname, join, resolve } from 'node:path';
 import { CreateError } from './create-error.ts';
 
-/** Beside `src` and `dist`. */
+/** The template folder is next to `src` and `dist`. */
 const TEMPLATE = join(import.meta.dirname, '../template');
 
-/** The template's own names, which become the engine's. */
+/** Placeholder names in the template, which are replaced with the engine's names. */
 const NAME = 'my-engine';
 const CLASS = 'MyEngine';
 
-/** @throws CreateError when there is something in `folder` */
+/** @throws CreateError if `folder` is not empty */
 export function writeEngine(name: string, folder: string, tarballs: ReadonlyMap<string, string> | undefined): void {
   makeEmpty(folder);
   cpSync(TEMPLATE, folder, {
@@ -37,22 +37,25 @@ export function writeEngine(name: string, folder: string, tarballs: ReadonlyMap<
 }
 
 function makeEmpty(folder: string): void {
-  let there: readonly string[];
+  let entries: readonly string[];
   try {
     makeFolder(resolve(folder));
-    there = readdirSync(folder);
+    entries = readdirSync(folder);
     accessSync(folder, constants.W_OK);
   } catch (error) {
-    const said = error instanceof Error ? error.message : String(error);
+    const reason = error instanceof Error ? error.message : String(error);
     throw new CreateError(
-      `${folder} cannot be made, or not be written to: ${said}`,
+      `${folder} cannot be created or is not writable: ${reason}`,
       'Choose another folder with --dir',
     );
   }
-  if (there.length > 0) throw new CreateError(`${folder} is not empty`, 'Choose another folder with --dir');
+  if (entries.length > 0) throw new CreateError(`${folder} is not empty`, 'Choose another folder with --dir');
 }
 
-/** One by one: where a folder that is there takes none (/proc), Node's own `recursive` never ends. */
+/**
+ * Creates one level at a time: Node's `recursive` option loops forever under an existing folder that allows no
+ * subfolders (/proc).
+ */
 function makeFolder(folder: string): void {
   if (existsSync(folder)) return;
   makeFolder(dirname(folder));
@@ -71,7 +74,8 @@ function classOf(name: string): string {
 }
 
 function useTarballs(manifest: string, tarballs: ReadonlyMap<string, string>): void {
-  const found = JSON.parse(readFileSync(manifest, 'utf8')) as { devDependencies: Record<string, string> }; // the template's
+  // the template's manifest has this shape
+  const found = JSON.parse(readFileSync(manifest, 'utf8')) as { devDependencies: Record<string, string> };
   for (const [name, file] of tarballs) found.devDependencies[name] = `file:${file}`;
   writeFileSync(manifest, `${JSON.stringify(found, null, 2)}\n`);
 }

@@ -41,7 +41,7 @@ it.each([
     text: 'this.#writers.get(id)?.fence(`epoch',
     instead: 'void (`epoch',
     caughtBy: 'SHARD-040',
-    seen: /FENCED or WRITER_FAILED or SEGMENT_SEALED was wanted, it succeeded/,
+    seen: /expected FENCED or WRITER_FAILED or SEGMENT_SEALED, but the call succeeded/,
     at: /conformance\/src\//,
   },
 ])('a template that $fault is caught by $caughtBy', { timeout: 120_000 }, async (broken) => {

@@ -4,7 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
-/** docs/writing-an-engine.md does what it says: its files type-check and run, its commands are run, or are among those that need the registry. */
+/**
+ * docs/writing-an-engine.md does what it says: its files type-check and run, its commands are run, or are among those
+ * that need the registry.
+ */
 const ROOT = join(import.meta.dirname, '../..');
 const GUIDE = readFileSync(join(ROOT, 'docs/writing-an-engine.md'), 'utf8');
 
@@ -29,7 +32,10 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(folder, { recursive: true }));
 
-/** Run elsewhere: by create.long.test.ts, by `npm test -- packed`, by bench/engine.long.test.ts; or only by those who publish. */
+/**
+ * Run elsewhere: by create.long.test.ts, by `npm test -- packed`, by bench/engine.long.test.ts; or only by those who
+ * publish.
+ */
 const ELSEWHERE = [
   /^npm create robust-engine my-engine$/,
   /^cd robust-engine-my-engine$/,
@@ -90,6 +96,6 @@ describe('docs/writing-an-engine.md', { timeout: 180_000 }, () => {
     expect(commands).toContain(WHOLE);
     const card = shownCard();
     expect(countsOf(card)).toHaveLength(3);
-    expect(card).toContain('durability            none claimed; shown: n/a: it promises nothing past the process');
+    expect(card).toContain('durability            none claimed; shown: n/a: it promises no durability');
   });
 });

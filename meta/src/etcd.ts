@@ -3,13 +3,13 @@ import type { EtcdAccess } from './etcd/connection.ts';
 import type { LevelMeta } from './level-meta.ts';
 
 export interface EtcdMetaOptions extends EtcdAccess {
-  /** In front of all keys: clusters that share an etcd have one each. */
+  /** Prefix of all keys. Clusters that share an etcd need different prefixes. */
   readonly prefix?: string;
   readonly clock?: Clock;
   readonly logger?: Logger;
 }
 
-/** Meta in an etcd. gRPC is loaded by the first call. @throws META_UNAVAILABLE, which says why; TLS_INVALID */
+/** Opens Meta on etcd. The first call loads gRPC. @throws META_UNAVAILABLE with the reason; TLS_INVALID */
 export async function openEtcdMeta(options: EtcdMetaOptions): Promise<LevelMeta> {
   const { EtcdMeta } = await import('./etcd/etcd-meta.ts');
   const { prefix = 'robustmq/', clock = systemClock, logger = silentLogger } = options;

@@ -1,4 +1,7 @@
-/** The Meta Service behind core's port: on `level` for a single node, kept by the members of a cluster, or an etcd. */
+/**
+ * Implementations of core's Meta port: on `level` for a single node, replicated by the members of a cluster, or on
+ * etcd.
+ */
 export { type EtcdMetaOptions, openEtcdMeta } from './etcd.ts';
 export { type LevelMeta, type LevelMetaOptions, type MetaHealth, openLevelMeta } from './level-meta.ts';
 export type { MemberStatus } from './raft/member.ts';

@@ -2,7 +2,7 @@ import { isDiskFull, StorageError } from '@robustmq/core';
 
 const RESTORE = 'Restore the directory from a backup; the segments themselves are not touched';
 
-/** What is here is not what was acknowledged: neither to be read nor to be written. */
+/** The database does not hold what was acknowledged, so it must be neither read nor written. */
 export function corrupt(dir: string, what: string, cause?: unknown): StorageError {
   return new StorageError('CORRUPT', `Meta database: ${what}`, { where: dir, cause, hint: RESTORE });
 }
@@ -34,15 +34,15 @@ export function readError(cause: unknown, dir: string): StorageError {
   });
 }
 
-/** LevelDB tells of a manifest that is gone and of a table that was cut short as errors of the disk. */
+/** LevelDB reports a missing manifest and a truncated table as I/O errors. */
 export function isDamage(error: unknown): boolean {
   if (codeOf(error) === 'LEVEL_CORRUPTION') return true;
   if (!(error instanceof Error) || codeOf(error) !== 'LEVEL_IO_ERROR') return false;
-  // LOCK and LOG are made at each open: without them the directory itself is not there
+  // LOCK and LOG are created at each open, so if they are missing, the directory itself is missing
   return /\.ldb: Invalid argument$|(?<!\/LOCK|\/LOG): No such file or directory$/.test(error.message);
 }
 
-/** LevelDB's own error: `level` wraps that of an open. */
+/** Unwraps LevelDB's own error, which `level` wraps when an open fails. */
 export function causeOf(error: unknown): unknown {
   return error instanceof Error && error.cause !== undefined ? error.cause : error;
 }

@@ -1,9 +1,9 @@
 /**
- * Meta for a single node, durable on `level`: core's state machine in front of {@link LevelRows}. Commits that arrive while some are being written share
- * the next batch.
+ * Meta for a single node, persisted in `level`: core's state machine on top of {@link LevelRows}. Commits that arrive
+ * during a write share the next batch.
  *
- * A write that fails (a full disk) stops commits, not reads. As soon as the disk takes writes again the database is closed, opened and loaded:
- * then it is known whether the commits with an unknown outcome are in it.
+ * A failed write, such as on a full disk, stops commits but not reads. Once the disk accepts writes again, the database
+ * is reopened and reloaded, which shows whether the commits with an unknown outcome were applied.
  */
 import {
   applyMeta,
@@ -34,10 +34,10 @@ import { causeOf, isDamage, openError } from './level-errors.ts';
 import { type Database, LevelRows } from './level-rows.ts';
 import type { MetaMember } from './raft/open.ts';
 
-/** Mutations written in one batch, and their bytes, unless one has more. */
+/** Maximum mutations and bytes per batch. A single mutation may exceed the byte limit. */
 const MAX_GROUP = 256;
 const MAX_GROUP_BYTES: number = META_LIMITS.bytes;
-/** Between a failed write and the tries to open the database again. */
+/** Backoff for reopening the database after a failed write. */
 const FIRST_RETRY_MS = 100;
 const MAX_RETRY_MS = 5000;
 
@@ -45,7 +45,7 @@ export interface LevelMetaOptions {
   readonly dir: string;
   readonly clock?: Clock;
   readonly logger?: Logger;
-  /** Makes the database: faults in tests. */
+  /** Database factory, for fault injection in tests. */
   readonly database?: (dir: string) => Database;
 }
 
@@ -58,7 +58,7 @@ export interface MetaHealth {
 export interface LevelMeta extends Meta {
   health(): MetaHealth;
   close(): Promise<void>;
-  /** Where Meta is kept by the members of a cluster. */
+  /** Set when Meta is replicated by the members of a cluster. */
   readonly member?: MetaMember;
 }
 
@@ -80,16 +80,16 @@ export async function openLevelMeta(options: LevelMetaOptions): Promise<LevelMet
   }
 }
 
-interface Waiting {
+interface PendingCommit {
   readonly mutation: MetaMutation;
   readonly bytes: number;
   readonly resolve: (result: MetaCommitResult) => void;
   readonly reject: (error: unknown) => void;
 }
 
-/** Mutations that are written together: all of them are in the database, or none. */
+/** Mutations that are written atomically in one batch. */
 interface Group {
-  readonly waiting: readonly Waiting[];
+  readonly waiting: readonly PendingCommit[];
   readonly entry: MetaLogEntry;
   readonly outcome: MetaOutcome;
 }
@@ -103,12 +103,12 @@ class LevelMetaStore implements LevelMeta {
   /** This process is the only client. */
   readonly #client = new MetaClientSession('node');
   #hub: WatchHub = new WatchHub(0);
-  #queue: Waiting[] = [];
+  #queue: PendingCommit[] = [];
   #writing: Promise<void> | undefined;
   /** Why nothing can be committed now. */
   #failure: StorageError | undefined;
-  /** Whose write failed. */
-  #unknown: Group | undefined;
+  /** The group whose write failed with an unknown outcome. */
+  #unknownGroup: Group | undefined;
   #retry: Timer | undefined;
   #reopening: Promise<boolean> | undefined;
   #closed = false;
@@ -123,7 +123,7 @@ class LevelMetaStore implements LevelMeta {
   async load(): Promise<void> {
     const { revision, log } = await this.#rows.load();
     this.#settle({ type: 'session-begun', session: this.#client.name }, { results: [], commits: [] });
-    // what an earlier process has committed counts as sent by this one
+    // treat commits of an earlier process as sent by this one
     const mutations = log.map(({ id }) => this.#client.send({ id }));
     this.#settle(
       { type: 'mutations', mutations },
@@ -149,7 +149,8 @@ class LevelMetaStore implements LevelMeta {
 
   async list(options: Parameters<Meta['list']>[0]): ReturnType<Meta['list']> {
     this.#checkReadable();
-    // the revision is read first: what the page shows is at least that new, and a watch from there repeats, never skips
+    // read the revision first: the page is then at least that new, so a watch from it may repeat changes but never
+    // skips any
     const { revision } = this.#state;
     return { revision, ...(await this.#rows.list(options)) };
   }
@@ -185,7 +186,7 @@ class LevelMetaStore implements LevelMeta {
   // ---- committing
 
   async #drain(): Promise<void> {
-    await Promise.resolve(); // whoever commits in the same turn shares the batch
+    await Promise.resolve(); // let commits made in the same tick share the batch
     while (this.#queue.length > 0) {
       const waiting = this.#nextGroup().filter(({ mutation, reject }) => {
         const refusal = this.#refusal(mutation.id);
@@ -197,7 +198,7 @@ class LevelMetaStore implements LevelMeta {
     this.#writing = undefined;
   }
 
-  #nextGroup(): Waiting[] {
+  #nextGroup(): PendingCommit[] {
     let count = 0;
     for (let bytes = 0; count < Math.min(this.#queue.length, MAX_GROUP); count++) {
       bytes += this.#queue[count]?.bytes ?? 0;
@@ -206,7 +207,7 @@ class LevelMetaStore implements LevelMeta {
     return this.#queue.splice(0, count);
   }
 
-  async #write(asked: readonly Waiting[]): Promise<void> {
+  async #write(asked: readonly PendingCommit[]): Promise<void> {
     const revisions = new Map<string, number>();
     const readable = await Promise.all(asked.map((each) => this.#readRevisions(each, revisions)));
     const waiting = asked.filter((_, at) => readable[at]);
@@ -222,11 +223,13 @@ class LevelMetaStore implements LevelMeta {
       await this.#writeFailed(group, cause);
       return;
     }
-    this.#answer(group);
+    this.#respond(group);
   }
 
-  /** @returns false for a mutation that has been rejected: a row of this one cannot be read; the others' can */
-  async #readRevisions({ mutation, reject }: Waiting, revisions: Map<string, number>): Promise<boolean> {
+  /**
+   * @returns false if the mutation was rejected because one of its rows is unreadable; other mutations are unaffected
+   */
+  async #readRevisions({ mutation, reject }: PendingCommit, revisions: Map<string, number>): Promise<boolean> {
     try {
       for (const key of keysOfMutation(mutation))
         if (!revisions.has(key)) revisions.set(key, (await this.#rows.get(key))?.revision ?? 0);
@@ -237,7 +240,7 @@ class LevelMetaStore implements LevelMeta {
     }
   }
 
-  #answer({ waiting, entry, outcome }: Group): void {
+  #respond({ waiting, entry, outcome }: Group): void {
     this.#settle(entry, outcome);
     for (const [at, result] of outcome.results.entries()) {
       if ('ok' in result) waiting[at]?.resolve(result);
@@ -252,10 +255,10 @@ class LevelMetaStore implements LevelMeta {
 
   // ---- a failed write
 
-  /** Until the disk takes writes again the database stays open for reads, as it was before this group. */
+  /** Until the disk accepts writes again, the database stays open for reads, in its state before this group. */
   async #writeFailed(group: Group, cause: unknown): Promise<void> {
     this.#failure = this.#unavailable(cause, 'unknown');
-    this.#unknown = group;
+    this.#unknownGroup = group;
     this.#logger.error({ err: cause }, 'writing to the Meta database failed');
     this.#reopening = this.#reopen();
     if (await this.#reopening) return;
@@ -264,7 +267,7 @@ class LevelMetaStore implements LevelMeta {
   }
 
   #retryIn(delayMs: number): void {
-    if (this.#closed || this.#isForAPerson) return;
+    if (this.#closed || this.#isCorrupt) return;
     this.#retry = this.#clock.timer(delayMs, () => {
       this.#reopening = this.#reopen();
       void this.#reopening.then((done) => {
@@ -279,20 +282,20 @@ class LevelMetaStore implements LevelMeta {
       if (this.#closed) return false;
       ({ revision } = await this.#rows.reopen());
     } catch (error) {
-      // an open that failed may have found out more than the write: that an operator is needed
+      // a failed open may reveal corruption, which needs an operator
       if (isStorageError(error, 'CORRUPT')) this.#failure = error;
       else if (isDamage(causeOf(error))) this.#failure = openError(error, this.#dir);
       else this.#failure = this.#unavailable(error, 'unknown');
       return false;
     }
-    const unknown = this.#unknown;
+    const unknown = this.#unknownGroup;
     const cause = this.#failure?.cause;
-    this.#unknown = undefined;
+    this.#unknownGroup = undefined;
     this.#failure = undefined;
     this.#logger.info({ revision }, 'the Meta database takes writes again');
     if (unknown === undefined) return true;
-    // where the callers have been told that the outcome is unknown, this only tells the watchers
-    if (revision === unknown.outcome.commits.at(-1)?.revision) this.#answer(unknown);
+    // if the callers were already told that the outcome is unknown, this only notifies the watchers
+    if (revision === unknown.outcome.commits.at(-1)?.revision) this.#respond(unknown);
     else for (const { reject } of unknown.waiting) reject(this.#unavailable(cause, 'none'));
     return true;
   }
@@ -302,27 +305,27 @@ class LevelMetaStore implements LevelMeta {
       cause,
       where: this.#dir,
       outcome,
-      hint: 'Check the disk and its free space; the node goes on by itself once it can write',
+      hint: 'Check the disk and its free space; the node resumes automatically once it can write',
     });
   }
 
-  // ---- who is refused
+  // ---- rejecting requests
 
   #refusal(id: string): StorageError | undefined {
     if (this.#closed) return this.#closedError();
-    if (this.#failure === undefined || this.#isForAPerson) return this.#failure;
-    const isUnknown = this.#unknown?.waiting.some(({ mutation }) => mutation.id === id) ?? false;
+    if (this.#failure === undefined || this.#isCorrupt) return this.#failure;
+    const isUnknown = this.#unknownGroup?.waiting.some(({ mutation }) => mutation.id === id) ?? false;
     return isUnknown ? this.#failure : this.#unavailable(this.#failure.cause, 'none');
   }
 
-  /** What is here is not what was acknowledged: neither to be read nor to be written. */
-  get #isForAPerson(): boolean {
+  /** The database does not hold what was acknowledged, so it must be neither read nor written. */
+  get #isCorrupt(): boolean {
     return this.#failure?.code === 'CORRUPT';
   }
 
   #checkReadable(): void {
     if (this.#closed) throw this.#closedError();
-    if (this.#failure !== undefined && this.#isForAPerson) throw this.#failure;
+    if (this.#failure !== undefined && this.#isCorrupt) throw this.#failure;
   }
 
   #closedError(): StorageError {

@@ -1,10 +1,11 @@
 /**
- * The rows of Meta in LevelDB. Every group of commits is one synchronous, atomic batch.
+ * Stores the rows of Meta in LevelDB. Each group of commits is one synchronous, atomic batch.
  *
- * Keys in the database: `d/<key>` a row; `l/<revision>` the log of recent commits (the id of each), which is also how a
- * commit that LevelDB lost to a damaged file is noticed; `r/<name>` what a member of a cluster keeps beside; `!format`, `!revision`. Every value
- * carries a CRC32C over its key and itself, since LevelDB skips damaged log records and does not check blocks on plain reads. Beside the database lies `WITNESS`, the newest revision, written without a
- * sync after each commit: LevelDB takes a damaged block for the end of its log, which would else be a silent loss.
+ * Keys: `d/<key>` is a row; `l/<revision>` holds the id of a recent commit, which also reveals commits that LevelDB
+ * lost to a damaged file; `r/<name>` is auxiliary state of a cluster member; `!format`; `!revision`. Every value
+ * carries a CRC32C over key and value, because LevelDB skips damaged log records and does not check blocks on plain
+ * reads. The file `WITNESS` next to the database holds the latest revision, written without a sync after each commit.
+ * LevelDB treats a damaged block as the end of its log, which would otherwise lose data silently.
  */
 import { join } from 'node:path';
 import {
@@ -22,32 +23,32 @@ import { probeWrites } from './probe.ts';
 import { RevisionFile } from './revision-file.ts';
 import { type SealedRow, seal, unseal } from './sealed-row.ts';
 
-/** Of the database. Written once; an older build refuses a newer one. */
+/** The database format version. It is written once, and a build refuses a newer one. */
 const FORMAT = 1;
-/** In front of the rows that the caller of {@link LevelRows.write} keeps. */
-const BESIDE = 'r/';
-/** Behind every character in UTF-8, by whose bytes keys are sorted. */
-const LAST = '\u{10ffff}';
-/** Commits whose ids are kept. */
-const KEPT_IDS = 4096;
-/** More would hold up a start for many seconds. */
-const VERIFIED_ROWS = 200_000;
+/** Key prefix of the auxiliary rows passed to {@link LevelRows.write}. */
+const AUXILIARY_PREFIX = 'r/';
+/** Sorts after every other character in UTF-8 byte order, which is the key order. */
+const MAX_CHARACTER = '\u{10ffff}';
+/** Number of recent commits whose ids are retained. */
+const RETAINED_IDS = 4096;
+/** Verifying more rows would delay startup by many seconds. */
+const MAX_VERIFIED_ROWS = 200_000;
 
 export type Database = Level<string, Uint8Array>;
 
 export interface RowsCopy {
-  /** As {@link fillRows} takes them. */
+  /** The raw key-value pairs of the database. */
   readonly rows: AsyncIterable<SealedPair>;
   close(): Promise<void>;
 }
 
-/** A key of the database and its value, wrapped. */
+/** A database key and its value, wrapped with revision and checksum. */
 export type SealedPair = readonly [key: string, sealed: Uint8Array];
 
 type LoggedCommit = Pick<MetaCommit, 'revision' | 'id'>;
 
 interface Loaded {
-  /** Of the newest commit. */
+  /** Revision of the latest commit. */
   readonly revision: number;
   /** The recent commits, the newest last. */
   readonly log: readonly LoggedCommit[];
@@ -77,13 +78,13 @@ export class LevelRows {
     this.#fs = options.fs ?? nodeFileSystem;
   }
 
-  /** Of a database that has just been opened. */
+  /** Call right after opening the database. */
   async load(): Promise<Loaded> {
     await this.#checkFormat();
     return this.#loadLog();
   }
 
-  /** After a write that failed LevelDB takes no more of them, and what is on disk is known only after the next open. */
+  /** After a failed write LevelDB rejects further writes, and only reopening shows what is on disk. */
   async reopen(): Promise<Loaded> {
     await probeWrites(this.#dir);
     await this.#db.close();
@@ -101,8 +102,8 @@ export class LevelRows {
     const prefix = `d/${options.prefix}`;
     const range =
       options.after === undefined || `d/${options.after}` < prefix
-        ? { gte: prefix, lt: `${prefix}${LAST}` }
-        : { gt: `d/${options.after}`, lt: `${prefix}${LAST}` };
+        ? { gte: prefix, lt: `${prefix}${MAX_CHARACTER}` }
+        : { gt: `d/${options.after}`, lt: `${prefix}${MAX_CHARACTER}` };
     const rows = await this.#read(() => this.#db.iterator({ ...range, limit: limit + 1 }).all());
     const entries = rows.slice(0, limit).map(([key, bytes]) => {
       const row = this.#open(key, bytes);
@@ -111,14 +112,17 @@ export class LevelRows {
     return { entries, more: rows.length > limit };
   }
 
-  /** All of them or none, durable once it resolves, with rows that the caller keeps beside: `undefined` deletes one. */
+  /**
+   * Writes commits and auxiliary rows atomically, and resolves once they are durable. An `undefined` value deletes an
+   * auxiliary row.
+   */
   async write(
     commits: readonly MetaCommit[],
-    beside: ReadonlyMap<string, Uint8Array | undefined> = new Map(),
+    auxiliary: ReadonlyMap<string, Uint8Array | undefined> = new Map(),
   ): Promise<void> {
     const batch = this.#db.batch();
-    for (const [name, value] of beside) {
-      const key = BESIDE + name;
+    for (const [name, value] of auxiliary) {
+      const key = AUXILIARY_PREFIX + name;
       if (value === undefined) batch.del(key);
       else batch.put(key, seal(key, 0, value));
     }
@@ -130,7 +134,7 @@ export class LevelRows {
       }
       const logKey = `l/${pad(revision)}`;
       batch.put(logKey, seal(logKey, revision, Buffer.from(id)));
-      if (revision > KEPT_IDS) batch.del(`l/${pad(revision - KEPT_IDS)}`);
+      if (revision > RETAINED_IDS) batch.del(`l/${pad(revision - RETAINED_IDS)}`);
     }
     const revision = commits.at(-1)?.revision;
     if (revision !== undefined) batch.put('!revision', seal('!revision', revision, new Uint8Array(0)));
@@ -139,19 +143,22 @@ export class LevelRows {
     if (revision !== undefined) await this.#revisionFile?.write(revision);
   }
 
-  async beside(name: string): Promise<Uint8Array | undefined> {
-    return (await this.#row(BESIDE + name))?.value;
+  async auxiliary(name: string): Promise<Uint8Array | undefined> {
+    return (await this.#row(AUXILIARY_PREFIX + name))?.value;
   }
 
-  async *allBeside(prefix: string): AsyncGenerator<readonly [name: string, value: Uint8Array]> {
-    const from = BESIDE + prefix;
-    for await (const [key, bytes] of this.#db.iterator({ gte: from, lt: `${from}${LAST}` }))
-      yield [key.slice(BESIDE.length), this.#open(key, bytes).value];
+  async *listAuxiliary(prefix: string): AsyncGenerator<readonly [name: string, value: Uint8Array]> {
+    const from = AUXILIARY_PREFIX + prefix;
+    for await (const [key, bytes] of this.#db.iterator({ gte: from, lt: `${from}${MAX_CHARACTER}` }))
+      yield [key.slice(AUXILIARY_PREFIX.length), this.#open(key, bytes).value];
   }
 
-  /** Reads rows in order and by key: damage to a key or to LevelDB's index makes a row look absent. @throws CORRUPT */
+  /**
+   * Reads rows both in order and by key, because damage to a key or to LevelDB's index makes a row look absent.
+   * @throws CORRUPT
+   */
   async verify(): Promise<void> {
-    await using rows = this.#db.iterator({ limit: VERIFIED_ROWS, fillCache: false });
+    await using rows = this.#db.iterator({ limit: MAX_VERIFIED_ROWS, fillCache: false });
     for (;;) {
       const page = await this.#read(() => rows.nextv(META_LIMITS.page));
       if (page.length === 0) return;
@@ -164,7 +171,7 @@ export class LevelRows {
     }
   }
 
-  /** All that is in the database at this moment. To be closed. */
+  /** A point-in-time snapshot of the whole database. The caller must close it. */
   copy(): RowsCopy {
     const snapshot = this.#db.snapshot();
     const rows = this.#db.iterator({ snapshot, fillCache: false });
@@ -184,7 +191,8 @@ export class LevelRows {
 
   /**
    * LevelDB syncs with plain `fsync`, which on macOS leaves the data in the drive's cache. Node's sync is F_FULLFSYNC
-   * there, and flushes that cache for every file on the drive. Any file will do except `LOCK`: closing it drops the lock.
+   * there, and flushes that cache for every file on the drive. Any file will do except `LOCK`: closing it drops the
+   * lock.
    */
   async #flushDrive(): Promise<void> {
     const file = await this.#fs.open(join(this.#dir, 'CURRENT'), 'r');
@@ -225,10 +233,10 @@ export class LevelRows {
     return { revision: newest, log };
   }
 
-  /** They must be whole: a revision that is missing was lost to damage. */
+  /** Reads the recent commits. They must be contiguous: a missing revision was lost to damage. */
   async #recentCommits(newest: number): Promise<LoggedCommit[]> {
     const log: LoggedCommit[] = [];
-    let expected = Math.max(1, newest - KEPT_IDS + 1);
+    let expected = Math.max(1, newest - RETAINED_IDS + 1);
     for await (const [key, bytes] of this.#db.iterator({ gte: 'l/', lt: 'l0' })) {
       const { revision, value } = this.#open(key, bytes);
       if (revision !== expected) throw corrupt(this.#dir, `commit ${expected} is missing`);

@@ -1,11 +1,14 @@
 import { open, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** As much as LevelDB may write when it opens: its log as a table, and a manifest. */
+/** The most that LevelDB may write when it opens: its log converted to a table, and a manifest. */
 const PROBE_BYTES: number = 8 * 1024 * 1024;
 const PIECE: number = 1024 * 1024;
 
-/** Fails as long as `dir` does not take what an opening database writes. Free space alone would not tell of quotas or a sick disk. */
+/**
+ * Fails unless `dir` accepts as much data as opening the database writes. Checking free space would miss quotas and
+ * failing disks.
+ */
 export async function probeWrites(dir: string): Promise<void> {
   const path = join(dir, 'PROBE');
   const file = await open(path, 'w', 0o600);

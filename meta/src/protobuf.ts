@@ -1,6 +1,11 @@
-/** As much of protobuf's wire format as the messages of etcd and of Meta need: numbers, bytes, texts, and messages in messages. */
+/**
+ * The subset of the protobuf wire format that etcd's and Meta's messages need: numbers, bytes, strings and nested
+ * messages.
+ */
 
-/** By name: `type number`, with `repeated` in front where there are many. A type is one of these, or the name of a message. */
+/**
+ * Maps a field name to `type number`, optionally prefixed with `repeated`. The type is a scalar type or a message name.
+ */
 export type Fields = Readonly<Record<string, string>>;
 type Value = number | bigint | boolean | string | Uint8Array | Message | readonly Message[];
 export interface Message {
@@ -16,7 +21,7 @@ interface Field {
 
 /** `int64` is a number, exact up to 2^53; `uint64` a bigint. */
 const NUMBERS = new Set(['bool', 'int32', 'int64', 'uint64']);
-const NOTHING: Readonly<Record<string, Value>> = {
+const DEFAULTS: Readonly<Record<string, Value>> = {
   ...{ bool: false, int32: 0, int64: 0, uint64: 0n, string: '', bytes: Buffer.alloc(0) },
 };
 
@@ -29,10 +34,10 @@ export class Protobuf {
 
   encode(type: string, message: Message): Buffer {
     const parts: Uint8Array[] = [];
-    for (const { name, type: inner, number, isMany } of this.#fields(type)) {
+    for (const { name, type: inner, number, isMany: isRepeated } of this.#fields(type)) {
       const value = message[name];
       if (value === undefined || value === null) continue;
-      for (const one of isMany ? (value as readonly Message[]) : [value]) {
+      for (const one of isRepeated ? (value as readonly Message[]) : [value]) {
         if (NUMBERS.has(inner)) {
           parts.push(varint(number * 8), varint(one as number | bigint | boolean));
           continue;
@@ -49,11 +54,12 @@ export class Protobuf {
     return Buffer.concat(parts);
   }
 
-  /** Fields that are not there have their type's empty value, messages `null`. Bytes are views of `bytes`. */
+  /** Absent fields get their type's default value, and absent messages `null`. Byte fields are views into `bytes`. */
   decode(type: string, bytes: Buffer): Message {
     const fields = this.#fields(type);
     const message: Record<string, Value | null> = {};
-    for (const { name, type: inner, isMany } of fields) message[name] = isMany ? [] : (NOTHING[inner] ?? null);
+    for (const { name, type: inner, isMany: isRepeated } of fields)
+      message[name] = isRepeated ? [] : (DEFAULTS[inner] ?? null);
     const reader = new Reader(bytes);
     while (!reader.isAtEnd) {
       const tag = Number(reader.varint());
@@ -80,7 +86,7 @@ export class Protobuf {
   }
 }
 
-/** The messages of a `.proto` file that nests none, with the names of fields in camel case. */
+/** Parses the messages of a `.proto` file without nested definitions. Field names are converted to camel case. */
 export function messagesOf(source: string): Record<string, Fields> {
   const messages: Record<string, Fields> = {};
   for (const [, message = '', body = ''] of source.replaceAll(/\/\/.*/g, '').matchAll(/message (\w+) \{(.*?)\}/gs)) {

@@ -8,7 +8,10 @@ import type { Recovery } from './raft/recover.ts';
 
 export type { Beginning, MetaMember, RaftMetaOptions, Recovery };
 
-/** `dir`, in a data directory, is that of a node of a cluster, with the role meta or without. Loads nothing. */
+/**
+ * Whether `dir`, inside a data directory, belongs to a cluster node, with or without the role meta. Does not load Raft
+ * or gRPC.
+ */
 export async function isRaftMember(dir: string): Promise<boolean> {
   for (const name of ['rows', 'rows.old', 'CLIENT'])
     try {
@@ -21,8 +24,10 @@ export async function isRaftMember(dir: string): Promise<boolean> {
 }
 
 /**
- * Meta over the members of a cluster, of which this node is one if it has the role meta. Raft and gRPC are loaded by the first call. Resolves once there is a leader.
- * @throws NOT_A_MEMBER, ROLES_INVALID, JOIN_REFUSED, CLUSTER_EXISTS, MEMBER_REMOVED, TOKEN_INVALID, DATA_FOREIGN, NODE_ID_CHANGED, PORT_IN_USE, CORRUPT, ...
+ * Opens Meta replicated by the members of a cluster. This node is a member if it has the role meta. The first call
+ * loads Raft and gRPC. Resolves once there is a leader.
+ * @throws NOT_A_MEMBER, ROLES_INVALID, JOIN_REFUSED, CLUSTER_EXISTS, MEMBER_REMOVED, TOKEN_INVALID, DATA_FOREIGN,
+ * NODE_ID_CHANGED, PORT_IN_USE, CORRUPT, ...
  */
 export async function openRaftMeta(options: RaftMetaOptions): Promise<LevelMeta & { readonly member: MetaMember }> {
   if (!hasRole(options, 'meta')) return (await import('./grpc/open-client.ts')).openClient(options);
@@ -31,7 +36,8 @@ export async function openRaftMeta(options: RaftMetaOptions): Promise<LevelMeta 
 }
 
 /**
- * For a node with an empty data directory that is about to run alone: listens briefly for members that still call its address.
+ * For a node with an empty data directory that is about to run alone: listens briefly for members that still call its
+ * address.
  * @throws CLUSTER_EXISTS, PORT_IN_USE, BIND_FAILED
  */
 export async function refuseFormerCluster(options: FormerClusterOptions): Promise<void> {
@@ -39,9 +45,11 @@ export async function refuseFormerCluster(options: FormerClusterOptions): Promis
 }
 
 /**
- * Makes the member in `dir`, whose node does not run, a cluster of its own, for when most of the others are lost for good. It takes all that its log has, and says
- * how far that reaches: choose the member with the highest term, among those the highest index. The others are members no more.
- * @param options with `dryRun` nothing changes. @throws NOT_A_MEMBER, CORRUPT, DIRECTORY_LOCKED
+ * Turns the stopped member in `dir` into a single-member cluster, for when a majority is permanently lost. It adopts
+ * everything in its log and reports how far that reaches. Choose the member with the highest term and, among those, the
+ * highest index. All other members are removed.
+ * @param options with `dryRun` nothing changes.
+ * @throws NOT_A_MEMBER, CORRUPT, DIRECTORY_LOCKED
  */
 export async function recoverRaftMember(
   paths: Pick<RaftMetaOptions, 'dir' | 'alone'>,

@@ -16,7 +16,10 @@ export class RevisionFile {
     return new RevisionFile(await open(path, 'r+'));
   }
 
-  /** 0 where it can't be read, which proves nothing: it is older than the first commit, or was being written when the power went. */
+  /**
+   * The recorded revision, or 0 if it is unreadable. That is not evidence of loss: the file may predate the first
+   * commit, or a power failure may have torn the write.
+   */
   async seen(): Promise<number> {
     const bytes = Buffer.alloc(64);
     const { bytesRead } = await this.#file.read(bytes, 0, bytes.length, 0);

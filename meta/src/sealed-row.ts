@@ -1,4 +1,7 @@
-/** How every value in the database is wrapped: magic `M1`, CRC32C of key, revision and value, revision as 64 bits, value. */
+/**
+ * How every value in the database is wrapped: magic `M1`, CRC32C of key, revision and value, revision as 64 bits,
+ * value.
+ */
 import { crc32c } from '@node-rs/crc32';
 
 export interface SealedRow {
@@ -6,7 +9,7 @@ export interface SealedRow {
   readonly value: Uint8Array;
 }
 
-/** Bytes in front of the value. */
+/** Size of the header before the value. */
 export const SEAL_BYTES = 14;
 
 export function seal(key: string, revision: number, value: Uint8Array): Uint8Array {

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { systemClock } from '@robustmq/core';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { EtcdConnection } from '../src/etcd/connection.ts';
-import { etcdError, GRPC, isAnswer } from '../src/etcd/errors.ts';
+import { etcdError, GRPC, isDefinitiveError } from '../src/etcd/errors.ts';
 import { addressOf } from '../src/etcd/members.ts';
 
 test.each([
@@ -34,9 +34,9 @@ test.each([
 
 test('the refusal of a learner is no answer: the next member is asked', () => {
   const refusal = { code: GRPC.failedPrecondition, details: 'etcdserver: rpc not supported for learner' };
-  expect(isAnswer(refusal)).toBe(false);
+  expect(isDefinitiveError(refusal)).toBe(false);
   expect(etcdError(refusal, 'etcd').hint).toContain('voting members');
-  expect(isAnswer({ ...refusal, details: 'etcdserver: authentication is not enabled' })).toBe(true);
+  expect(isDefinitiveError({ ...refusal, details: 'etcdserver: authentication is not enabled' })).toBe(true);
 });
 
 /** Hangs up on whoever comes, and counts them. */

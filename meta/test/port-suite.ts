@@ -3,8 +3,8 @@ import { describe, expect, it } from 'vitest';
 
 /**
  * What the port to Meta promises, asked of one implementation.
- * @param open gives `{ meta }` without any rows. With `compact()` old changes are no longer kept; with `lose()` the answer to the next commit is lost, until the function
- * that it returns has been called.
+ * @param open gives `{ meta }` without any rows. With `compact()` old changes are no longer kept; with `lose()` the
+ * answer to the next commit is lost, until the function that it returns has been called.
  */
 export function portSuite(name, open) {
   describe(`the port of Meta over ${name}`, () => {

@@ -13,18 +13,18 @@ import {
 } from './frame.ts';
 import { FrameReader } from './frame-reader.ts';
 
-/** Of one message. */
+/** Maximum size of one message. */
 export const MAX_MESSAGE_BYTES: number = 32 * 1024 * 1024;
-/** Of messages that have come in part. Either end sends no more than that by its own bounds. */
+/** Maximum total size of partly received messages. A peer that respects its own limits never exceeds it. */
 const MAX_PARTIAL_BYTES = 3 * MAX_MESSAGE_BYTES;
 const MAX_HELLO_BYTES = 4096;
-/** Handed to the socket in one go. */
+/** Maximum bytes per socket write. */
 const WRITE_BYTES = PART_BYTES;
-/** Up to here a copy into one buffer, which comes from Node's pool, is cheaper than a vector. */
+/** Up to this size, copying into one pooled buffer is cheaper than a vectored write. */
 const JOIN_BYTES = 4000;
-const ALIVE_MS = 5000;
-/** Rounds without a word after which the other end is taken for gone. */
-const MAX_SILENT = 3;
+const KEEPALIVE_MS = 5000;
+/** Keepalive intervals without any data after which the peer is considered dead. */
+const MAX_MISSED_KEEPALIVES = 3;
 /** Cheaper than `queueMicrotask`, which makes an async resource for each call. */
 const SETTLED = Promise.resolve();
 
@@ -35,18 +35,18 @@ export interface Message {
   readonly body: Uint8Array;
 }
 
-export interface ToSend {
+export interface OutgoingMessage {
   readonly kind: number;
   readonly correlation: number;
   readonly body: Body;
-  /** The last of it was handed to the socket: from now on the other end may have it. */
+  /** Called when the last part has been handed to the socket, so the peer may have received the message. */
   readonly sent?: () => void;
-  /** It has left this process. */
+  /** Called when the message has left this process. */
   readonly flushed?: () => void;
 }
 
 interface Outgoing {
-  readonly message: ToSend;
+  readonly message: OutgoingMessage;
   readonly frames: readonly (readonly Uint8Array[])[];
   at: number;
 }
@@ -59,7 +59,10 @@ export interface ConnectionOptions {
   readonly closed: (why: Error) => void;
 }
 
-/** Messages over a stream: large ones in parts, between which others go; who is silent for too long is cut off. */
+/**
+ * Exchanges messages over a stream. Large messages are split into parts and interleaved with others. A peer that is
+ * silent for too long is disconnected.
+ */
 export class Connection {
   readonly #options: ConnectionOptions;
   readonly #reader = new FrameReader(MAX_HELLO_BYTES);
@@ -71,22 +74,22 @@ export class Connection {
   #writesSoon = false;
   #isClosed = false;
   #silent = 0;
-  /** The other end has said something, whatever it was. */
-  hasHeard = false;
-  #alive: Timer;
+  /** Whether any bytes were received from the peer. */
+  hasReceived = false;
+  #keepAliveTimer: Timer;
 
   constructor(options: ConnectionOptions) {
     this.#options = options;
     const { stream, clock } = options;
-    stream.on('data', (chunk: Uint8Array) => this.#take(chunk));
+    stream.on('data', (chunk: Uint8Array) => this.#onData(chunk));
     stream.on('drain', () => this.#write());
     stream.on('error', (error) => this.close(error));
     stream.on('end', () => this.close(new Error('the other end has closed the connection')));
     stream.on('close', () => this.close(new Error('the connection was cut')));
-    this.#alive = clock.timer(ALIVE_MS, () => this.#watch());
+    this.#keepAliveTimer = clock.timer(KEEPALIVE_MS, () => this.#keepAlive());
   }
 
-  /** Of messages that are not handed to the socket yet. */
+  /** Size of the messages not yet handed to the socket. */
   get queuedBytes(): number {
     return this.#queuedBytes;
   }
@@ -95,23 +98,23 @@ export class Connection {
     return this.#isClosed;
   }
 
-  /** Both ends know each other: from now on messages may be large. */
+  /** Call after the handshake. Large messages are allowed from then on. */
   open(version: number): void {
     this.#version = version;
     this.#reader.limit = MAX_FRAME_BYTES;
   }
 
-  send(message: ToSend): void {
+  send(message: OutgoingMessage): void {
     if (this.#isClosed) return;
-    this.#queue.push({ message, frames: inParts(message.body), at: 0 });
+    this.#queue.push({ message, frames: splitIntoParts(message.body), at: 0 });
     this.#queuedBytes += bytesOf(message.body);
     if (this.#writesSoon) return;
     this.#writesSoon = true;
-    // what one event leads to goes in one piece
+    // messages sent in the same tick share one write
     void SETTLED.then(() => this.#write());
   }
 
-  /** Takes back what is not handed to the socket as a whole. @returns false: too late */
+  /** Withdraws a message that has not been fully handed to the socket. @returns false if it is too late */
   recall(correlation: number): boolean {
     const index = this.#queue.findIndex(({ message }) => message.correlation === correlation);
     const [found] = index < 0 ? [] : this.#queue.splice(index, 1);
@@ -121,8 +124,8 @@ export class Connection {
     return true;
   }
 
-  /** @param last is sent before, if it can be at once */
-  close(why: Error, last?: ToSend): void {
+  /** @param last a final message, sent first if that is possible without waiting */
+  close(why: Error, last?: OutgoingMessage): void {
     if (this.#isClosed) return;
     const { stream, closed } = this.#options;
     if (last !== undefined) {
@@ -131,7 +134,7 @@ export class Connection {
       this.#write();
     }
     this.#isClosed = true;
-    this.#alive.cancel();
+    this.#keepAliveTimer.cancel();
     this.#queue = [];
     this.#partial.clear();
     if (last === undefined) stream.destroy();
@@ -149,7 +152,7 @@ export class Connection {
       for (let next = this.#queue[0]; next !== undefined && bytes < WRITE_BYTES; next = this.#queue[0]) {
         this.#queue.shift();
         bytes += this.#writePart(next, pieces);
-        // others have their turn before its next part
+        // let other messages go before its next part
         if (next.at < next.frames.length) this.#queue.push(next);
         else {
           const { message } = next;
@@ -158,7 +161,7 @@ export class Connection {
           if (message.flushed !== undefined) flushed.push(message.flushed);
         }
       }
-      const done = flushed.length === 0 ? undefined : (): void => flushed.forEach((tell) => void tell());
+      const done = flushed.length === 0 ? undefined : (): void => flushed.forEach((callback) => void callback());
       if (bytes <= JOIN_BYTES) stream.write(joined(pieces), done);
       else {
         stream.cork();
@@ -179,12 +182,12 @@ export class Connection {
     return bytes;
   }
 
-  #take(chunk: Uint8Array): void {
+  #onData(chunk: Uint8Array): void {
     this.#silent = 0;
-    this.hasHeard = true;
+    this.hasReceived = true;
     this.#reader.add(chunk);
     try {
-      for (let frame = this.#nextFrame(); frame !== undefined; frame = this.#nextFrame()) this.#takeFrame(frame);
+      for (let frame = this.#nextFrame(); frame !== undefined; frame = this.#nextFrame()) this.#onFrame(frame);
     } catch (error) {
       this.close(error instanceof Error ? error : new Error(String(error)));
     }
@@ -194,7 +197,7 @@ export class Connection {
     return this.#isClosed ? undefined : this.#reader.next();
   }
 
-  #takeFrame(frame: Frame): void {
+  #onFrame(frame: Frame): void {
     const { kind, version, correlation, more, body } = frame;
     if (kind === KIND.alive) return;
     if (kind === KIND.cancel) this.#forget(correlation);
@@ -203,13 +206,14 @@ export class Connection {
       this.#options.message({ kind, version, correlation, body: joined(body) });
       return;
     }
-    if (partial !== undefined && partial.kind !== kind) throw new Error('parts of two messages under one number');
+    if (partial !== undefined && partial.kind !== kind)
+      throw new Error('parts of two different messages have the same correlation id');
     const pieces = partial?.pieces ?? [];
-    // one by one: there may be more than a call takes arguments
+    // no spread: the pieces may exceed the argument limit
     for (const piece of body) pieces.push(piece);
     this.#partialBytes += frame.bytes;
     if (this.#version === 0 || this.#partialBytes > MAX_PARTIAL_BYTES)
-      throw new Error('more parts of messages than a node sends');
+      throw new Error('partial messages exceed the allowed size');
     if (more) {
       if (partial === undefined) this.#partial.set(correlation, { kind, pieces });
       return;
@@ -225,19 +229,19 @@ export class Connection {
     this.#partialBytes -= bytesOf(partial.pieces);
   }
 
-  /** Counts rounds and not time: a process that stood still itself has heard nobody. */
-  #watch(): void {
-    if (++this.#silent > MAX_SILENT) {
-      this.close(new Error(`the other end has said nothing for ${(MAX_SILENT * ALIVE_MS) / 1000} s`));
+  /** Counts intervals instead of elapsed time, so that a pause of this process is not blamed on the peer. */
+  #keepAlive(): void {
+    if (++this.#silent > MAX_MISSED_KEEPALIVES) {
+      this.close(new Error(`the other end has sent nothing for ${(MAX_MISSED_KEEPALIVES * KEEPALIVE_MS) / 1000} s`));
       return;
     }
     this.send({ kind: KIND.alive, correlation: 0, body: [] });
-    this.#alive = this.#options.clock.timer(ALIVE_MS, () => this.#watch());
+    this.#keepAliveTimer = this.#options.clock.timer(KEEPALIVE_MS, () => this.#keepAlive());
   }
 }
 
-/** Bodies of one frame each; an empty one has a frame, too. */
-function inParts(body: Body): readonly (readonly Uint8Array[])[] {
+/** Splits a body into frame bodies. An empty body yields one frame. */
+function splitIntoParts(body: Body): readonly (readonly Uint8Array[])[] {
   const pieces = piecesOf(body);
   if (bytesOf(body) <= PART_BYTES) return [pieces];
   const parts: Uint8Array[][] = [];

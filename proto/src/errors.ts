@@ -6,7 +6,9 @@ import {
   type StorageErrorDetails,
 } from '@robustmq/core';
 
-/** An error as it travels. One that is none of storage's says no more than its text: it means nothing elsewhere. */
+/**
+ * Serializes an error for another node. A non-storage error keeps only its message, since its type means nothing there.
+ */
 export function encodeError(error: unknown): Uint8Array {
   const known = isStorageError(error)
     ? error
@@ -17,14 +19,14 @@ export function encodeError(error: unknown): Uint8Array {
   return Buffer.from(JSON.stringify({ code, message: text, hint, retryable, outcome, where, offsets, owner }));
 }
 
-/** Of bytes that {@link encodeError} made, in whatever version. */
+/** Decodes the output of {@link encodeError} from any version. */
 export function decodeError(bytes: Uint8Array): StorageError {
   try {
     const { code, message, ...details } = JSON.parse(Buffer.from(bytes).toString()) as {
       readonly code: string;
       readonly message: string;
     } & StorageErrorDetails;
-    // here it would mean that this node is stopping
+    // locally, CLOSED would mean that this node is stopping
     if (code === 'CLOSED') return new StorageError('NODE_DOWN', message, details);
     if (Object.hasOwn(STORAGE_CODES, code)) return new StorageError(code as StorageCode, message, details);
     return new StorageError('IO_ERROR', `${code}: ${message}`, details);

@@ -1,11 +1,11 @@
 import { decodeHeader, type Frame, type FrameHeader, HEADER_BYTES, joined } from './frame.ts';
 
-/** Makes frames of what a socket brings, in whatever pieces. Copies nothing but headers that lie in two of them. */
+/** Assembles frames from arbitrary socket chunks. It copies only headers that span chunks. */
 export class FrameReader {
-  /** Of a body. */
+  /** Maximum body size. */
   limit: number;
   #chunks: Uint8Array[] = [];
-  /** What of the first chunk is read. */
+  /** Read offset in the first chunk. */
   #at = 0;
   #bytes = 0;
   #header: FrameHeader | undefined;
@@ -20,7 +20,7 @@ export class FrameReader {
     this.#bytes += chunk.length;
   }
 
-  /** The next frame that is there as a whole. @throws Error: nothing behind this can be read */
+  /** The next complete frame, if any. @throws Error if the stream is corrupt and cannot be read further */
   next(): Frame | undefined {
     if (this.#header === undefined) {
       if (this.#bytes < HEADER_BYTES) return undefined;

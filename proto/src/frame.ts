@@ -1,45 +1,45 @@
 /**
- * What goes over a connection between two nodes, big-endian:
+ * The frame format between two nodes, big-endian:
  *
- *     0  bytes        u32   of the body
+ *     0  bytes        u32   body size
  *     4  kind         u8
- *     5  flags        u8    1: the message goes on in another frame
- *     6  version      u16   of what the body says
- *     8  correlation  u32   which message it belongs to: an answer has that of its request
- *    12  CRC          u32   CRC32C of the 12 bytes before
+ *     5  flags        u8    1: the message continues in another frame
+ *     6  version      u16   protocol version of the body
+ *     8  correlation  u32   message id; a response has the id of its request
+ *    12  CRC          u32   CRC32C of the preceding 12 bytes
  *    16  body
  */
 import { crc32cSmall } from '@robustmq/core/crc32c';
 
 export const HEADER_BYTES = 16;
-/** Of a body that is accepted. */
+/** Maximum body size of a received frame. */
 export const MAX_FRAME_BYTES: number = 1024 * 1024;
-/** Of a body that is sent: what comes next waits for so much at most. */
+/** Maximum body size of a sent frame. It bounds how long the next message has to wait. */
 export const PART_BYTES: number = 256 * 1024;
 
 export const KIND = {
   hello: 1,
-  /** In place of a hello: why the other end is not welcome. */
+  /** Sent instead of a hello, with the reason for rejecting the peer. */
   refusal: 2,
   request: 3,
   answer: 4,
   failure: 5,
-  /** Nobody waits for the answer any more. */
+  /** The caller no longer waits for the response. */
   cancel: 6,
-  /** Has no answer. */
+  /** A one-way message. */
   message: 7,
-  /** Says only that the node is there. */
+  /** Keepalive. */
   alive: 8,
 } as const;
 
 const LAST_KIND = KIND.alive;
 const MORE = 1;
 
-/** One body in pieces, which are sent as they are. */
+/** A body, optionally in pieces that are sent without concatenation. */
 export type Body = Uint8Array | readonly Uint8Array[];
 
 export interface FrameHeader {
-  /** Of the body. */
+  /** Body size. */
   readonly bytes: number;
   readonly kind: number;
   readonly more: boolean;
@@ -62,11 +62,13 @@ export function encodeHeader({ bytes, kind, more, version, correlation }: FrameH
   return header;
 }
 
-/** @throws Error that says why these bytes begin no frame */
+/** @throws Error that explains why the bytes are not a valid frame header */
 export function decodeHeader(from: Uint8Array, maxBytes: number): FrameHeader {
   const header = Buffer.from(from.buffer, from.byteOffset, HEADER_BYTES);
   if (header.readUInt32BE(12) !== crc32cSmall(header, 0, 12))
-    throw new Error('what came is no frame of a node: is something else connected to this port, or is TLS missing?');
+    throw new Error(
+      'the received data is not a valid frame: is something else connected to this port, or is TLS missing?',
+    );
   const bytes = header.readUInt32BE(0);
   if (bytes > maxBytes) throw new Error(`a frame of ${bytes} bytes, the limit is ${maxBytes}`);
   const kind = header.readUInt8(4);
@@ -91,7 +93,7 @@ export function piecesOf(body: Body): readonly Uint8Array[] {
   return isPieces(body) ? body : [body];
 }
 
-/** As one piece, copied only where there are several. */
+/** Concatenates the pieces, copying only if there are several. */
 export function joined(pieces: readonly Uint8Array[]): Uint8Array {
   const [first] = pieces;
   return first !== undefined && pieces.length === 1 ? first : Buffer.concat(pieces);

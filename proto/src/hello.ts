@@ -1,8 +1,8 @@
 /**
- * How two nodes get to know each other. Who knows the secret of the cluster proves it without saying it, and to the other end's nonce, so that a proof is of no
- * use a second time:
+ * The handshake between two nodes. Each proves that it knows the cluster secret without revealing it. The proof covers
+ * the peer's nonce, so it cannot be replayed:
  *
- *     who connects                      who is connected to
+ *     client                            server
  *     hello, nonce           ->
  *                            <-         hello, nonce, proof; or a refusal
  *     proof, first request   ->
@@ -14,9 +14,9 @@ export interface Identity {
   /** The id of the cluster. */
   readonly cluster: string;
   readonly node: number;
-  /** Of the process. */
+  /** Identifies the process. */
   readonly session: string;
-  /** What the nodes of the cluster know and nobody else does. Either all of them have one or none. */
+  /** The cluster's shared secret. Either all nodes have one or none does. */
   readonly secret?: string;
 }
 
@@ -28,16 +28,16 @@ const MAGIC = 'robustmq';
 export interface Hello extends Omit<Identity, 'secret'> {
   readonly lowest: number;
   readonly highest: number;
-  /** Of who connects: the node that it wants. */
+  /** Client only: the node that it wants to reach. */
   readonly to?: number;
-  /** Of who is connected to: bytes of requests that it works on at a time. */
+  /** Server only: the total bytes of requests that it processes concurrently. */
   readonly credit?: number;
-  /** Where there is a secret: what the other end's proof is about. */
+  /** With a secret: the challenge that the peer's proof must cover. */
   readonly nonce?: string;
   readonly proof?: string;
 }
 
-/** Why somebody is not welcome, and what to do. */
+/** Why a peer was rejected, and how to fix it. */
 export interface Refusal extends Pick<ErrorDetails, 'hint'> {
   readonly message: string;
 }
@@ -50,41 +50,44 @@ export function encodeHello(
   return Buffer.from(JSON.stringify(hello));
 }
 
-/** What only who knows the secret can say. `by`: both ends have the same nonces, and must not repeat each other. */
+/**
+ * An HMAC that proves knowledge of the secret. `by` keeps one side from reflecting the other's proof, since both use
+ * the same nonces.
+ */
 export function proofOf(secret: string, by: 'who connects' | 'who answers', nonces: readonly unknown[]): string {
   return createHmac('sha256', secret)
     .update(JSON.stringify([by, ...nonces]))
     .digest('base64');
 }
 
-export function isProof(said: unknown, right: string): boolean {
-  const [one, other] = [Buffer.from(String(said)), Buffer.from(right)];
+export function isProof(received: unknown, expected: string): boolean {
+  const [one, other] = [Buffer.from(String(received)), Buffer.from(expected)];
   return one.length === other.length && timingSafeEqual(one, other);
 }
 
-/** @throws Error: it is none */
+/** @throws Error if the bytes are not a valid hello */
 export function decodeHello(bytes: Uint8Array): Hello {
   const json: unknown = JSON.parse(Buffer.from(bytes).toString());
-  if (typeof json !== 'object' || json === null) throw new Error('a hello that is no object');
+  if (typeof json !== 'object' || json === null) throw new Error('the hello is not an object');
   const { magic, cluster, node, session, lowest, highest, to, credit, nonce, proof } = json as Readonly<
     Record<string, unknown>
   >;
   if (magic !== MAGIC || typeof cluster !== 'string' || typeof session !== 'string')
-    throw new Error('a hello of no node');
+    throw new Error('the hello is not from a RobustMQ node');
   return {
     cluster,
     session,
-    node: whole(node),
-    lowest: whole(lowest),
-    highest: whole(highest),
-    ...(to !== undefined && { to: whole(to) }),
-    ...(credit !== undefined && { credit: whole(credit) }),
+    node: requireInteger(node),
+    lowest: requireInteger(lowest),
+    highest: requireInteger(highest),
+    ...(to !== undefined && { to: requireInteger(to) }),
+    ...(credit !== undefined && { credit: requireInteger(credit) }),
     ...(nonce !== undefined && { nonce: String(nonce) }),
     ...(proof !== undefined && { proof: String(proof) }),
   };
 }
 
-/** What keeps this node from talking to who has said `hello`, if anything does. */
+/** Validates a peer's `hello`. Returns the reason to reject it, if any. */
 export function objection(own: Identity, hello: Hello): Refusal | undefined {
   if (hello.cluster !== own.cluster)
     return {
@@ -94,7 +97,7 @@ export function objection(own: Identity, hello: Hello): Refusal | undefined {
   if (hello.to !== undefined && hello.to !== own.node)
     return {
       message: `node ${hello.node} looks for node ${hello.to}, and this is node ${own.node}`,
-      hint: `Let cluster.advertised of node ${hello.to} name an address that is its own`,
+      hint: `Set cluster.advertised of node ${hello.to} to its own address`,
     };
   if (hello.highest < VERSIONS.lowest || hello.lowest > VERSIONS.highest)
     return {
@@ -105,13 +108,13 @@ export function objection(own: Identity, hello: Hello): Refusal | undefined {
   return undefined;
 }
 
-/** For who cannot prove that it knows the secret. */
+/** The refusal for a peer that cannot prove that it knows the secret. */
 export const NO_SECRET: Refusal = {
   message: 'it does not know the secret of the cluster',
   hint: 'Only nodes with the metadata of this cluster may connect here',
 };
 
-/** The newest that both know. */
+/** The highest version that both sides support. */
 export function versionWith(hello: Hello): number {
   return Math.min(hello.highest, VERSIONS.highest);
 }
@@ -120,14 +123,14 @@ export function encodeRefusal(refusal: Refusal): Uint8Array {
   return Buffer.from(JSON.stringify(refusal));
 }
 
-/** @throws Error: it is none */
+/** @throws Error if the bytes are not a valid refusal */
 export function decodeRefusal(bytes: Uint8Array): Refusal {
   const { message, hint } = JSON.parse(Buffer.from(bytes).toString()) as Readonly<Record<string, unknown>>;
   return { message: String(message), ...(typeof hint === 'string' && { hint }) };
 }
 
-function whole(value: unknown): number {
+function requireInteger(value: unknown): number {
   if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < 0)
-    throw new Error(`a hello with ${value} for a number`);
+    throw new Error(`the hello has ${value} where a non-negative integer is expected`);
   return value;
 }

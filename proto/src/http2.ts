@@ -3,17 +3,20 @@ import { TLSSocket } from 'node:tls';
 import type { Clock } from '@robustmq/core';
 
 const FIRST_BYTE_MS = 5000;
-/** HTTP/2 begins with `PRI`; a frame with the highest byte of its length, which is 0. */
+/** HTTP/2 starts with `PRI`, whereas a frame starts with the high byte of its length, which is 0. */
 const PREFACE = 0x50;
 
-/** Tells whether a new connection speaks HTTP/2, and leaves its bytes unread. One that says nothing is closed. */
+/**
+ * Detects whether a new connection speaks HTTP/2, without consuming its bytes. A connection that sends nothing is
+ * closed.
+ */
 export function detectHttp2(socket: Socket, clock: Clock, detected: (isHttp2: boolean) => void): void {
   if (socket instanceof TLSSocket) {
     detected(socket.alpnProtocol === 'h2');
     return;
   }
   const silent = clock.timer(FIRST_BYTE_MS, () => socket.destroy());
-  socket.on('error', () => {}); // it closes then
+  socket.on('error', () => {}); // the socket closes after an error
   socket.once('close', () => silent.cancel());
   socket.once('data', (first: Buffer) => {
     silent.cancel();

@@ -2,10 +2,13 @@ import { type Clock, type Credit, StorageError, type Timer } from '@robustmq/cor
 import { MAX_MESSAGE_BYTES } from './connection.ts';
 import type { Call } from './services.ts';
 
-/** Of requests that one connection may have here at a time, and of answers on their way to it. */
+/** Per-connection limit on the bytes of requests in progress, and on the bytes of responses being sent. */
 export const CREDIT_BYTES: number = MAX_MESSAGE_BYTES;
 
-/** A request of another node while it is worked on. Its signal and its timer are made when the handler asks for them: that of appends never does. */
+/**
+ * A request from another node that is being handled. Its signal and timer are created lazily, since the append handler
+ * never uses them.
+ */
 export class IncomingCall implements Call {
   readonly session: string;
   readonly #clock: Clock;
@@ -34,7 +37,7 @@ export class IncomingCall implements Call {
 
   readonly room = async (wanted: number): Promise<void> => {
     const room = Math.min(wanted, CREDIT_BYTES - this.#held);
-    if (this.signal.aborted) throw new StorageError('ABORTED', 'nobody waits for the answer');
+    if (this.signal.aborted) throw new StorageError('ABORTED', 'the caller no longer waits for the response');
     for (let wait = this.#answers.wait(room); wait !== undefined; wait = this.#answers.wait(room)) await wait;
     this.#answers.take(room);
     this.#held += room;
@@ -45,7 +48,7 @@ export class IncomingCall implements Call {
     this.#end.abort();
   }
 
-  /** It is answered. @returns the room that it holds until the answer has left */
+  /** Call when the response is ready. @returns the credit that the call holds until the response is flushed */
   finish(): number {
     this.#late?.cancel();
     return this.#held;

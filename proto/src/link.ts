@@ -18,28 +18,28 @@ import {
 } from './hello.ts';
 import { encodeRequest } from './request.ts';
 
-const GREETING_MS = 5000;
-const FIRST_REST_MS = 50;
-const MAX_REST_MS = 2000;
+const HANDSHAKE_TIMEOUT_MS = 5000;
+const INITIAL_BACKOFF_MS = 50;
+const MAX_BACKOFF_MS = 2000;
 const DEFAULT_TIMEOUT_MS = 10_000;
-/** What a request costs beside its bytes: it bounds how many the other end works on at a time. */
+/** Fixed credit cost per request, which bounds the number of requests that the peer processes concurrently. */
 const REQUEST_COST = 512;
-/** Of messages without answer that wait for the socket. */
+/** Maximum size of the socket's queue for accepting one-way messages. */
 const MAX_MESSAGES_BYTES = MAX_MESSAGE_BYTES;
 
 export interface LinkOptions {
   readonly self: Identity;
-  /** `undefined`: whoever answers at the address. */
+  /** `undefined` accepts any node at the address. */
   readonly to: number | undefined;
-  /** Where the node is reached now; `undefined`: it has not said so, or is gone. */
+  /** The node's current address; `undefined` if it has not advertised one or is gone. */
   readonly address: () => Address | undefined;
   /** Read for each connection. */
   readonly tls: () => SecureContextOptions | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** A connection that worked has ended. */
-  readonly cut?: () => void;
+  /** Called when an established connection has closed. */
+  readonly onDisconnect?: () => void;
   readonly maxRedialMs?: number;
 }
 
@@ -54,33 +54,33 @@ interface Pending {
   readonly body: readonly Uint8Array[];
   readonly cost: number;
   state: 'waiting' | 'launched' | 'sent';
-  /** Nobody waits for it any more; the other end may still work on it. */
+  /** The caller no longer waits for it. The peer may still be processing it. */
   isOver: boolean;
   readonly resolve: (answer: Uint8Array) => void;
   readonly reject: (error: StorageError) => void;
 }
 
-/** The way to one other node. It connects when there is something to say, and again when the connection was cut. */
+/** A client connection to one other node. It connects on demand and reconnects after a disconnect. */
 export class Link {
   readonly #options: LinkOptions;
   #connection: Connection | undefined;
-  /** Of the other end, once it has said hello. */
+  /** The peer's request credit, set after the handshake. */
   #credit: Credit | undefined;
   #creditBytes = 0;
   #waiting: Pending[] = [];
   #isPausing = false;
   readonly #launched = new Map<number, Pending>();
   #correlation = 0;
-  #restMs = FIRST_REST_MS;
-  #restUntil = Number.NEGATIVE_INFINITY;
-  #trouble: Error | undefined;
+  #backoffMs = INITIAL_BACKOFF_MS;
+  #backoffUntil = Number.NEGATIVE_INFINITY;
+  #lastError: Error | undefined;
   #isClosed = false;
 
   constructor(options: LinkOptions) {
     this.#options = options;
   }
 
-  /** @throws as `Nodes.call` */
+  /** @throws the same errors as `Nodes.call` */
   call(service: string, body: Body, settings: CallSettings = {}): Promise<Uint8Array> {
     const { timeoutMs = DEFAULT_TIMEOUT_MS, signal } = settings;
     const { clock, to } = this.#options;
@@ -109,9 +109,9 @@ export class Link {
           reject(error);
         },
       };
-      const abort = (): void => this.#giveUp(pending, 'ABORTED', 'the call was aborted');
+      const abort = (): void => this.#abandon(pending, 'ABORTED', 'the call was aborted');
       const timer = clock.timer(timeoutMs, () =>
-        this.#giveUp(pending, 'TIMEOUT', `${nameOf(to)} has not answered in ${timeoutMs} ms`),
+        this.#abandon(pending, 'TIMEOUT', `${nameOf(to)} has not answered in ${timeoutMs} ms`),
       );
       signal?.addEventListener('abort', abort);
       this.#waiting.push(pending);
@@ -119,7 +119,10 @@ export class Link {
     });
   }
 
-  /** What has no answer. @returns false: it was dropped, since there is no connection yet or too much waits for it */
+  /**
+   * Sends a one-way message.
+   * @returns false if it was dropped because there is no connection yet or the queue is full
+   */
   send(service: string, body: Body): boolean {
     if (this.#credit === undefined || this.#connection === undefined) {
       this.#connect();
@@ -131,7 +134,10 @@ export class Link {
     return true;
   }
 
-  /** `undefined`: a request of so many bytes goes at once, or is refused at once. Else ask again then. */
+  /**
+   * Returns `undefined` if a request of this size would be sent or rejected immediately. Otherwise wait for the promise
+   * and check again.
+   */
   ready(bytes: number): Promise<void> | undefined {
     return this.#credit?.wait(this.#costOf(bytes + REQUEST_COST));
   }
@@ -141,11 +147,11 @@ export class Link {
     this.#connect();
   }
 
-  get trouble(): string | undefined {
-    return this.#trouble?.message;
+  get lastError(): string | undefined {
+    return this.#lastError?.message;
   }
 
-  /** For good. */
+  /** Closes the link permanently. */
   close(): void {
     this.#isClosed = true;
     const why = new Error('this node is stopping');
@@ -159,7 +165,7 @@ export class Link {
     return this.#correlation;
   }
 
-  /** Sends what waits, in order, as far as the other end has room. */
+  /** Sends waiting requests in order, as far as the peer's credit allows. */
   #launch(): void {
     if (this.#waiting.length === 0 || this.#isPausing) return;
     const credit = this.#credit;
@@ -174,11 +180,11 @@ export class Link {
       const room = credit.wait(cost);
       if (room !== undefined) {
         this.#isPausing = true;
-        const goOn = (): void => {
+        const resume = (): void => {
           this.#isPausing = false;
           this.#launch();
         };
-        room.then(goOn, goOn);
+        room.then(resume, resume);
         return;
       }
       credit.take(cost);
@@ -192,12 +198,12 @@ export class Link {
     }
   }
 
-  /** The largest request goes when there is no other. */
+  /** Caps the cost, so that even the largest request can be sent when no other is in flight. */
   #costOf(cost: number): number {
     return Math.min(cost, this.#creditBytes);
   }
 
-  #giveUp(pending: Pending, code: 'ABORTED' | 'TIMEOUT', message: string): void {
+  #abandon(pending: Pending, code: 'ABORTED' | 'TIMEOUT', message: string): void {
     if (pending.isOver) return;
     pending.isOver = true;
     let isKnown = true;
@@ -220,15 +226,15 @@ export class Link {
   #connect(): void {
     if (this.#connection !== undefined) return;
     const { address, clock, random, to, tls, self } = this.#options;
-    const isResting = clock.monotonic() < this.#restUntil;
-    const place = this.#isClosed || isResting ? undefined : address();
+    const isBackingOff = clock.monotonic() < this.#backoffUntil;
+    const place = this.#isClosed || isBackingOff ? undefined : address();
     if (place === undefined) {
-      this.#failAll(this.#trouble ?? new Error('it has not said where it is reached'));
+      this.#failAll(this.#lastError ?? new Error('it has not advertised an address'));
       return;
     }
     const context = tls();
     const { host, port } = place;
-    // the authority signs nodes of this cluster and nobody else; which of them it is the hello says
+    // the CA signs only this cluster's nodes, and the hello identifies which one
     const stream: Socket =
       context === undefined
         ? connectPlain({ host, port, noDelay: true })
@@ -240,10 +246,10 @@ export class Link {
       stream,
       clock,
       message: (message) => {
-        if (this.#credit !== undefined) this.#take(message);
+        if (this.#credit !== undefined) this.#onMessage(message);
         else {
           greeting?.cancel();
-          this.#greeted(connection, message, nonce.nonce);
+          this.#completeHandshake(connection, message, nonce.nonce);
         }
       },
       closed: (why) => {
@@ -258,10 +264,12 @@ export class Link {
         body: encodeHello(self, { ...nonce, ...(to !== undefined && { to }) }),
       }),
     );
-    greeting = clock.timer(GREETING_MS, () => connection.close(new Error(`no hello came within ${GREETING_MS} ms`)));
+    greeting = clock.timer(HANDSHAKE_TIMEOUT_MS, () =>
+      connection.close(new Error(`no hello came within ${HANDSHAKE_TIMEOUT_MS} ms`)),
+    );
   }
 
-  #greeted(connection: Connection, { kind, body }: Message, nonce: string | undefined): void {
+  #completeHandshake(connection: Connection, { kind, body }: Message, nonce: string | undefined): void {
     const { self, to, logger } = this.#options;
     if (kind === KIND.refusal) throw refused(body);
     if (kind !== KIND.hello) throw new Error('it did not begin with a hello');
@@ -279,13 +287,13 @@ export class Link {
     }
     this.#creditBytes = hello.credit ?? MAX_MESSAGE_BYTES;
     this.#credit = new Credit(this.#creditBytes);
-    this.#restMs = FIRST_REST_MS;
-    if (this.#trouble !== undefined) logger.info({ node: to }, 'another node is reached again');
-    this.#trouble = undefined;
+    this.#backoffMs = INITIAL_BACKOFF_MS;
+    if (this.#lastError !== undefined) logger.info({ node: to }, 'another node is reached again');
+    this.#lastError = undefined;
     this.#launch();
   }
 
-  #take({ kind, correlation, body }: Message): void {
+  #onMessage({ kind, correlation, body }: Message): void {
     if (kind === KIND.refusal) throw refused(body);
     const pending = this.#launched.get(correlation);
     if (pending === undefined) return;
@@ -298,19 +306,19 @@ export class Link {
 
   #closed(why: Error): void {
     const { clock, random, logger, to } = this.#options;
-    if (this.#credit !== undefined && !this.#isClosed) this.#options.cut?.();
+    if (this.#credit !== undefined && !this.#isClosed) this.#options.onDisconnect?.();
     this.#connection = undefined;
     this.#credit?.end(new StorageError('NODE_DOWN', why.message));
     this.#credit = undefined;
-    this.#restUntil = clock.monotonic() + this.#restMs * (0.5 + random.next() / 2);
-    this.#restMs = Math.min(2 * this.#restMs, this.#options.maxRedialMs ?? MAX_REST_MS);
-    if (this.#trouble === undefined && !this.#isClosed)
+    this.#backoffUntil = clock.monotonic() + this.#backoffMs * (0.5 + random.next() / 2);
+    this.#backoffMs = Math.min(2 * this.#backoffMs, this.#options.maxRedialMs ?? MAX_BACKOFF_MS);
+    if (this.#lastError === undefined && !this.#isClosed)
       logger.warn({ node: to, why: why.message }, 'another node cannot be reached');
-    this.#trouble = why;
+    this.#lastError = why;
     this.#failAll(why);
   }
 
-  /** What the other end may have is unknown, all else was not done. */
+  /** Fails all calls. The outcome of those already sent is unknown; the others were not applied. */
   #failAll(why: Error): void {
     const all = [...this.#launched.values(), ...this.#waiting];
     this.#launched.clear();

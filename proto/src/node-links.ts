@@ -14,48 +14,51 @@ import type { Address } from './address.ts';
 import { type Body, bytesOf } from './frame.ts';
 import type { Identity } from './hello.ts';
 import { detectHttp2 } from './http2.ts';
+import { handleLocally, InboundLink } from './inbound-link.ts';
 import { Link } from './link.ts';
 import { type Handler, type Receiver, Services } from './services.ts';
-import { answerHere, Welcome } from './welcome.ts';
 
 export type { Call, Handler, Receiver } from './services.ts';
 
 const MAX_CONNECTIONS = 1024;
-/** Larger requests go by the connection for what is large. */
+/** Larger requests use the bulk connection. */
 const SMALL_BYTES = 64 * 1024;
-/** Between two lines in the log about connections that were refused. */
-const QUIET_MS = 60_000;
+/** Minimum interval between log messages about rejected connections. */
+const REFUSAL_LOG_INTERVAL_MS = 60_000;
 
 export interface NodeLinksOptions {
   readonly self: Identity;
-  /** Where another node is reached now; `undefined`: it has not said so, or is gone. */
+  /** Another node's current address; `undefined` if it has not advertised one or is gone. */
   address(node: number): Address | undefined;
-  /** Certificate, key and the authority of the cluster, which signs nothing else. Both ends show a certificate. */
+  /** Certificate, key and the cluster's CA, which must sign nothing else. TLS is mutual. */
   readonly tls?: SecureContextOptions;
   /** Gets the connections that speak HTTP/2, so that gRPC needs no port of its own. */
   readonly http2?: (socket: Socket) => void;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** A connection to this node has ended: the first sign that its process has. */
+  /** Called when a connection to `node` has closed, which is the first sign that its process has ended. */
   lost?(node: number): void;
-  /** Another node has connected and named itself, and the node that it wants, if any. Nothing of it is verified yet. */
+  /** Called when a peer has sent its identity and, optionally, the node that it wants. Nothing is verified yet. */
   called?(caller: { readonly cluster: string; readonly node: number; readonly to?: number }): void;
   /** The longest pause before a node that cannot be reached is dialed again; 2 s by default. */
   readonly maxRedialMs?: number;
 }
 
 export interface LinkCallOptions extends CallOptions {
-  /** By another connection, so that nothing small waits behind what is large: unless it is said, requests above 64 KiB. */
+  /**
+   * Use the bulk connection, so that small requests do not queue behind large ones. The default for requests above 64
+   * KiB.
+   */
   readonly bulk?: boolean;
 }
 
-/** This node among the others of its cluster: it asks them, and answers them. Needs nothing of the main thread. */
+/** This node's connections to the rest of the cluster, for making and serving calls. It can run in any thread. */
 export class NodeLinks implements Nodes {
   readonly #options: NodeLinksOptions;
   readonly #services = new Services();
   readonly #links = new Map<string, Link>();
-  /** Opened by others. */
+  /** Inbound sockets. */
   readonly #sockets = new Set<Socket>();
   #tls: SecureContextOptions | undefined;
   #server: Server | undefined;
@@ -67,11 +70,14 @@ export class NodeLinks implements Nodes {
     this.#tls = options.tls;
   }
 
-  /** Lets the others in. `setting`: of host and port, for messages. @throws PORT_IN_USE, BIND_FAILED */
+  /**
+   * Accepts connections from other nodes. `setting` names the host and port settings in error messages.
+   * @throws PORT_IN_USE, BIND_FAILED
+   */
   async listen({ host, port, setting }: Address & { readonly setting: string }): Promise<Address> {
     const { self, clock, random, http2 } = this.#options;
-    const welcome = (socket: Socket): void => {
-      new Welcome(socket, `${socket.remoteAddress}:${socket.remotePort}`, {
+    const acceptLink = (socket: Socket): void => {
+      new InboundLink(socket, `${socket.remoteAddress}:${socket.remotePort}`, {
         ...{ self, clock, random, services: this.#services },
         called: (hello) => this.#options.called?.(hello),
         refused: (peer, why) => this.#refused(peer, why),
@@ -79,8 +85,8 @@ export class NodeLinks implements Nodes {
     };
     const accept = (socket: Socket): void => {
       socket.setNoDelay(true);
-      if (http2 === undefined) welcome(socket);
-      else detectHttp2(socket, clock, (isHttp2) => (isHttp2 ? http2(socket) : welcome(socket)));
+      if (http2 === undefined) acceptLink(socket);
+      else detectHttp2(socket, clock, (isHttp2) => (isHttp2 ? http2(socket) : acceptLink(socket)));
     };
     const server =
       this.#tls === undefined
@@ -96,39 +102,42 @@ export class NodeLinks implements Nodes {
             accept,
           );
     server.maxConnections = MAX_CONNECTIONS;
-    // those in the middle of a TLS handshake, too
+    // this includes sockets that are still in the TLS handshake
     server.on('connection', (socket: Socket) => {
       this.#sockets.add(socket);
       socket.once('close', () => this.#sockets.delete(socket));
     });
     server.on('tlsClientError', (error: Error, socket: Socket) => {
       this.#refused(`${socket.remoteAddress}`, error);
-      // Node only reports a handshake that timed out: the socket would count towards MAX_CONNECTIONS for good
+      // Node only reports a handshake timeout; the socket would count towards MAX_CONNECTIONS forever
       socket.destroy();
     });
     await new Promise<void>((resolve, reject) => {
       server.once('error', (cause: NodeJS.ErrnoException) => reject(bindError({ host, port }, setting, cause)));
       server.listen({ host, port }, resolve);
     });
-    server.on('error', () => {}); // accept errors pass; the port stays bound
+    server.on('error', () => {}); // accept errors are transient; the port stays bound
     this.#server = server;
     const bound = server.address();
     return { host, port: typeof bound === 'object' && bound !== null ? bound.port : port };
   }
 
-  /** For connections from now on. */
+  /** Applies to new connections. */
   useTls(context: SecureContextOptions): void {
     this.#tls = context;
-    (this.#server as TlsServer | undefined)?.setSecureContext(context); // made with TLS, or `tls` was not given
+    // the server is a TLS server unless `tls` was omitted
+    (this.#server as TlsServer | undefined)?.setSecureContext(context);
   }
 
   call(node: number, service: string, request: Body, options: LinkCallOptions = {}): Promise<Uint8Array> {
     if (this.#isClosed) return Promise.reject(new StorageError('CLOSED', 'the node is stopping', { where: service }));
-    if (node === this.#options.self.node) return this.#callHere(service, request, options);
+    if (node === this.#options.self.node) return this.#callLocal(service, request, options);
     return this.#link(node, laneOf(options.bulk ?? bytesOf(request) > SMALL_BYTES)).call(service, request, options);
   }
 
-  /** Calls over connections of their own, for pings: these must not wait behind requests that the other node is slow to answer. */
+  /**
+   * Calls over dedicated connections, so that pings do not queue behind requests that the other node is slow to answer.
+   */
   get pings(): Nodes {
     return {
       call: (node, service, request, options) =>
@@ -137,7 +146,7 @@ export class NodeLinks implements Nodes {
     };
   }
 
-  /** Asks whoever is at an address, for who does not know the nodes yet. */
+  /** Calls whichever node is at an address, for callers that do not know the nodes yet. */
   async callAt(address: Address, service: string, request: Body, options: CallOptions = {}): Promise<Uint8Array> {
     // the caller gets the error, and may be trying many addresses
     const link = new Link({
@@ -154,31 +163,34 @@ export class NodeLinks implements Nodes {
     }
   }
 
-  /** Without answer, and without certainty. @returns false: it was dropped */
+  /** Sends a one-way message without a delivery guarantee. @returns false if it was dropped */
   send(node: number, service: string, message: Body, options: { readonly bulk?: boolean } = {}): boolean {
     return !this.#isClosed && this.#link(node, laneOf(options.bulk)).send(service, message);
   }
 
-  /** Connects ahead of need: {@link send} drops what finds no connection. */
+  /** Connects in advance, since {@link send} drops messages while there is no connection. */
   prepare(node: number): void {
     if (!this.#isClosed) this.#link(node, 'main').prepare();
   }
 
-  /** `undefined`: the node takes a request of so many bytes now, or refuses it at once. Else ask again then. */
+  /**
+   * Returns `undefined` if a request of this size would be sent or rejected immediately. Otherwise wait for the promise
+   * and check again.
+   */
   ready(node: number, bytes: number, options: { readonly bulk?: boolean } = {}): Promise<void> | undefined {
     return this.#links.get(nameOf(node, laneOf(options.bulk)))?.ready(bytes);
   }
 
   /** Why the last connection to a node failed, until there is a new one. */
   troubleWith(node: number): string | undefined {
-    return this.#links.get(nameOf(node, 'main'))?.trouble;
+    return this.#links.get(nameOf(node, 'main'))?.lastError;
   }
 
   serve(service: string, handler: Handler): () => void {
     return this.#services.serve(service, handler);
   }
 
-  /** Of messages that {@link send} has sent. */
+  /** Registers a receiver for messages sent with {@link send}. */
   receive(service: string, receiver: Receiver): () => void {
     return this.#services.receive(service, receiver);
   }
@@ -193,13 +205,16 @@ export class NodeLinks implements Nodes {
     await closed;
   }
 
-  /** Whoever is refused comes again, some a hundred times a second. */
+  /** Rate-limits the log message, because rejected peers retry, some a hundred times a second. */
   #refused(peer: string, err: Error): void {
     const { clock, logger } = this.#options;
     const now = clock.monotonic();
-    if (this.#isClosed || now - this.#refusedAt < QUIET_MS) return;
+    if (this.#isClosed || now - this.#refusedAt < REFUSAL_LOG_INTERVAL_MS) return;
     this.#refusedAt = now;
-    logger.warn({ peer, err }, 'a connection for other nodes was refused; others are not told of for a minute');
+    logger.warn(
+      { peer, err },
+      'a connection for other nodes was refused; further refusals are not logged for a minute',
+    );
   }
 
   #link(node: number, lane: Lane): Link {
@@ -210,10 +225,10 @@ export class NodeLinks implements Nodes {
       link = new Link({
         ...this.#options,
         to: node,
-        cut: () => this.#options.lost?.(node),
+        onDisconnect: () => this.#options.lost?.(node),
         address: () => address(node),
         tls: () => this.#tls,
-        // all are cut when the node goes, which one tells
+        // all lanes disconnect when the node fails, so only one logs it
         logger: lane === 'main' ? logger : silentLogger,
       });
       this.#links.set(name, link);
@@ -221,7 +236,7 @@ export class NodeLinks implements Nodes {
     return link;
   }
 
-  #callHere(service: string, request: Body, { timeoutMs = 10_000, signal }: CallOptions): Promise<Uint8Array> {
+  #callLocal(service: string, request: Body, { timeoutMs = 10_000, signal }: CallOptions): Promise<Uint8Array> {
     const { clock, self } = this.#options;
     if (signal?.aborted) return Promise.reject(new StorageError('ABORTED', 'the call was aborted', { where: service }));
     const end = new AbortController();
@@ -234,7 +249,7 @@ export class NodeLinks implements Nodes {
       const timer = clock.timer(timeoutMs, () => over('TIMEOUT', `no answer in ${timeoutMs} ms`));
       signal?.addEventListener('abort', abort);
       const call = { session: self.session, signal: end.signal, room: async () => {} };
-      answerHere(this.#services, service, request, call, self.node)
+      handleLocally(this.#services, service, request, call, self.node)
         .then(resolve, reject)
         .finally(() => {
           timer.cancel();

@@ -1,15 +1,15 @@
 /**
- * The body of a request, and of a message without answer:
+ * The body of a request or a one-way message:
  *
- *     0  timeout  u32   ms that its sender waits; 0 for a message
+ *     0  timeout  u32   how long the sender waits, in ms; 0 for a message
  *     4  length   u8    of the service's name
  *     5  service  UTF-8
- *        the rest is the service's own
+ *        the rest is the service's payload
  */
 import { type Body, piecesOf } from './frame.ts';
 
 const MAX_NAME_BYTES = 255;
-/** Longer than anybody waits. */
+/** Longer than any real timeout. */
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
 export interface Request {
@@ -28,7 +28,7 @@ export function encodeRequest(service: string, timeoutMs: number, body: Body): r
   return [head, ...piecesOf(body)];
 }
 
-/** @throws RangeError: it is none */
+/** @throws RangeError if the bytes are not a valid request */
 export function decodeRequest(bytes: Uint8Array): Request {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const timeoutMs = buffer.readUInt32BE(0);

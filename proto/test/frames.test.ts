@@ -36,7 +36,7 @@ describe('Frames', () => {
     for (let bit = 0; bit < 8 * HEADER_BYTES; bit++) {
       const bytes = Buffer.from(whole);
       bytes[bit >> 3] ^= 1 << (bit & 7);
-      expect(() => framesIn([bytes])).toThrow(/no frame of a node/);
+      expect(() => framesIn([bytes])).toThrow(/not a valid frame/);
     }
   });
 

@@ -36,7 +36,10 @@ async function start(id) {
   return { id, links, storage };
 }
 
-/** A way to `address` whose connections are cut after some bytes, in the middle of whatever is on its way. @returns its own address */
+/**
+ * A way to `address` whose connections are cut after some bytes, in the middle of whatever is on its way.
+ * @returns its own address
+ */
 async function cutting(address, random) {
   const server = createServer((socket) => {
     const onward = connect(address.port, address.host);

@@ -1,30 +1,34 @@
-/** The Admin HTTP. Addresses are relative, so that the page works below any path of a proxy. */
+/** Client for the Admin API. URLs are relative, so that the page works under any proxy path. */
 import { useEffect, useState } from 'preact/hooks';
 import type { ErrorBody } from '../src/admin/errors.ts';
 
 export type Query = Readonly<Record<string, string | number | undefined>>;
 
 const REFRESH_MS = 2000;
-/** What is slow to answer is asked less often: it rests ten times as long as it took. */
-const REST = 10;
-/** A node that hung for a minute must not leave the view standing for ten. */
-const LONGEST_REST_MS = 30_000;
+/** Slow endpoints are polled less often: the pause is ten times the duration of the request. */
+const BACKOFF_FACTOR = 10;
+/** Caps the pause, so that a node that hung for a minute does not freeze the view for ten. */
+const MAX_BACKOFF_MS = 30_000;
 
-/** Parameters that are empty are left out. */
+/** Empty parameters are omitted. */
 export function url(path: readonly string[], query: Query = {}): string {
   const given = Object.entries(query).flatMap(([name, value = '']) => (value === '' ? [] : [[name, `${value}`]]));
   return `api/v1/${path.map(encodeURIComponent).join('/')}?${new URLSearchParams(given)}`;
 }
 
-/** @throws an error whose name is the node's code */
+/** @throws an error whose name is the error code from the node */
 export async function request(address: string, init: RequestInit = {}): Promise<Response> {
   // a relative address would inherit `user:password@` from the page's, which fetch refuses
   const answer = await fetch(new URL(address, location.origin + location.pathname), init).catch(() => {
-    throw new Error('The node does not answer');
+    throw new Error('The node is not responding');
   });
   if (answer.ok) return answer;
-  const told: ErrorBody = await answer.json().catch(() => ({ code: `${answer.status}`, message: answer.statusText }));
-  throw Object.assign(new Error([told.message, told.hint].filter(Boolean).join('. ')), { name: told.code });
+  const errorBody: ErrorBody = await answer
+    .json()
+    .catch(() => ({ code: `${answer.status}`, message: answer.statusText }));
+  throw Object.assign(new Error([errorBody.message, errorBody.hint].filter(Boolean).join('. ')), {
+    name: errorBody.code,
+  });
 }
 
 export async function call<T>(method: string, address: string, body?: object): Promise<T> {
@@ -37,7 +41,10 @@ export interface Loaded<T> {
   readonly error?: Error;
 }
 
-/** Asks again and again while the page is seen, and at once when `version` changes. The last answer stays until the next. */
+/**
+ * Polls while the page is visible, and immediately when `version` changes. Keeps the last response until the next one
+ * arrives.
+ */
 export function useJson<T>(address: string, version = 0): Loaded<T> {
   const [loaded, setLoaded] = useState<Loaded<T>>({});
   const isVisible = useIsVisible();
@@ -50,7 +57,7 @@ export function useJson<T>(address: string, version = 0): Loaded<T> {
           (data) => isWanted && setLoaded({ data }),
           (error: Error) => isWanted && setLoaded((before) => ({ ...before, error })),
         );
-        const restMs = Math.min(LONGEST_REST_MS, REST * (performance.now() - began));
+        const restMs = Math.min(MAX_BACKOFF_MS, BACKOFF_FACTOR * (performance.now() - began));
         await new Promise((resolve) => setTimeout(resolve, Math.max(REFRESH_MS, restMs)));
       }
     };
@@ -65,9 +72,9 @@ export function useJson<T>(address: string, version = 0): Loaded<T> {
 export function useIsVisible(): boolean {
   const [isVisible, setVisible] = useState(!document.hidden);
   useEffect(() => {
-    const look = (): void => setVisible(!document.hidden);
-    document.addEventListener('visibilitychange', look);
-    return () => document.removeEventListener('visibilitychange', look);
+    const update = (): void => setVisible(!document.hidden);
+    document.addEventListener('visibilitychange', update);
+    return () => document.removeEventListener('visibilitychange', update);
   }, []);
   return isVisible;
 }

@@ -5,13 +5,13 @@ import { Engines } from './engines.ts';
 import { Group, Groups } from './groups.ts';
 import { failure, tabs, type View } from './layout.ts';
 import { LiveContext, useEvents } from './live.ts';
-import { Overview, verdictOf } from './overview.ts';
+import { Overview, statusBadge } from './overview.ts';
 import { Topic } from './topic.ts';
 import { NewTopic } from './topic-settings.ts';
 import { Topics } from './topics.ts';
 
 const PAGES = { '': 'Overview', topics: 'Topics', groups: 'Groups', clients: 'Clients', engines: 'Engines' };
-const LOST = new Error('The node does not answer, or refuses live data: what you see may be old. Trying again…');
+const LOST = new Error('The node is not responding or refuses live updates, so this data may be stale. Retrying…');
 
 render(h(App, null), document.querySelector('#app') ?? document.body);
 
@@ -21,7 +21,7 @@ function App(): View {
   const main = useRef<HTMLElement>(null);
   const path = pathOf(hash);
   useEffect(() => {
-    // for keyboards and screen readers it is a new page
+    // keyboard and screen reader users should experience this as a new page
     window.onhashchange = () => {
       setHash(location.hash);
       main.current?.focus();
@@ -30,7 +30,7 @@ function App(): View {
     setHash(location.hash);
   }, []);
   document.title = [path[1] ?? path[0], 'RobustMQ'].filter(Boolean).join(' · ');
-  const [verdict, kind] = verdictOf(live);
+  const [verdict, kind] = statusBadge(live);
   return h(
     LiveContext.Provider,
     { value: live },

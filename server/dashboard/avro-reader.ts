@@ -1,4 +1,7 @@
-/** Avro's binary encoding, as JSON for people: longs keep every digit, a union is just its value. Data and schema may be anybody's. */
+/**
+ * Decodes Avro's binary encoding to readable JSON: longs keep every digit, and a union is shown as its value. Both data
+ * and schema are untrusted.
+ */
 
 /** @returns JSON */
 export type Decoder = (reader: AvroReader) => string;
@@ -16,8 +19,11 @@ interface Complex {
   readonly size: number;
 }
 
-/** Of all values, each counted with what is in it. A few bytes can announce an array of 2^60 nulls. */
-const MOST_CHARACTERS = 4_000_000;
+/**
+ * Limit on the total length of all decoded values, each counted with its nested values. A few bytes can declare an
+ * array of 2^60 nulls.
+ */
+const MAX_CHARACTERS = 4_000_000;
 
 const utf8 = new TextDecoder('utf-8', { ignoreBOM: true });
 const quoted = (text: string): string => JSON.stringify(text);
@@ -40,7 +46,7 @@ export class AvroReader {
   readonly budget: { characters: number };
   #rest: Uint8Array;
 
-  constructor(bytes: Uint8Array, budget: { characters: number } = { characters: MOST_CHARACTERS }) {
+  constructor(bytes: Uint8Array, budget: { characters: number } = { characters: MAX_CHARACTERS }) {
     this.#rest = bytes;
     this.budget = budget;
   }
@@ -50,13 +56,13 @@ export class AvroReader {
   }
 
   take(count: number): Uint8Array {
-    if (!(count >= 0 && count <= this.left)) throw new Error('it ends too early');
+    if (!(count >= 0 && count <= this.left)) throw new Error('unexpected end of data');
     const taken = this.#rest.subarray(0, count);
     this.#rest = this.#rest.subarray(count);
     return taken;
   }
 
-  /** Zigzag, seven bits a byte. */
+  /** A zigzag varint, seven bits per byte. */
   long(): bigint {
     for (let value = 0n, shift = 0n; shift < 70n; shift += 7n) {
       const [byte = 0] = this.take(1);
@@ -76,7 +82,7 @@ export class AvroReader {
 
   oneOf<T>(choices: readonly T[]): T {
     const choice = choices[Number(this.long())];
-    if (choice === undefined) throw new Error('a union or enum has no such index');
+    if (choice === undefined) throw new Error('a union or enum index is out of range');
     return choice;
   }
 
@@ -91,7 +97,7 @@ export class AvroReader {
   }
 }
 
-/** `named`: the types so far, by full name. */
+/** `named` holds the types defined so far, by full name. */
 export function decoderOf(
   schema: Schema,
   space = '',
@@ -100,11 +106,11 @@ export function decoderOf(
   const counted: Decoder = (reader) => {
     const json = decode(reader);
     reader.budget.characters -= json.length;
-    if (reader.budget.characters < 0) throw new Error('it is too large');
+    if (reader.budget.characters < 0) throw new Error('the value is too large');
     return json;
   };
   const name = fullName(schema, space);
-  // before its fields, which may name it
+  // registered before its fields, which may refer to it
   if (name !== undefined) named.set(name, counted);
   const within = name?.split('.').slice(0, -1).join('.') ?? space;
   const decode =

@@ -13,9 +13,9 @@ export interface ChartProps {
 }
 
 const HEIGHT = 160;
-/** Legible on light and on dark. */
+/** Legible in both the light and the dark theme. */
 const AXIS = { stroke: '#7d8794', grid: { stroke: '#7d879433', width: 1 }, ticks: { show: false } };
-const LEAST_SECONDS = 30;
+const MIN_SECONDS = 30;
 const POWERS_OF_TWO = Array.from({ length: 50 }, (_, power) => 2 ** power);
 
 export function Chart({ title, lines, format }: ChartProps): View {
@@ -43,7 +43,7 @@ export function Chart({ title, lines, format }: ChartProps): View {
 
 function optionsOf({ lines, format }: Omit<ChartProps, 'title'>, width: number): uPlot.Options {
   const clock = (seconds: number): string => new Date(seconds * 1000).toLocaleTimeString('en-GB');
-  // the legend has the newest values while nobody points at others
+  // the legend shows the latest values unless the cursor is over the chart
   const shown = (as: (value: number) => string) => (plot: uPlot, value: number | null, series: number) => {
     const known = value ?? plot.data[series]?.at(-1);
     return typeof known === 'number' ? as(known) : '–';
@@ -54,7 +54,7 @@ function optionsOf({ lines, format }: Omit<ChartProps, 'title'>, width: number):
     height: HEIGHT,
     cursor: { drag: { x: false }, y: false },
     scales: {
-      x: { range: (_, min, max) => (max ? [Math.min(min, max - LEAST_SECONDS), max] : [null, null]) },
+      x: { range: (_, min, max) => (max ? [Math.min(min, max - MIN_SECONDS), max] : [null, null]) },
       y: { range: (_, _min, max) => [0, Math.max(1, 1.1 * max)] },
     },
     axes: [

@@ -8,15 +8,15 @@ import { count, duration } from './format.ts';
 import { card, note, row, table, type View, whenLoaded } from './layout.ts';
 import { useNow } from './live.ts';
 
-const MOST = 50;
-const MORE = `These are the first ${MOST}: search to find others.`;
+const MAX_ROWS = 50;
+const MORE = `Showing the first ${MAX_ROWS}. Search to find others.`;
 /** MQTT's largest expiry interval. */
 const NEVER_MS = 0xffffffff * 1000;
 
 export function Clients(): View {
   const [search, changed] = useState('');
   const now = useNow();
-  const query = { search, limit: MOST };
+  const query = { search, limit: MAX_ROWS };
   const connected = whenLoaded(useJson<ClientsJson>(url(['clients'], query)), ({ clients, more }) => [
     table(clients, {
       Client: ({ clientId }) => clientId,
@@ -31,7 +31,7 @@ export function Clients(): View {
   const kept = whenLoaded(useJson<SessionsJson>(url(['sessions'], query)), ({ sessions, more }) => [
     table(sessions, {
       Client: ({ clientId }) => clientId,
-      State: ({ awaySince }) => (awaySince === undefined ? 'connected' : `away for ${duration(now - awaySince)}`),
+      State: ({ awaySince }) => (awaySince === undefined ? 'connected' : `offline for ${duration(now - awaySince)}`),
       Expires: (session) => expiryOf(session, now),
       Subscriptions: ({ subscriptions }) => filtersOf(subscriptions),
     }),
@@ -48,7 +48,7 @@ export function Clients(): View {
 function expiryOf({ awaySince, expiryMs }: SessionInfo, now: number): string {
   if (expiryMs >= NEVER_MS) return 'never';
   return awaySince === undefined
-    ? `${duration(expiryMs)} after it leaves`
+    ? `${duration(expiryMs)} after disconnect`
     : `in ${duration(awaySince + expiryMs - now)}`;
 }
 

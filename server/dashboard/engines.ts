@@ -11,19 +11,21 @@ export function Engines(): View {
   return [
     h('h1', null, 'Engines'),
     whenLoaded(loaded, ({ engines }) => h('div', { class: 'grid' }, engines.map(engineCard))),
-    note('Health, fill and requests are those of this node. Costs follow the prices in the settings of each engine.'),
+    note(
+      'Health, usage and requests are for this node only. Costs are based on the prices in the settings of each engine.',
+    ),
   ];
 }
 
 function engineCard(engine: EngineJson): View {
   const { health, fill, storedBytes = 0, perGbMonth, putsLeft, getsLeft, requestCost } = engine;
-  const left = (requests = -1): string => (requests < 0 ? 'any number of' : count(requests));
-  const cost = perGbMonth === undefined ? '' : `, at a cost of ${money((storedBytes / 1e9) * perGbMonth)} a month`;
+  const left = (requests = -1): string => (requests < 0 ? 'unlimited' : count(requests));
+  const cost = perGbMonth === undefined ? '' : `, at a cost of ${money((storedBytes / 1e9) * perGbMonth)} per month`;
   return card(
     engine.instance,
-    note(`${engine.use} · durability ${engine.durability}${engine.isDefault ? ' · the default' : ''}`),
+    note(`${engine.use} · durability ${engine.durability}${engine.isDefault ? ' · default' : ''}`),
     health && note(`Health: ${[health.status, health.detail].filter(Boolean).join(', ')}`, HEALTH[health.status]),
-    h('p', null, `Topics keep ${size(storedBytes)} here${cost}.`),
+    h('p', null, `Topics store ${size(storedBytes)} here${cost}.`),
     fill &&
       h(
         'label',
@@ -31,13 +33,16 @@ function engineCard(engine: EngineJson): View {
         `Its ${fill.of} holds ${size(fill.usedBytes)} of ${size(fill.limitBytes)}.`,
         h('meter', { value: fill.usedBytes / fill.limitBytes, low: 0.85, high: 0.95, optimum: 0 }),
       ),
-    putsLeft !== undefined && h('p', null, `The budget allows ${left(putsLeft)} PUTs and ${left(getsLeft)} GETs now.`),
+    putsLeft !== undefined && h('p', null, `Remaining budget: ${left(putsLeft)} PUTs and ${left(getsLeft)} GETs.`),
     budgetWarning(engine),
-    requestCost !== undefined && h('p', null, `Requests have cost ${money(requestCost)} since the start.`),
+    requestCost !== undefined && h('p', null, `Request cost since startup: ${money(requestCost)}.`),
   );
 }
 
 export function budgetWarning({ instance, putsLeft, getsLeft }: EngineJson): View {
   const isUsedUp = putsLeft === 0 || getsLeft === 0;
-  return isUsedUp && note(`The requestBudget of ${instance} is used up: moves and archiving wait for it.`, 'warn');
+  return (
+    isUsedUp &&
+    note(`The requestBudget of ${instance} is used up: moves and archiving are paused until it refills.`, 'warn')
+  );
 }

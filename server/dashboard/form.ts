@@ -8,9 +8,9 @@ interface FieldProps {
   readonly label: string;
   readonly name?: string;
   readonly help?: string;
-  /** Makes it a choice; `''` is shown as the placeholder. */
+  /** Renders a select; `''` is shown as the placeholder. */
   readonly options?: readonly string[] | undefined;
-  /** Makes it an area of text. */
+  /** Renders a textarea. */
   readonly rows?: number;
   readonly initial?: string;
   readonly placeholder?: string;
@@ -22,7 +22,7 @@ export function Field({ label, help, options, initial, changed, ...attributes }:
   const id = useId();
   const [value, setValue] = useState(initial ?? options?.[0] ?? '');
   const onInput = (event: Event): void => {
-    const now = (event.currentTarget as HTMLInputElement).value; // all three kinds have it
+    const now = (event.currentTarget as HTMLInputElement).value; // input, select and textarea all have `value`
     setValue(now);
     changed?.(now);
   };
@@ -41,7 +41,7 @@ export function Field({ label, help, options, initial, changed, ...attributes }:
 interface FormProps {
   readonly action: string;
   readonly children?: View;
-  /** @returns what to tell the user */
+  /** @returns the message to show to the user */
   submit(values: Values): Promise<string>;
 }
 

@@ -1,4 +1,4 @@
-/** Numbers for people. What is not known is a dash. */
+/** Formats numbers for display. Unknown values are shown as a dash. */
 type Units = readonly (readonly [name: string, size: number])[];
 
 const SIZES: Units = ['TiB', 'GiB', 'MiB', 'KiB', 'B'].map((name, at) => [name, 1024 ** (4 - at)]);
@@ -24,12 +24,12 @@ export function money(value: Maybe): string {
   return value && value < 0.005 ? '< 0.01' : (value?.toFixed(2) ?? UNKNOWN);
 }
 
-/** In UTC. A producer may give any number as a time. */
+/** In UTC. A producer can send any number as a timestamp. */
 export function time(ms: Maybe): string {
   return new Date(ms ?? Number.NaN).toJSON()?.replace('T', ' ').slice(0, -1) ?? `${ms}`;
 }
 
-/** As a setting is written. */
+/** Formats a value exactly, in the syntax of settings. */
 export function exact(unit: 'ms' | 'bytes', value: number): string {
   if (value === -1 || value === Number.MAX_SAFE_INTEGER) return unit === 'ms' ? 'never' : 'unlimited';
   const [name, per] = (unit === 'ms' ? TIMES : SIZES).find(([, one]) => value > 0 && value % one === 0) ?? ['', 1];

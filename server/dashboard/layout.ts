@@ -1,4 +1,4 @@
-/** What views are made of. Whatever is handed in becomes text, never markup. */
+/** Building blocks of views. Arguments are always rendered as text, never as markup. */
 import { type ComponentChildren, h } from 'preact';
 import { useContext } from 'preact/hooks';
 import type { Loaded } from './api.ts';
@@ -17,7 +17,7 @@ export function link(text: string, ...path: string[]): View {
   return h('a', { href: hrefOf(...path) }, text);
 }
 
-/** `pages`: their titles, by the last part of their address. */
+/** `pages` maps the last segment of each page's path to its title. */
 export function tabs(label: string, pages: Readonly<Record<string, string>>, current: string, ...base: string[]): View {
   const links = Object.entries(pages).map(([name, title]) =>
     h('a', { href: hrefOf(...base, name), 'aria-current': name === current ? 'page' : undefined }, title),
@@ -42,7 +42,7 @@ export function failure(error: Error | undefined): View {
 }
 
 export function whenLoaded<T extends object>({ data, error }: Loaded<T>, show: (data: T) => View): View {
-  const silent = data && 'silent' in data && note(`Incomplete: no answer from node ${data.silent}.`, 'warn');
+  const silent = data && 'silent' in data && note(`Incomplete: no response from node ${data.silent}.`, 'warn');
   return [failure(error), silent, data ? show(data) : !error && note('Loading…')];
 }
 

@@ -1,4 +1,4 @@
-/** The node's events, by one stream for the whole page: a browser has six connections to a host. */
+/** The node's events. The whole page shares one stream, because browsers allow only six connections per host. */
 import { type Context, createContext } from 'preact';
 import { useContext, useEffect, useState } from 'preact/hooks';
 import type { Events } from '../src/admin/event-routes.ts';
@@ -6,7 +6,7 @@ import { url, useIsVisible } from './api.ts';
 
 const HOUR_MS = 3_600_000;
 const RETRY_MS = 2000;
-/** A node that hangs closes nothing. */
+/** A hung node does not close the stream, so silence for this long counts as a lost connection. */
 const SILENT_MS = 10_000;
 
 export interface Live extends Partial<Events> {
@@ -35,7 +35,7 @@ export function useEvents(): Live {
       clearTimeout(timer);
       timer = window.setTimeout(run, ms);
     };
-    // by itself it would not try again after an answer such as a proxy's 502
+    // EventSource does not reconnect by itself after an error response such as a proxy's 502
     const lost = (): void => {
       source.close();
       change(() => ({ isLost: true, rates: [] }));
@@ -67,7 +67,7 @@ export function useRates(topics: readonly string[]): ReadonlyMap<string, Events[
   return new Map(rates.map((rate) => [rate.topic, rate]));
 }
 
-/** By the node's clock, which the browser's may not agree with. */
+/** The current time by the node's clock, which may differ from the browser's. */
 export function useNow(): number {
   return useContext(LiveContext).status?.time ?? Date.now();
 }

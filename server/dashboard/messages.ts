@@ -33,7 +33,7 @@ export function Messages({ topic }: { readonly topic: TopicJson }): View {
     h(Field, { label: 'Shard', name: 'shard', placeholder: 'all' }),
     h(Field, { label: 'From offset or time', name: 'from', placeholder: 'start, 42, 2h ago' }),
   );
-  const help = 'For values that do not carry their schema. It stays in this browser.';
+  const help = 'For values without an embedded schema. It is stored only in this browser.';
   const avro = h(Field, { label: 'Schema as JSON', rows: 4, initial: schema, changed, help });
   const results = whenLoaded(found, ({ records, scanned, skipped, next }) => [
     skipped
@@ -41,8 +41,8 @@ export function Messages({ topic }: { readonly topic: TopicJson }): View {
       .map(({ shard, code, message }) => note(`Shard ${shard} was skipped. ${code}: ${message}`, 'warn')),
     recordTable(name, typeof query.from === 'number' ? newestFirst(records) : records, schema),
     row(
-      next && h('button', { type: 'button', onClick: () => setQuery({ ...query, next }) }, 'Search further'),
-      note(`${count(records.length)} of ${count(scanned)} records that were read${next ? '' : ', up to the end'}.`),
+      next && h('button', { type: 'button', onClick: () => setQuery({ ...query, next }) }, 'Continue search'),
+      note(`${count(records.length)} of ${count(scanned)} records scanned${next ? '' : ', end reached'}.`),
     ),
   ]);
   return [
@@ -91,7 +91,7 @@ function WholeValue({ topic, record: { shard, offset, headers = [] }, schema }: 
       .map(({ key, value, valueBase64 }) =>
         note(h('code', null, `${inOneLine(key, undefined)}=${inOneLine(value, valueBase64)}`)),
       ),
-    headers.length > PAGE && note(`The download of the shard has all ${count(headers.length)} headers.`),
+    headers.length > PAGE && note(`Download the shard to see all ${count(headers.length)} headers.`),
     row(
       h('a', { href: address, download: '' }, 'Download the value'),
       h('a', { href: rest, download: `${topic}-${shard}.jsonl` }, 'Download the shard from here'),
@@ -99,7 +99,7 @@ function WholeValue({ topic, record: { shard, offset, headers = [] }, schema }: 
   ];
 }
 
-/** Once for each `input`. */
+/** Calls `load` once for each `input`. */
 function useLoaded<T>(load: () => Promise<T>, input: unknown): Loaded<T> {
   const [loaded, setLoaded] = useState<Loaded<T> & { input?: unknown }>({});
   useEffect(() => {

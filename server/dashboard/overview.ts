@@ -9,10 +9,10 @@ import { card, note, table, type View, whenLoaded } from './layout.ts';
 import { type Live, LiveContext } from './live.ts';
 
 const CHARTS: readonly ChartProps[] = [
-  { title: 'Records a second', lines: { written: 'writtenRecords' }, format: count },
-  { title: 'Bytes a second', lines: { written: 'writtenBytes', read: 'readBytes' }, format: size },
+  { title: 'Records/s', lines: { written: 'writtenRecords' }, format: count },
+  { title: 'Bytes/s', lines: { written: 'writtenBytes', read: 'readBytes' }, format: size },
   { title: 'Connections', lines: { MQTT: 'mqttConnections', Kafka: 'kafkaConnections' }, format: count },
-  { title: 'Archived or moved a second', lines: { moved: 'movedBytes' }, format: size },
+  { title: 'Archive throughput', lines: { moved: 'movedBytes' }, format: size },
   { title: 'Event loop', lines: { busy: 'busy' }, format: (share) => `${count(100 * share)} %` },
   { title: 'Memory', lines: { resident: 'residentBytes' }, format: size },
 ];
@@ -31,15 +31,15 @@ export function Overview(): View {
   ];
 }
 
-/** In a few words, and their color. */
-export function verdictOf({ status, isLost }: Live): readonly [text: string, kind: string] {
-  if (isLost) return ['No answer', 'bad'];
+/** A short status text and its color. */
+export function statusBadge({ status, isLost }: Live): readonly [text: string, kind: string] {
+  if (isLost) return ['Not responding', 'bad'];
   if (status === undefined) return ['Connecting', 'muted'];
   if (!status.ready) return ['Not ready', 'bad'];
   return status.warnings.length === 0 ? ['Ready', 'good'] : ['Ready, with warnings', 'warn'];
 }
 
-/** In the words of `/readyz`. */
+/** Uses the same wording as `/readyz`. */
 function attention({ ready, problems, warnings, moreProblems }: Events['status']): View {
   if (ready && warnings.length === 0) return note('Nothing: the node is ready.', 'good');
   return [
@@ -60,7 +60,7 @@ function stateOf({ state, impaired, drain }: ClusterJson['nodes'][number]): stri
 function Cluster(): View {
   const nodes = whenLoaded(useJson<ClusterJson>(url(['cluster'])), (cluster) =>
     table(cluster.nodes, {
-      Node: ({ id }) => (id === cluster.asked ? `${id} (this one)` : id),
+      Node: ({ id }) => (id === cluster.asked ? `${id} (this node)` : id),
       State: (node) => h('span', { class: node.state === 'up' && !node.impaired ? 'good' : 'bad' }, stateOf(node)),
       Roles: ({ roles }) => roles?.join(', ') ?? 'all',
       Zone: ({ zone }) => zone,

@@ -1,4 +1,4 @@
-/** Bytes for people: as JSON, text, Avro, or a hex dump. */
+/** Formats payloads for display: as JSON, text, Avro, or a hex dump. */
 import { avroAsJson, isAvroContainer } from './avro.ts';
 
 export interface Shown {
@@ -7,17 +7,18 @@ export interface Shown {
 }
 
 const LINE_CHARACTERS = 200;
-const MOST_CHARACTERS = 200_000;
-const MOST_HEX_BYTES = 4096;
-const MOST_INDENTS = 20;
+const MAX_CHARACTERS = 200_000;
+const MAX_HEX_BYTES = 4096;
+const MAX_INDENTS = 20;
 const CONTROL = /[^\P{Cc}\t\r\n]/u;
-const REST = '\n… The download has all of it.';
+const TRUNCATED_NOTICE = '\n… Truncated. Download the value to see all of it.';
 
-/** A key, header or value as the Admin HTTP gives it. */
+/** Formats a key, header or value returned by the Admin API. */
 export function inOneLine(text: string | null | undefined, base64: string | undefined): string {
-  if (base64 !== undefined) return cut(hex(Uint8Array.from(atob(base64.slice(0, 100)), (one) => one.charCodeAt(0))));
+  if (base64 !== undefined)
+    return truncate(hex(Uint8Array.from(atob(base64.slice(0, 100)), (one) => one.charCodeAt(0))));
   if (typeof text !== 'string') return '(none)';
-  return cut(CONTROL.test(text) ? hex(new TextEncoder().encode(text.slice(0, 100))) : text || '(empty)');
+  return truncate(CONTROL.test(text) ? hex(new TextEncoder().encode(text.slice(0, 100))) : text || '(empty)');
 }
 
 export async function show(bytes: Uint8Array, avroSchema: string): Promise<Shown> {
@@ -37,7 +38,7 @@ function plain(bytes: Uint8Array): Shown {
     JSON.parse(text);
     return { kind: 'JSON', text: indented(text) };
   } catch {
-    return { kind: 'Text', text: cut(text, MOST_CHARACTERS, REST) };
+    return { kind: 'Text', text: truncate(text, MAX_CHARACTERS, TRUNCATED_NOTICE) };
   }
 }
 
@@ -49,13 +50,13 @@ function utf8In(bytes: Uint8Array): string | undefined {
   }
 }
 
-/** Token by token: parsed and written again, it would have large numbers rounded and keys reordered. */
+/** Indents token by token, because parsing and re-serializing would round large numbers and reorder keys. */
 function indented(json: string): string {
-  if (json.length > MOST_CHARACTERS) return cut(json, MOST_CHARACTERS, REST);
+  if (json.length > MAX_CHARACTERS) return truncate(json, MAX_CHARACTERS, TRUNCATED_NOTICE);
   let depth = 0;
   const line = (change: number): string => {
     depth += change;
-    return `\n${'  '.repeat(Math.min(depth, MOST_INDENTS))}`;
+    return `\n${'  '.repeat(Math.min(depth, MAX_INDENTS))}`;
   };
   return json.replace(/"(?:[^"\\]|\\.)*"|\{\}|\[\]|[{}[\],:]|\s+/g, (token) => {
     if (token === '{' || token === '[') return token + line(1);
@@ -67,18 +68,18 @@ function indented(json: string): string {
 
 function hexDump(bytes: Uint8Array): string {
   const lines: string[] = [];
-  for (let at = 0; at < Math.min(bytes.length, MOST_HEX_BYTES); at += 8) {
+  for (let at = 0; at < Math.min(bytes.length, MAX_HEX_BYTES); at += 8) {
     const some = bytes.subarray(at, at + 8);
     const letters = String.fromCharCode(...some).replace(/[^ -~]/g, '.');
     lines.push(`${at.toString(16).padStart(4, '0')}  ${hex(some).padEnd(23)}  ${letters}`);
   }
-  return lines.join('\n') + (bytes.length > MOST_HEX_BYTES ? REST : '');
+  return lines.join('\n') + (bytes.length > MAX_HEX_BYTES ? TRUNCATED_NOTICE : '');
 }
 
 function hex(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join(' ');
 }
 
-function cut(text: string, most = LINE_CHARACTERS, mark = '…'): string {
-  return text.length > most ? text.slice(0, most) + mark : text;
+function truncate(text: string, maxLength = LINE_CHARACTERS, mark = '…'): string {
+  return text.length > maxLength ? text.slice(0, maxLength) + mark : text;
 }

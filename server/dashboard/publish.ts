@@ -6,7 +6,7 @@ import { card, row, type View } from './layout.ts';
 
 export function Publish({ topic }: { readonly topic: TopicJson }): View {
   const submit = async ({ key, value = '', shard = '', encoding, headers = '' }: Values): Promise<string> => {
-    if (!/^\d*$/.test(shard.trim())) throw new Error(`A shard is a number from 0 to ${topic.shardCount - 1}`);
+    if (!/^\d*$/.test(shard.trim())) throw new Error(`The shard must be a number from 0 to ${topic.shardCount - 1}`);
     const record = {
       ...(key && { key }),
       ...(shard.trim() && { shard: Number(shard) }),
@@ -25,11 +25,11 @@ export function Publish({ topic }: { readonly topic: TopicJson }): View {
       { action: 'Publish', submit },
       row(
         h(Field, { label: 'Key', name: 'key' }),
-        h(Field, { label: 'Shard', name: 'shard', placeholder: 'by the key' }),
+        h(Field, { label: 'Shard', name: 'shard', placeholder: 'by key' }),
         h(Field, { label: 'Encoding', name: 'encoding', options: ['text', 'Base64', 'no value (tombstone)'] }),
       ),
       h(Field, { label: 'Value', name: 'value', rows: 8 }),
-      h(Field, { label: 'Headers', name: 'headers', rows: 2, help: 'name=value, one a line' }),
+      h(Field, { label: 'Headers', name: 'headers', rows: 2, help: 'name=value, one per line' }),
     ),
   );
 }
@@ -37,6 +37,6 @@ export function Publish({ topic }: { readonly topic: TopicJson }): View {
 function headerIn(line: string): { key: string; value: string }[] {
   if (line.trim() === '') return [];
   const at = line.indexOf('=');
-  if (at < 0) throw new Error(`A header is name=value, not ${line}`);
+  if (at < 0) throw new Error(`A header must be name=value, not ${line}`);
   return [{ key: line.slice(0, at).trim(), value: line.slice(at + 1) }];
 }

@@ -1,4 +1,4 @@
-/** What of a topic lies where, and its way to another engine. */
+/** Shows where a topic's segments are stored, and moves them to another engine. */
 import type { SegmentInfo } from '@robustmq/core';
 import { h } from 'preact';
 import { useState } from 'preact/hooks';
@@ -16,8 +16,8 @@ import { UsageTable } from './topics.ts';
 
 const SHARDS = 16;
 const SEGMENTS = 10;
-/** Of a strip. Beyond that, neighbours on one engine are drawn as one. */
-const MOST_BLOCKS = 60;
+/** Per strip. Above this, adjacent segments on the same engine are drawn as one block. */
+const MAX_BLOCKS = 60;
 
 type Engines = { readonly engines: readonly EngineJson[] };
 
@@ -53,7 +53,7 @@ function Strip({ segments }: Pick<ShardJson, 'segments'>): View {
   const blocks: { instance: string; bytes: number }[] = [];
   for (const { instance, bytes } of live) {
     const last = blocks.at(-1);
-    if (live.length > MOST_BLOCKS && last?.instance === instance) last.bytes += bytes;
+    if (live.length > MAX_BLOCKS && last?.instance === instance) last.bytes += bytes;
     else blocks.push({ instance, bytes });
   }
   const drawn = blocks.map(({ instance, bytes }) =>
@@ -81,7 +81,7 @@ function SegmentTable({ shard, engines }: Engines & { readonly shard: ShardJson 
       '#End': ({ end }) => count(end),
       '#Size': ({ bytes }) => size(bytes),
       '#Age': ({ appendedAt }) => duration(appendedAt && now - appendedAt),
-      '#Cost a month': (segment) => money(cost(segment)),
+      '#Cost/month': (segment) => money(cost(segment)),
     }),
     pager(skip, SEGMENTS, newestFirst.length, setSkip),
   );
@@ -96,7 +96,7 @@ function Move({ topic, altered, engines }: AlterProps & Engines): View {
     name: 'engine',
     options: engines.map(({ instance }) => instance),
     initial: topic.settings.engine,
-    help: 'Clients go on. Sealed segments follow, unless they would be less safe there.',
+    help: 'Clients are not interrupted. Sealed segments move too, unless the new engine is less durable.',
   });
   const targets = engines.filter(({ instance }) =>
     [topic.settings.engine, topic.settings.archive.to].includes(instance),
@@ -114,7 +114,11 @@ function moves({ shards }: ArchiveJson): View {
   const bytes = shards.reduce((sum, { waiting, moving }) => sum + waiting.bytes - (moving?.bytes ?? 0), 0);
   const failed = shards.find((shard) => shard.failed)?.failed;
   return [
-    note(segments === 0 ? 'No segment waits to move.' : `Segments still to move: ${count(segments)}, ${size(bytes)}.`),
+    note(
+      segments === 0
+        ? 'No segments are waiting to move.'
+        : `Segments still to move: ${count(segments)}, ${size(bytes)}.`,
+    ),
     failed && note(`${failed.code}: ${failed.message}. ${failed.hint ?? ''}`, 'bad'),
   ];
 }

@@ -1,4 +1,7 @@
-/** Creating and altering a topic. The form is made from the node's schema, so it has every setting, with its meaning. */
+/**
+ * Forms to create and alter a topic. They are generated from the node's schema, so they list every setting with its
+ * description.
+ */
 import type { JsonSchema } from '@robustmq/core';
 import { h } from 'preact';
 import { useContext, useRef } from 'preact/hooks';
@@ -15,12 +18,12 @@ export interface AlterProps {
 }
 
 interface Setting {
-  /** `retention.ms` */
+  /** For example `retention.ms`. */
   readonly path: string;
   readonly schema: JsonSchema;
-  /** In force. */
+  /** The effective value. */
   readonly text: string;
-  /** The same where the topic itself sets it, else empty. */
+  /** The value if the topic itself sets it, otherwise empty. */
   readonly own: string;
   readonly origin: string;
 }
@@ -46,7 +49,7 @@ export function NewTopic(): View {
 }
 
 export function TopicSettings({ topic, altered }: AlterProps): View {
-  // only what was edited here is sent: somebody else may have changed the rest meanwhile
+  // send only the edited fields: someone else may have changed the others in the meantime
   const saved = useRef<Values>(null);
   const form = whenLoaded(useJson<TopicSettingsJson>(url(['topic-settings'])), ({ schema }) => {
     const all = settingsIn(schema, topic.settings, topic.origins);
@@ -63,7 +66,7 @@ export function TopicSettings({ topic, altered }: AlterProps): View {
   return card('Settings', form);
 }
 
-/** @returns false when the user does not want a weaker engine after all */
+/** @returns false if the user declines to move to a less durable engine */
 export async function alter({ topic, altered }: AlterProps, settings: object): Promise<boolean> {
   const address = url(['topics', topic.name]);
   try {
@@ -92,7 +95,9 @@ function Fields({ all }: { readonly all: readonly Setting[] }): View {
     });
   });
   return [
-    note('An empty field follows the first matching rule, or the default. Write times as 10m or 7d, sizes as 64MiB.'),
+    note(
+      'An empty field takes its value from the first matching rule, or the default. Write durations as 10m or 7d, sizes as 64MiB.',
+    ),
     h('div', { class: 'grid' }, fields),
   ];
 }
@@ -118,7 +123,7 @@ function overridesOf(settings: readonly Setting[], values: Values): object {
   return overrides;
 }
 
-/** The node reads units, and says what is wrong. */
+/** The node parses units and reports invalid values. */
 function parsed(text: string, { type }: JsonSchema): unknown {
   if (text === '') return null;
   try {

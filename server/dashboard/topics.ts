@@ -37,12 +37,12 @@ export function UsageTable({ topics }: Pick<UsageJson, 'topics'>): View {
     Stored: ({ stored }) => stored.map(({ instance, bytes }) => h(EngineName, { instance, more: size(bytes) })),
     '#Records/s': ({ name }) => count(rates.get(name)?.records),
     '#Bytes/s': ({ name }) => size(rates.get(name)?.bytes),
-    '#Cost a month': (topic) => money(monthlyCost(topic)),
-    '#Cost of requests': ({ requestCost }) => money(requestCost),
+    '#Cost/month': (topic) => money(monthlyCost(topic)),
+    '#Request cost': ({ requestCost }) => money(requestCost),
   });
 }
 
-/** Unknown where an engine names no price. */
+/** Undefined if any of the engines has no price. */
 function monthlyCost({ stored }: TopicUsageJson): number | undefined {
   const sum = stored.reduce((total, { perMonth = Number.NaN }) => total + perMonth, 0);
   return Number.isNaN(sum) ? undefined : sum;

@@ -4,7 +4,8 @@ resolveOwnModulesFast();
 const { runCommand } = await import('./cli/run.ts');
 
 const words = process.argv.slice(2).join(' ');
-// LevelDB and plug-ins take their file modes from the umask. The example configuration has no secret, and a service's user must be able to read it.
+// LevelDB and plug-ins take their file modes from the umask. The example configuration has no secret, and a service's
+// user must be able to read it.
 if (!/^config init( |$)/.test(words)) process.umask(0o077);
 
 const stop = new AbortController();
@@ -12,21 +13,22 @@ let signals = 0;
 for (const name of ['SIGINT', 'SIGTERM'] as const)
   process.on(name, () => {
     signals++;
-    // the second one means now
+    // a second signal exits immediately
     if (signals > 1) process.exit(130);
     stop.abort();
   });
-// whoever read our output has gone (`| head`): a command may end then, a node must go on, and neither may say so to the same pipe
+// when the reader of our output is gone (`| head`), a command may exit but a node must keep running, and neither may
+// report it to the same pipe
 const isNode = /^(start|cluster init|cluster join)( |$)/.test(words);
 let hungUp = (): void => {};
-// sent by log rotation, `systemctl reload`, and a terminal that closes: a node reads its configuration again and goes on
+// sent by log rotation, `systemctl reload`, and a closing terminal: a node reloads its configuration and keeps running
 if (isNode) process.on('SIGHUP', () => hungUp());
-// Node would open a port for debuggers
+// by default Node would open a debugger port
 process.on('SIGUSR1', () => {});
 process.stdout.on('error', () => {
   if (!isNode) process.exit(0);
 });
-// a log that nobody can read any more must not take the node down, nor be logged about
+// a broken log stream must not crash the node, and cannot be logged
 process.stderr.on('error', () => {});
 
 process.exitCode = await runCommand(process.argv.slice(2), {
@@ -41,9 +43,9 @@ process.exitCode = await runCommand(process.argv.slice(2), {
     hungUp = listener;
   },
 });
-// a pipe takes what its reader has not taken yet later, and `exit` would not wait for that
+// writes to a pipe are asynchronous, and `exit` would not wait for them
 await Promise.all(
   [process.stdout, process.stderr].map((stream) => new Promise((resolve) => stream.write('', resolve))),
 );
-// what a plug-in left open must not keep a finished command alive
+// handles that a plug-in left open must not keep a finished command alive
 process.exit();

@@ -1,7 +1,7 @@
 /** The node as a library: tests and tools start one in their own process. */
 
+export { EXIT, type Io } from './cli/command.ts';
 export { runCommand } from './cli/run.ts';
-export { EXIT, type Io } from './cli/verb.ts';
 export { type NodeWorld, type RunningNode, startNode } from './node/node.ts';
 export { nodeConfig } from './node/node-config.ts';
 export { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES } from './node/plugins.ts';

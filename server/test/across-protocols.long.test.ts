@@ -1,4 +1,7 @@
-/** Delay, expiry and dead letters: what any protocol sends, every other obeys. A new protocol is a row in `SENDERS` and one in `READERS`. */
+/**
+ * Delay, expiry and dead letters: what any protocol sends, every other obeys. A new protocol is a row in `SENDERS` and
+ * one in `READERS`.
+ */
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

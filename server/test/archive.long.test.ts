@@ -73,7 +73,7 @@ test('an archive is listed, read, checked and restored from its store alone', ()
       { shard: 0, offset: 3, key: 'k3', value: 'v3' },
       { shard: 0, offset: 4, key: 'k4', value: 'v4' },
     ]);
-    expect(await archive('verify')).toMatchObject({ code: 0, out: expect.stringContaining('all are there') });
+    expect(await archive('verify')).toMatchObject({ code: 0, out: expect.stringContaining('all are present') });
 
     await rm(join(cwd, 'data'), { recursive: true });
     expect(await archive('restore', '--data', 'new')).toMatchObject({ code: 2 });
@@ -115,12 +115,12 @@ test('a damaged segment is found by verify, which ends with 1', () =>
     const { code, out } = await archive('verify');
     expect(code).toBe(1);
     expect(out).toMatch(/^audit +0 +0 +\d+ +CORRUPT /m);
-    const unlisted = [/^ {2}seg\/stray$/m, /^ {2}seg\/new {2}\(may be later than the manifest\)$/m];
+    const unlisted = [/^ {2}seg\/stray$/m, /^ {2}seg\/new {2}\(may be newer than the manifest\)$/m];
     for (const line of unlisted) expect(out).toMatch(line);
     // a restore looks at all of it too
     const restored = await archive('restore', '--data', 'new', '--old-cluster-is-gone');
     for (const line of unlisted) expect(restored.out).toMatch(line);
-    expect(restored.out).not.toContain('Nothing else lies there');
+    expect(restored.out).not.toContain('No other objects are in the store');
   }));
 
 test('an archive that is none, or that is not named, is a typed error', () =>

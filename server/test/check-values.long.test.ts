@@ -45,7 +45,7 @@ test.each([
   ['snapshots: { dir: r.yaml/x }', 'r.yaml is a file'],
   ['engines: { local: { dir: "${DIR}/r.yaml" } }', 'r.yaml is a file'],
   ['engines: { c: { use: s3, bucket: abc, endpoint: "http://a,b" } }', 'is a list'],
-  ['engines: { c: { use: s3, bucket: abc, region: US East } }', 'is not the code of a region'],
+  ['engines: { c: { use: s3, bucket: abc, region: US East } }', 'is not a region code'],
   ['engines: { h: { use: hdfs, nameNodes: ["http://a,b:9870"] } }', 'is a list'],
   ['engines: { h: { use: hdfs, nameNodes: ["http://a"], delegationTokenFile: "${DIR}/no" } }', 'cannot be read'],
   ['later: { topic: __groups }', 'is a reserved name'],

@@ -41,7 +41,7 @@ test.each([
   ['brokers: { rocketmq: { remoting: { listeners: [{ host: 0.0.0.0, port: 1 }] } } }', /remoting.*anyone who reaches/],
   ['access: { tokens: { keys: no.pem } }', /r\.yaml:1:\d+: access\.tokens\.keys: ENOENT/],
   ['admin: { tls: { certificate: no.pem, key: no.pem } }', /admin\.tls\.certificate: ENOENT.*'no\.pem'\. Give PEM/],
-  ['brokers: { rocketmq: { port: 9876 } }', /9876 is the port of brokers\.rocketmq\.port, too/],
+  ['brokers: { rocketmq: { port: 9876 } }', /9876 is also the port of brokers\.rocketmq\.port/],
 ])('check refuses what a start or the first use would: %s', async (yaml, message) => {
   expect(await check(yaml)).toMatchObject({ code: 3, text: expect.stringMatching(message) });
 });

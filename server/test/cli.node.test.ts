@@ -1,11 +1,11 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { VERBS } from '../src/cli/verbs.ts';
+import { COMMANDS } from '../src/cli/commands.ts';
 import { command, inFolder, withNode } from './node-fixture.ts';
 
 test('every verb has help that names its flags', async () => {
-  for (const verb of VERBS) {
+  for (const verb of COMMANDS) {
     const { code, out } = await command([...verb.name.split(' '), '--help']);
     expect(code).toBe(0);
     for (const flag of Object.keys(verb.flags)) expect(out).toContain(`--${flag}`);
@@ -17,7 +17,7 @@ test('the manual page and each completion name every verb and every flag', async
     [['man'], ['completion', 'bash'], ['completion', 'zsh'], ['completion', 'fish']].map((words) => command(words)),
   );
   for (const { out } of texts)
-    for (const { name, flags } of VERBS)
+    for (const { name, flags } of COMMANDS)
       for (const word of [...name.split(' '), ...Object.keys(flags)])
         expect(out).toContain(word.replaceAll('-', out.startsWith('.TH') ? '\\-' : '-'));
 });
@@ -34,11 +34,11 @@ test('the unit for systemd starts this installation with the configuration that 
 
 test.each([
   ['a shell that is none of them', ['completion', 'zhs'], 2, /no completion for "zhs"\. Did you mean zsh\?/],
-  ['an unknown verb', ['strat'], 2, /there is no verb "strat"\. Did you mean start\?/],
+  ['an unknown verb', ['strat'], 2, /unknown command "strat"\. Did you mean start\?/],
   ['an unknown verb of a group', ['topic', 'crate', 'x'], 2, /Did you mean topic create\?/],
   ['an unknown flag', ['status', '--jsno'], 2, /status has no flag --jsno\. Did you mean --json\?/],
   ['a missing word', ['topic', 'create'], 2, /topic create needs TOPIC/],
-  ['a word too many', ['status', 'x'], 2, /does not know what to do with "x"/],
+  ['a word too many', ['status', 'x'], 2, /got an unexpected argument "x"/],
   ['a flag without its value', ['start', '--data'], 2, /--data needs a value: --data DIR/],
   ['a flag given twice', ['start', '--data', 'a', '--data=b'], 2, /--data is given twice/],
   ['a value where none belongs', ['status', '--json=1'], 2, /--json takes no value/],
@@ -50,16 +50,21 @@ test.each([
     3,
     /^PLUGIN_NOT_FOUND: --set engines.x.use=gone: engines.x.use: there is no engine/,
   ],
-  ['no node', ['status', '--admin', 'http://127.0.0.1:1'], 4, /^ADMIN_UNREACHABLE: no node answers/],
+  ['no node', ['status', '--admin', 'http://127.0.0.1:1'], 4, /^ADMIN_UNREACHABLE: cannot reach a node/],
   [
     'an address that is none',
     ['status', '--admin', 'nonsense'],
     2,
-    /^USAGE: nonsense is no http:\/\/ or https:\/\/ address/,
+    /^USAGE: nonsense is not an http:\/\/ or https:\/\/ URL/,
   ],
   ['a unit that is none', ['topic', 'create', 'x', '--retention', 'soon'], 2, /--retention can't be "soon"/],
   ['a unit of two meanings', ['topic', 'create', 'x', '--retention', '1M'], 2, /"1M"\. M could be minutes or months/],
-  ['a setting that cannot be reset', ['topic', 'alter', 'x', '--reset', 'bla'], 2, /"bla"\. There is .*retention\.ms/],
+  [
+    'a setting that cannot be reset',
+    ['topic', 'alter', 'x', '--reset', 'bla'],
+    2,
+    /"bla"\. Use one of .*retention\.ms/,
+  ],
   ['an unknown code', ['explain', 'DISK_FUL'], 2, /Did you mean DISK_FULL\?/],
 ])('%s: exit code and message', async (_, words, code, message) => {
   const result = await command(words);
@@ -163,9 +168,9 @@ test('the verbs for topics and records do what they say on a running node', () =
     expect(described.out).toMatch(/^retention\.ms +2d +topic$/m);
     expect(JSON.parse((await run('topic', 'ls', '--json')).out)).toMatchObject([{ name: 'orders', shardCount: 4 }]);
     expect((await run('topic', 'recover', 'orders')).error).toMatch(
-      /^USAGE: topic recover gives up data\. Say so with --accept-loss/,
+      /^USAGE: topic recover permanently abandons data\. Confirm with --accept-loss/,
     );
-    expect((await run('topic', 'recover', 'orders', '--accept-loss')).out).toBe('Nothing had to be given up.\n');
+    expect((await run('topic', 'recover', 'orders', '--accept-loss')).out).toBe('No records were lost.\n');
     expect((await run('topic', 'delete', 'orders')).code).toBe(0);
     expect((await run('topic', 'describe', 'orders')).error).toMatch(/^TOPIC_UNKNOWN/);
     expect(JSON.parse((await run('status', '--json')).out)).toMatchObject({ ready: true });

@@ -50,7 +50,7 @@ test('drain --decommission returns when the node can be removed without a loss',
   // draining node 2 began to move its replicas, and a segment has two until the surplus one is dropped
   await expect
     .poll(async () => (await run('status')).out)
-    .toMatch(/Node 3 was stopped for its decommission(.|\n)*only one replica.*\n.*\nsingle +0-11 /);
+    .toMatch(/Node 3 was stopped for its decommission(.|\n)*Only one replica.*\n.*\nsingle +0-11 /);
   expect((await run('remove', '3', '--machine-is-off')).out).toBe('Node 3 is removed.\n');
   for (const shard of shards) expect((await shard.read(0, { maxBytes: 1000 })).next).toBe(1);
 });
@@ -65,7 +65,7 @@ test('remove refuses a node with last copies, and status and /readyz show what a
   expect((await run('remove', '3', '--machine-is-off', '--accept-data-loss')).out).toMatch(
     /^Node 3 is removed. You accepted that .* single \(shards [\d, ]+\)\.\n$/,
   );
-  expect((await run('status')).out).toMatch(/These are LOST.*\n.*\nsingle .* \d+$/m);
+  expect((await run('status')).out).toMatch(/LOST with their disks.*\n.*\nsingle .* \d+$/m);
   const readyz = async () => (await fetch(`${urlOf(nodes[1])}/readyz`)).text();
   await expect.poll(readyz).toMatch(/warning: SEGMENT_LOST cluster: \d+ segments of single/);
 });

@@ -20,14 +20,14 @@ test('the nodes of a cluster are shown; what cannot be done with one says why', 
       nodes: [{ id: 1, state: 'up', shards: expect.any(Number) }],
       meta: { leader: 1, members: [{ id: 1, isVoter: true }] },
     });
-    expect((await run('status')).out).toMatch(/^1 \* +up .*names owners, leads metadata$/m);
-    expect((await run('members')).out).toMatch(/^1 +127.0.0.1:\d+ +leads$/m);
+    expect((await run('status')).out).toMatch(/^1 \* +up .*controller, metadata leader$/m);
+    expect((await run('members')).out).toMatch(/^1 +127.0.0.1:\d+ +leader$/m);
     expect(await run('balance')).toMatchObject({ code: 0, out: 'Nothing has to move.\n' });
     for (const [words, error] of [
       [['remove', '1'], /^USAGE: .*--machine-is-off/],
       [['remove', '1', '--machine-is-off'], /^INVALID_ARGUMENT: node 1 is up. Stop it first/],
       [['remove', '7', '--machine-is-off'], /^INVALID_ARGUMENT: there is no node 7/],
-      [['drain', 'two'], /^USAGE: "two" is no id of a node/],
+      [['drain', 'two'], /^USAGE: "two" is not a valid node id/],
       [['drain', '2'], /^INVALID_ARGUMENT: no node 2 is up/],
       [['move', 'orders', '0'], /^USAGE: /],
       [['move', 'orders', '0', '--to', '2'], /^INVALID_ARGUMENT: no node 2 is up/],

@@ -162,7 +162,7 @@ test('a delayed message is listed and cancelled on another node than took it, wh
   expect(waiting).toHaveLength(20);
   for (const [turn, { id }] of waiting.entries())
     expect(await later(nodes[turn % 2], 'cancel', 'mqtt', id)).toBe(`Cancelled ${id}.\n`);
-  expect(await later(nodes[1], 'ls')).toBe('No delayed messages wait.\n');
+  expect(await later(nodes[1], 'ls')).toBe('No delayed messages are pending.\n');
 });
 
 test('what waits for a node that is down is said to be missing, and the other shards are searched', async () => {

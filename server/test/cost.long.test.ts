@@ -18,7 +18,7 @@ test('says what a load costs on each engine, written and archived', async () => 
   expect(out).toMatch(/^cold, written: 3 nodes, 40 topics, 2MiB\/s: [\d,]+ PUT\/h, \$[\d,.]+ a month$/m);
   expect(out).toMatch(/^cold, archived: 3 nodes, 40 topics, 2MiB\/s: [\d,]+ PUT\/h, \$[\d,.]+ a month$/m);
   expect(out).toMatch(/^local +local-file +written +0 +0 +0\.00 +[\d,]+\.\d\d \([\d.]+ GiB\) +[1-9]/m);
-  expect(out).toContain('Kept for 7d.');
+  expect(out).toContain('Retention: 7d.');
 });
 
 test('goes by the load, the prices, the budget and the settings of the topic', async () => {
@@ -57,7 +57,7 @@ describe('a topic with an archive', () => {
     const { code, out, error } = await command(['cost', ...COLD, ...words]);
     expect(code, error).toBe(0);
     const told =
-      /^As configured for topic orders\.eu: 1 node, 1 topic, 2MiB\/s: \$([\d.]+) a month: the newest 1h on local \$([\d.]+), what is older than 10m in cold \$([\d.]+)\n/.exec(
+      /^As configured for topic orders\.eu: 1 node, 1 topic, 2MiB\/s: \$([\d.]+) a month: the newest 1h on local \$([\d.]+), data older than 10m in cold \$([\d.]+)\n/.exec(
         out,
       );
     const [, sum, local, cold] = (told ?? []).map(Number);
@@ -67,7 +67,7 @@ describe('a topic with an archive', () => {
     expect(out).toMatch(/^cold +s3 +older than 10m +[1-9]/m);
   });
 
-  test('has its newest for the longer of after and keepLocal, and what is older than after in the archive', async () => {
+  test('has its newest for the longer of after and keepLocal, and data older than after in the archive', async () => {
     const { local, archive, perMonth } = await kept('{to: cold, after: 10m, keepLocal: 1h}');
     const empty = (await forecasts('--load', '1B/s', '--retention', '1s'))('written', 'local').storedBytes;
     expect(local).toMatchObject({ instance: 'local', how: 'written' });
@@ -157,7 +157,7 @@ test('knows what storage classes and keys add to the bill of S3', async () => {
 });
 
 test.each([
-  ['no load', [], /cost needs a load.*Such as --load 2MiB\/s/s],
+  ['no load', [], /cost needs --load.*For example: --load 2MiB\/s/s],
   ['a load that is none', ['--load', 'much'], /--load can't be "much"/],
   ['no node', ['--load', '1MiB/s', '--nodes', '0'], /--nodes can't be "0"/],
   ['a record of nothing', ['--load', '1MiB/s', '--record', '0'], /--record can't be "0"/],

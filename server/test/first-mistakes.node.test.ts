@@ -21,7 +21,7 @@ test('the mistakes of a first setup are named', () =>
       const added = await command(['acl', 'add', 'deny', 'ann', 'write', 'mqtt-topic', 'sensors/*'], { node });
       expect(added).toMatchObject({ code: 0, error: expect.stringContaining('use + or #') });
       const answer = await fetch(`${urlOf(node)}/api/v1/topics`, { headers: { authorization: 'Bearer old' } });
-      expect(await answer.json()).toMatchObject({ code: 'NOT_AUTHENTICATED', message: 'the token is refused' });
+      expect(await answer.json()).toMatchObject({ code: 'NOT_AUTHENTICATED', message: 'the token was rejected' });
     } finally {
       await node.stop();
     }

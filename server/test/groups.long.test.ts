@@ -28,9 +28,9 @@ test('group ls and describe tell state, members, positions and how far the group
       ['old', 'Empty', '0', '0'],
       [''],
     ]);
-    expect((await run('group', 'describe', 'billing')).out).toBe(`Group billing: Stable, shared out by range, lag 6
+    expect((await run('group', 'describe', 'billing')).out).toBe(`Group billing: Stable, assignor range, lag 6
 
-MEMBER  CLIENT  HOST       READS
+MEMBER  CLIENT  HOST       ASSIGNMENT
 c1-x    c1      127.0.0.1  orders 0-1
 
 TOPIC   SHARD  COMMITTED  END  LAG  MEMBER
@@ -115,7 +115,7 @@ test('a group with members is neither moved nor deleted', () =>
 
 test('a node without a broker that has groups says so', () =>
   withNode({ change: (config) => ({ ...config, brokers: [] }) }, async (node) => {
-    expect((await command(['group', 'ls'], { node })).error).toMatch(/^NOT_SUPPORTED: no broker of this node has/);
+    expect((await command(['group', 'ls'], { node })).error).toMatch(/^NOT_SUPPORTED: no broker on this node has/);
   }));
 
 test('the lag metric has a bounded number of series, and opens few shards', () =>

@@ -1,4 +1,7 @@
-/** What clients see of a node that reports itself isolated. The report is switched by the test; test/chaos cuts real networks. */
+/**
+ * What clients see of a node that reports itself isolated. The report is switched by the test; test/chaos cuts real
+ * networks.
+ */
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

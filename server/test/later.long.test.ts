@@ -96,7 +96,7 @@ test('what each protocol delays reaches MQTT subscribers, not before its time, a
 
 test('a node without delayed messages has no topic for them', () =>
   withNode({}, async (node) => {
-    expect((await command(['later', 'ls'], { node })).out).toBe('No delayed messages wait.\n');
+    expect((await command(['later', 'ls'], { node })).out).toBe('No delayed messages are pending.\n');
     expect((await command(['later', 'cancel', 'orders', '3-0'], { node })).error).toContain('MESSAGE_UNKNOWN');
     expect(await (await kafkaSender(node))({ 'robust.to': 'orders', 'robust.delay': '1' })).toBe('taken');
     expect(node.storage.topic('__later')).toBeUndefined();

@@ -15,7 +15,10 @@ import {
 
 export const FREE_PORTS = ['admin.port=0', 'brokers.mqtt.port=0', 'brokers.kafka.port=0'];
 
-/** A short form of 127.0.0.1 that a node treats as reachable by other machines, so that tests of open ports stay on loopback. */
+/**
+ * A short form of 127.0.0.1 that a node treats as reachable by other machines, so that tests of open ports stay on
+ * loopback.
+ */
 export const OPEN_HOST = '127.1';
 
 /** A folder that is gone after `run`. */

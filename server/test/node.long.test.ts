@@ -147,7 +147,7 @@ test('a broker that never finishes draining does not keep the node from stopping
     { sets: ['node.drainTimeoutMs=20'], world: { logger }, change: plus({ drain: () => new Promise(() => {}) }) },
     (node) => node.stop(),
   );
-  expect(logger.lines).toContain('draining took longer than 20 ms, going on without');
+  expect(logger.lines).toContain('draining took longer than 20 ms; continuing the shutdown');
 });
 
 test('a broker that does not open closes everything that was opened before it', () =>

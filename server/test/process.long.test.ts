@@ -210,7 +210,7 @@ test('SIGHUP reads topic rules and log level again, a wrong file changes nothing
     node.child.kill('SIGTERM');
     const { code, error } = await node.ended;
     expect(code).toBe(0);
-    expect(error).toMatch(/read the configuration again/);
-    expect(error).toMatch(/the one before stays in force/);
+    expect(error).toMatch(/reloaded the configuration/);
+    expect(error).toMatch(/keeping the previous one/);
     expect(error).not.toMatch(/Debugger/);
   }));

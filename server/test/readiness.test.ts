@@ -3,7 +3,8 @@ import type { MetaHealth } from '@robustmq/meta';
 import { expect, test } from 'vitest';
 import { Readiness } from '../src/node/readiness.ts';
 
-const storage = { status: () => ({ ready: true, problems: [], engines: [], loops: [] }) } as unknown as Storage; // only this is asked for
+// only this is asked for
+const storage = { status: () => ({ ready: true, problems: [], engines: [], loops: [] }) } as unknown as Storage;
 
 test('a node whose Meta takes no commits is not ready, and says why, until Meta is well again', () => {
   let health: MetaHealth = { status: 'ok', detail: '' };

@@ -245,7 +245,7 @@ test('schema add reads files as Windows saves them, and Avro that is named .json
 test('topic create says when a setting is probably a slip', async () => {
   expect(
     (await cli('topic create slips --value-schema %t-value --message-ttl 5 --dead-letter-topic slips')).out,
-  ).toMatch(/expire after 5 ms.*names itself.*slips-value has no schema yet/s);
+  ).toMatch(/expire after 5 ms.*its own dead-letter topic.*slips-value has no schema yet/s);
   expect((await cli('topic alter slips --value-schema reading --message-ttl 5m')).out).toMatch(/^Topic slips.*\n$/);
   expect((await cli('topic alter slips --dead-letter-topic none')).error).toContain('--reset deadLetterTopic');
 });

@@ -1,4 +1,6 @@
-/** Every way to read, write, create or delete, against every way not to have the right. `row.ts` says how to add a row. */
+/**
+ * Every way to read, write, create or delete, against every way not to have the right. `row.ts` says how to add a row.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { amqp10 } from './amqp-10.ts';
 import { amqp091 } from './amqp-091.ts';

@@ -53,7 +53,10 @@ export class Attempt {
     return JSON.stringify(await this.site.api('GET', path)).includes(text);
   }
 
-  /** Waits until the attempt's record is a dead letter in the topic, or the node has reported a refusal. @throws Refused */
+  /**
+   * Waits until the attempt's record is a dead letter in the topic, or the node has reported a refusal.
+   * @throws Refused
+   */
   async deadLetterIn(topic, isRefused) {
     await eventually(async () => (await this.isIn(topic)) || isRefused());
     if (!(await this.isIn(topic))) throw new Refused();

@@ -53,7 +53,9 @@ export class Cell {
     });
   }
 
-  /** A closed connection can do nothing. Where each request has a login, that is refused before anything is looked up. */
+  /**
+   * A closed connection can do nothing. Where each request has a login, that is refused before anything is looked up.
+   */
   async #expectNoLogin() {
     if (this.#client.closed !== undefined) return;
     const attempt = Object.assign(new Attempt(this.#site, this.login), { client: this.#client });

@@ -22,8 +22,9 @@ export function connectHttp(ports, login) {
 }
 
 /**
- * A row for one request. `params` fills the path; `params`, `query`, `body` and `shows` may be functions of the attempt. `shows` is for listings.
- * `status` is for a request that cannot be carried out here: the error that comes after the permission check. `refusals` are other statuses that mean one.
+ * A row for one request. `params` fills the path; `params`, `query`, `body` and `shows` may be functions of the
+ * attempt. `shows` is for listings. `status` is for a request that cannot be carried out here: the error that comes
+ * after the permission check. `refusals` are other statuses that mean one.
  */
 export function route(way, needs, { params, query = '', body, shows, status, refusals, ...rest } = {}) {
   const [method, template] = way.split(',')[0].split(' ');

@@ -1,12 +1,14 @@
 /**
- * A protocol's file exports `{ name, connect, rows, exempt, registered }`. A row is one way to read, write, create or delete:
+ * A protocol's file exports `{ name, connect, rows, exempt, registered }`. A row is one way to read, write, create or
+ * delete:
  *
  * - `way`: the route, API or method as `registered` lists it, and after a comma what sets this row apart.
- * - `needs`: permissions as `OPERATION RESOURCE [PATTERN]`. Each is withheld and revoked in turn. Those in `given` never are.
+ * - `needs`: permissions as `OPERATION RESOURCE [PATTERN]`. Each is withheld and revoked in turn. Those in `given`
+ *   never are.
  * - `prepare(attempt)`: creates what the row works on, as an admin.
  * - `use(attempt)`: does it as the user, and throws `Refused` if the node refuses.
- * - `start(attempt)`, in place of `use`: begins something that waits, streams or acts later. Returns a function that is called after the user's
- *   rights have changed, and throws `Refused` if nothing arrives.
+ * - `start(attempt)`, in place of `use`: begins something that waits, streams or acts later. Returns a function that is
+ *   called after the user's rights have changed, and throws `Refused` if nothing arrives.
  * - `effect(attempt)`: whether an admin sees that it has happened.
  * - `audit`: text that its one audit line contains. A row without it must leave no line.
  * - `survivesPassword`: it acts for the user without a login, so a new password does not stop it.

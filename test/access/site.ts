@@ -80,7 +80,10 @@ export class Site {
     return this.api(method, 'rules', { effect: 'allow', user, operations: [operation], resource, name }, node);
   }
 
-  /** Waits until the used node knows all changes of users and rules so far, and has written their audit lines. It learns of them in order. */
+  /**
+   * Waits until the used node knows all changes of users and rules so far, and has written their audit lines. It learns
+   * of them in order.
+   */
   async settled() {
     const user = `marker-${this.#markers++}`;
     await this.api('PUT', `users/${user}`, { role: 'read' });

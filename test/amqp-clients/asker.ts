@@ -1,12 +1,17 @@
 import { once } from 'node:events';
 import amqp, { type Channel, type ChannelModel, type ConfirmChannel, type ConsumeMessage, type Options } from 'amqplib';
 
-/** A request, right or wrong, and RabbitMQ's answer: what `ask` returns, `ok`, or how it was refused, as in `channel 404 NOT_FOUND at 50.10` (class and method). */
+/**
+ * A request, right or wrong, and RabbitMQ's answer: what `ask` returns, `ok`, or how it was refused, as in `channel 404
+ * NOT_FOUND at 50.10` (class and method).
+ */
 export type Row = readonly [name: string, ask: (asker: Asker) => Promise<unknown>, answer: unknown];
 
 const WITHIN_MS = 20_000;
 
-/** What a row has of its own: a connection by amqplib with a channel in confirm mode, and names that no other row uses. */
+/**
+ * What a row has of its own: a connection by amqplib with a channel in confirm mode, and names that no other row uses.
+ */
 export class Asker {
   /** Names of queues and of exchanges. Nothing is declared. */
   readonly q: string;

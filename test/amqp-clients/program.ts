@@ -8,7 +8,10 @@ export const BUILT: string = join(import.meta.dirname, '../../.cache/amqp-client
 /** What it shows, the step of the program that does it, and what that answers. */
 type Step = readonly [what: string, step: string, answer: unknown];
 
-/** A test for each step of a program that uses one client as its manual does. It is asked as those of Kafka's clients are (../kafka-clients/program.ts). */
+/**
+ * A test for each step of a program that uses one client as its manual does. It is asked as those of Kafka's clients
+ * are (../kafka-clients/program.ts).
+ */
 export function stepsOf(client: string, command: readonly string[], steps: readonly Step[]): void {
   let program: Program;
   beforeAll(() => {

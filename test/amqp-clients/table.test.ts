@@ -1,4 +1,7 @@
-/** Right and wrong requests by amqplib. `AMQP=rabbitmq npm test -- amqp-clients` shows that the table has RabbitMQ's answers; we give the same, or table/differences.ts says why not. */
+/**
+ * Right and wrong requests by amqplib. `AMQP=rabbitmq npm test -- amqp-clients` shows that the table has RabbitMQ's
+ * answers; we give the same, or table/differences.ts says why not.
+ */
 import { expect, inject, test } from 'vitest';
 import { Asker } from './asker.ts';
 import { IS_RABBITMQ } from './broker.ts';

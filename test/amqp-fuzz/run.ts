@@ -1,4 +1,7 @@
-/** `--frames N` mutated frames of AMQP 0-9-1 from `--seed S`. Behind the connections is a scripted virtual host; with `--node`, topology and queues of a real node. */
+/**
+ * `--frames N` mutated frames of AMQP 0-9-1 from `--seed S`. Behind the connections is a scripted virtual host; with
+ * `--node`, topology and queues of a real node.
+ */
 import { parseArgs } from 'node:util';
 import type { BrokerContext } from '@robustmq/core';
 import { AmqpBroker } from '../../brokers/amqp/src/broker.ts';

@@ -1,6 +1,7 @@
 /**
- * `npm test -- amqp-suites [--only REGEXP]`: the integration tests of AMQP clients for Go against a node of ours. Each passes, or stands in suites.ts with the reason;
- * one that stands there and passes fails the run, too. `AMQP=rabbitmq` asks that broker instead, and compares with what suites.ts says of it.
+ * `npm test -- amqp-suites [--only REGEXP]`: the integration tests of AMQP clients for Go against a node of ours. Each
+ * passes, or stands in suites.ts with the reason; one that stands there and passes fails the run, too. `AMQP=rabbitmq`
+ * asks that broker instead, and compares with what suites.ts says of it.
  */
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';

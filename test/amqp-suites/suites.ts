@@ -7,7 +7,10 @@ export interface Exception {
   readonly rabbitmq: 'passes' | 'fails';
 }
 
-/** The tests of a client for Go. tools/install-amqp-suites.sh builds them as NAME, and lists those that need a broker in NAME.names. */
+/**
+ * The tests of a client for Go. tools/install-amqp-suites.sh builds them as NAME, and lists those that need a broker in
+ * NAME.names.
+ */
 export interface Suite {
   readonly name: string;
   /** Debian's RabbitMQ is not asked: it has AMQP 1.0 only as an old plug-in. */

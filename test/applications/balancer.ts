@@ -4,7 +4,10 @@ import { pipeline } from 'node:stream';
 
 const TRIES = 3;
 
-/** One address for all nodes: each connection goes to the next that takes it. It ends with the process. @returns its port */
+/**
+ * One address for all nodes: each connection goes to the next that takes it. It ends with the process.
+ * @returns its port
+ */
 export async function balancer(next: () => number): Promise<number> {
   const server = createServer({ noDelay: true }, (client) => void forward(client, next));
   await once(server.listen(0, '127.0.0.1').unref(), 'listening');

@@ -50,7 +50,8 @@ async function member({ id, kafka, create }: Site, client: Client): Promise<Rout
     order: { isPromised: idempotent, laneOf: (value) => topic.partitionOf(value) },
     stored: { isOncePromised: idempotent, twice: () => topic.twice },
     send: async (values) => members[0]?.do('produce', { topic: id, values, codec: 'gzip', idempotent }),
-    receive: async (member) => ((await members[member]?.do('read', READ)) ?? []) as string[], // as the table of steps says
+    // as the table of steps says
+    receive: async (member) => ((await members[member]?.do('read', READ)) ?? []) as string[],
     addMember: add,
     async restart() {
       const before = members;
@@ -63,7 +64,10 @@ async function member({ id, kafka, create }: Site, client: Client): Promise<Rout
   };
 }
 
-/** With a kept session. One that `stays` reconnects by itself; one that `wakes` connects for each step, to any node, and finds its message waiting. */
+/**
+ * With a kept session. One that `stays` reconnects by itself; one that `wakes` connects for each step, to any node, and
+ * finds its message waiting.
+ */
 async function device(
   { id, mqttPort }: Site,
   command: string[],

@@ -26,7 +26,10 @@ export const PROGRAMS: Routes = {
   mosquitto_sub: subscriber,
 };
 
-/** Each number is a word. Beside it stands one that is the same in all lines: if state is lost, a count of that comes twice. */
+/**
+ * Each number is a word. Beside it stands one that is the same in all lines: if state is lost, a count of that comes
+ * twice.
+ */
 async function streams(site: Site): Promise<Route> {
   await site.create('lines', 'counts');
   const route = await writingTo(site, 'counts', wordCount(site.folder, site.kafka));
@@ -76,8 +79,9 @@ async function connect(site: Site): Promise<Route> {
 }
 
 /**
- * From MQTT, by MQTT.js, into a file. Its `mqtt out` node cannot be used here: after a reconnect it drops every message that arrives until MQTT.js has
- * sent its unacknowledged ones again, whatever the broker. `mqtt-clients` tests that node without reconnects.
+ * From MQTT, by MQTT.js, into a file. Its `mqtt out` node cannot be used here: after a reconnect it drops every message
+ * that arrives until MQTT.js has sent its unacknowledged ones again, whatever the broker. `mqtt-clients` tests that
+ * node without reconnects.
  */
 async function red(site: Site): Promise<Route> {
   await beginSession(site, 'red/in');
@@ -113,7 +117,10 @@ async function red(site: Site): Promise<Route> {
   };
 }
 
-/** From MQTT, by Paho, to Kafka's protocol, by sarama. It acknowledges a message when it has written it, so it may be killed at any time. */
+/**
+ * From MQTT, by Paho, to Kafka's protocol, by sarama. It acknowledges a message when it has written it, so it may be
+ * killed at any time.
+ */
 async function telegraf(site: Site): Promise<Route> {
   await site.create('metrics');
   await beginSession(site, 'telegraf/in');

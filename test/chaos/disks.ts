@@ -44,7 +44,10 @@ export class Disks {
     for (const disk of this.#mounted) await this.discard(disk);
   }
 
-  /** Nothing may use it. The file system stops without writing its cache or its journal, and is mounted again: all that was not synced is gone. */
+  /**
+   * Nothing may use it. The file system stops without writing its cache or its journal, and is mounted again: all that
+   * was not synced is gone.
+   */
   async cutPower(disk: string): Promise<void> {
     await refuseUnmounted(disk);
     const canary = join(disk, 'canary');
@@ -85,7 +88,10 @@ export class Disks {
     }
   }
 
-  /** Each write waits up to `delayMs`: the file system is frozen, and is thawed at that interval just long enough for the waiting writes. */
+  /**
+   * Each write waits up to `delayMs`: the file system is frozen, and is thawed at that interval just long enough for
+   * the waiting writes.
+   */
   async whileSlow(disk: string, delayMs: number, meanwhile: () => Promise<unknown>): Promise<void> {
     await this.whileHung(disk, async () => {
       // One process thaws and freezes. Starting one for each would leave gaps in which the disk is fast.

@@ -7,8 +7,8 @@ const OWN = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-pro
 const INSIDE = 'ROBUST_TEST_IN_NAMESPACES';
 
 /**
- * Runs this program again with a network, mounts and processes of its own, and ends with it. That network has nothing but loopback, and
- * however the run ends, no rule, mount or server outlives it.
+ * Runs this program again with a network, mounts and processes of its own, and ends with it. That network has nothing
+ * but loopback, and however the run ends, no rule, mount or server outlives it.
  * @returns true in there; false where that is not allowed
  */
 export function enterNamespaces(): boolean {

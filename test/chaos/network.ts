@@ -15,8 +15,9 @@ export interface Cut {
 }
 
 /**
- * Loses packets on the loopback of the run's own network namespace. Each node runs in a group of its own, by which nftables marks the connections
- * that it opens. Packets are dropped on arrival: the sender is told nothing, as when a cable is cut.
+ * Loses packets on the loopback of the run's own network namespace. Each node runs in a group of its own, by which
+ * nftables marks the connections that it opens. Packets are dropped on arrival: the sender is told nothing, as when a
+ * cable is cut.
  */
 export class Network {
   /** @returns undefined: there is no nftables */

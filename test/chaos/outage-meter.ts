@@ -13,7 +13,10 @@ export interface Flow {
   done(): number;
 }
 
-/** An outage is a time in which a flow has messages outstanding and completes none. A writer that has nothing outstanding is not waiting. */
+/**
+ * An outage is a time in which a flow has messages outstanding and completes none. A writer that has nothing
+ * outstanding is not waiting.
+ */
 export class OutageMeter {
   #flows: { readonly flow: Flow; done: number; waitingSince: number }[] = [];
   #longest = none();

@@ -6,7 +6,10 @@ import { KafkaWire } from '../support/kafka-wire.ts';
 
 const POLL_MS = 200;
 const METADATA_TIMEOUT_MS = 1000;
-/** A producer leaves a former owner only after this long without an acknowledgement: wrong acknowledgements must still reach the history. */
+/**
+ * A producer leaves a former owner only after this long without an acknowledgement: wrong acknowledgements must still
+ * reach the history.
+ */
 const STALL_MS = 500;
 
 interface Connection {
@@ -17,8 +20,9 @@ interface Connection {
 }
 
 /**
- * Chooses the nodes for the clients of one topic, so that a measured outage is the cluster's and not a series of client timeouts. It polls Kafka's
- * Metadata on every node. Producers go to the owner that most nodes name, and MQTT clients skip nodes that do not answer.
+ * Chooses the nodes for the clients of one topic, so that a measured outage is the cluster's and not a series of client
+ * timeouts. It polls Kafka's Metadata on every node. Producers go to the owner that most nodes name, and MQTT clients
+ * skip nodes that do not answer.
  */
 export class Router {
   ownerChanges = 0;

@@ -1,7 +1,7 @@
 /**
- * `npm run chaos -- [--minutes N | --rounds N] [--seed S] [--only NAME,...] [--engines journal,local,s3] [--continue] [--no-limits] [--keep] [--list]`:
- * three real servers under Kafka and MQTT load go through one scenario after the other. All that was acknowledged must be there, once and in order.
- * See README.md beside this file.
+ * `npm run chaos -- [--minutes N | --rounds N] [--seed S] [--only NAME,...] [--engines journal,local,s3] [--continue]
+ * [--no-limits] [--keep] [--list]`: three real servers under Kafka and MQTT load go through one scenario after the
+ * other. All that was acknowledged must be there, once and in order. See README.md beside this file.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

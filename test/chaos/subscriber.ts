@@ -7,10 +7,16 @@ const CONNECT_TIMEOUT_MS = 3000;
 /** Like a real client, it leaves a node that does not answer its pings. */
 const PING_INTERVAL_MS = 500;
 const PING_TIMEOUT_MS = 2000;
-/** It also leaves a node that answers pings but delivers nothing. This is longer than any limit on outages, so it cannot hide such a stall. */
+/**
+ * It also leaves a node that answers pings but delivers nothing. This is longer than any limit on outages, so it cannot
+ * hide such a stall.
+ */
 const STALL_TIMEOUT_MS = 15_000;
 
-/** An MQTT client with a kept session that subscribes once, with QoS 1: on whichever node, it may get a message again, but must skip none. */
+/**
+ * An MQTT client with a kept session that subscribes once, with QoS 1: on whichever node, it may get a message again,
+ * but must skip none.
+ */
 export class Subscriber {
   /** The first thing that was wrong. */
   fault: string | undefined;

@@ -16,7 +16,9 @@ const PAUSE_MS = { kafka: 80, mqtt: 300 };
 const TRICKLE_MS = 1000;
 /** Then a client tries the next node. */
 const REQUEST_TIMEOUT_MS = 3000;
-/** A topic is replaced at this size, about two minutes of load, so that reading or copying all of it takes bounded time. */
+/**
+ * A topic is replaced at this size, about two minutes of load, so that reading or copying all of it takes bounded time.
+ */
 const MAX_TOPIC_RECORDS = 15_000;
 /** Kafka's errors that its protocol calls retriable, and that a produce can get. */
 const RETRIED: ReadonlySet<number | string> = new Set([3, 5, 6, 7, 19, 20, 56]);
@@ -34,7 +36,10 @@ interface LoadedTopic {
   abort(): void;
 }
 
-/** A topic on each engine, with an idempotent Kafka producer for each partition and an MQTT publisher; and who reads it all. */
+/**
+ * A topic on each engine, with an idempotent Kafka producer for each partition and an MQTT publisher; and who reads it
+ * all.
+ */
 export class Workload {
   readonly #nodes: ClusterNodes;
   readonly #history: History;
@@ -142,7 +147,9 @@ export class Workload {
     await Promise.all(this.#inScope(scope).map((topic) => this.#delivered(topic)));
   }
 
-  /** All that is acknowledged by now can be read, and no client has had an error that it would hand to its application. */
+  /**
+   * All that is acknowledged by now can be read, and no client has had an error that it would hand to its application.
+   */
   async check(): Promise<void> {
     const outstanding = this.#history.outstanding();
     await this.delivered('all');
@@ -172,7 +179,10 @@ export class Workload {
     if (name !== undefined) await inTime(`a read of ${name}`, this.#reader.readAgain(this.#where, name, SHARDS));
   }
 
-  /** Records on a node's own disk are not promised to outlive that disk: their topic is checked and ends before, and a new one follows. */
+  /**
+   * Records on a node's own disk are not promised to outlive that disk: their topic is checked and ends before, and a
+   * new one follows.
+   */
   async withoutLocal(losingDisk: () => Promise<void>): Promise<void> {
     const topic = this.#topics.get('local');
     if (topic === undefined) return losingDisk();

@@ -6,7 +6,10 @@ import { withoutReaper } from '../support/servers/docker-images.ts';
 import { minioImage } from '../support/servers/s3-container.ts';
 
 const EXAMPLE = join(import.meta.dirname, '../../examples/conformance-in-a-container');
-/** Of all kinds: of an engine and of a shard, with restarts, failing steps, kill -9. All there are run over a container elsewhere. */
+/**
+ * Of all kinds: of an engine and of a shard, with restarts, failing steps, kill -9. All there are run over a container
+ * elsewhere.
+ */
 const SOME = ['001', '012', '040', '100', '152', '210', '240'];
 
 test('examples/conformance-in-a-container proves an engine against a server in a container', async () => {

@@ -3,7 +3,10 @@ import type { Random } from '@robustmq/core';
 
 const ENGINES = ['local', 'second'];
 
-/** Moves topics to and fro between engine instances through Admin HTTP, as `topic alter --engine` does, while everything else goes on. */
+/**
+ * Moves topics to and fro between engine instances through Admin HTTP, as `topic alter --engine` does, while everything
+ * else goes on.
+ */
 export class Alterations {
   done = 0;
   /** The server was away, or not ready yet. */

@@ -1,6 +1,6 @@
 /**
- * `npm test -- crash-amqp [--rounds N] [--seed S]`: AMQP's queues on three real servers. In a round each node gets the queue that is worked on, is killed with -9, and
- * later stands still, until the others confirm and deliver without it.
+ * `npm test -- crash-amqp [--rounds N] [--seed S]`: AMQP's queues on three real servers. In a round each node gets the
+ * queue that is worked on, is killed with -9, and later stands still, until the others confirm and deliver without it.
  */
 import { FaultRunner } from '../support/fault-runner.ts';
 import { until } from '../support/wait.ts';

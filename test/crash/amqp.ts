@@ -37,8 +37,9 @@ interface Link {
 }
 
 /**
- * Publishers with confirms, a fanout to two durable queues, and consumers that acknowledge, put back, reject and hold the messages of one of them. All is declared once,
- * before the first kill. Each confirmed message is in the copy, and is acknowledged or a dead letter; what comes again says so; nothing is made up or changed.
+ * Publishers with confirms, a fanout to two durable queues, and consumers that acknowledge, put back, reject and hold
+ * the messages of one of them. All is declared once, before the first kill. Each confirmed message is in the copy, and
+ * is acknowledged or a dead letter; what comes again says so; nothing is made up or changed.
  */
 export class AmqpLoad {
   readonly violations: { readonly anomaly: string; readonly detail: string }[] = [];
@@ -257,8 +258,9 @@ export class AmqpLoad {
 }
 
 /**
- * The one case in which a message may arrive again without `redelivered`. A node can be paused between any check of its ownership and its write to the socket,
- * so its first delivery can arrive after the flagged one of its successor (`brokers/amqp/test/queue/late-delivery.node.test.ts`).
+ * The one case in which a message may arrive again without `redelivered`. A node can be paused between any check of its
+ * ownership and its write to the socket, so its first delivery can arrive after the flagged one of its successor
+ * (`brokers/amqp/test/queue/late-delivery.node.test.ts`).
  */
 function isLateFirstDelivery(
   { freshIn, publishedAt, firstSeenAt }: Pick<Fate, 'freshIn' | 'publishedAt' | 'firstSeenAt'>,

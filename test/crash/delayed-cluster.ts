@@ -1,6 +1,6 @@
 /**
- * `npm test -- crash-delayed [--rounds N] [--seed S]`: delayed messages on three real servers. In a round each node gets its part of `__later`, is killed with -9,
- * and later stands still, until the others deliver without it.
+ * `npm test -- crash-delayed [--rounds N] [--seed S]`: delayed messages on three real servers. In a round each node
+ * gets its part of `__later`, is killed with -9, and later stands still, until the others deliver without it.
  */
 import { FaultRunner } from '../support/fault-runner.ts';
 import { until } from '../support/wait.ts';

@@ -28,8 +28,9 @@ interface Sent {
 }
 
 /**
- * Delayed messages by an idempotent Kafka producer, by MQTT with QoS 2 and a kept session, and by Admin HTTP, which cancels some; and one that repeats each second.
- * A reader of committed records sees each that was acknowledged once, none before its time, and none that was cancelled.
+ * Delayed messages by an idempotent Kafka producer, by MQTT with QoS 2 and a kept session, and by Admin HTTP, which
+ * cancels some; and one that repeats each second. A reader of committed records sees each that was acknowledged once,
+ * none before its time, and none that was cancelled.
  */
 export class DelayedLoad {
   readonly violations: { readonly anomaly: string; readonly detail: string }[] = [];

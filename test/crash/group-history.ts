@@ -19,8 +19,8 @@ interface Progress {
 }
 
 /**
- * What the members of one group got and committed, held against what the server says that the group has committed. Pure: it is told, it opens
- * nothing. Members read from the beginning, and commit what they got.
+ * What the members of one group got and committed, held against what the server says that the group has committed.
+ * Pure: it is told, it opens nothing. Members read from the beginning, and commit what they got.
  */
 export class GroupHistory {
   readonly violations: GroupViolation[] = [];

@@ -31,8 +31,8 @@ export interface GroupTarget {
 }
 
 /**
- * A member of a consumer group that commits what it has read, shard by shard. After a lost connection it goes on as the member it was, from what the
- * group has committed. Now and then it leaves and comes back, so that shards change hands.
+ * A member of a consumer group that commits what it has read, shard by shard. After a lost connection it goes on as the
+ * member it was, from what the group has committed. Now and then it leaves and comes back, so that shards change hands.
  */
 export class GroupMember implements Load {
   readonly name: string;

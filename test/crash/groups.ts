@@ -61,8 +61,8 @@ export class Groups {
   }
 
   /**
-   * Waits until all groups got what is there now. While the server is killed again and again a member that is gone never times out, since each start
-   * gives it time anew, and its group waits for it: so they need this now and then.
+   * Waits until all groups got what is there now. While the server is killed again and again a member that is gone
+   * never times out, since each start gives it time anew, and its group waits for it: so they need this now and then.
    */
   async catchUp(): Promise<void> {
     const ends = new Map<string, number>();

@@ -1,11 +1,13 @@
 import { decodePayload, type Payload } from './payload.ts';
 
 /**
- * What clients sent, what was acknowledged to them and what they read, held against each other. Pure: it is told, it opens nothing.
+ * What clients sent, what was acknowledged to them and what they read, held against each other. Pure: it is told, it
+ * opens nothing.
  *
- * A send without an answer may be in the log or not. What `once` writers (idempotent) wrote is there at most once, and in the order of
- * its sequences. What the others wrote may repeat, and its first occurrences are in order: `oncePerSend` as often as it was
- * sent at most, `atLeastOnce` in any number, where nobody knows how often a library sends.
+ * A send without an answer may be in the log or not. What `once` writers (idempotent) wrote is there at most once, and
+ * in the order of its sequences. What the others wrote may repeat, and its first occurrences are in order:
+ * `oncePerSend` as often as it was sent at most, `atLeastOnce` in any number, where nobody knows how often a library
+ * sends.
  */
 export type Guarantee = 'once' | 'oncePerSend' | 'atLeastOnce';
 
@@ -211,8 +213,9 @@ export class History {
   }
 
   /**
-   * What lay in this stretch had been promised no longer life than its process, and that has ended. Whatever of it is not there any more is no
-   * fault: what had been acknowledged is counted. Its offsets stay taken. What had been read and not acknowledged will come again, elsewhere.
+   * What lay in this stretch had been promised no longer life than its process, and that has ended. Whatever of it is
+   * not there any more is no fault: what had been acknowledged is counted. Its offsets stay taken. What had been read
+   * and not acknowledged will come again, elsewhere.
    */
   wentWithProcess(shard: string, stretch: Stretch): void {
     const { records, gone } = this.#shard(shard);
@@ -242,7 +245,9 @@ export class History {
     );
   }
 
-  /** Take this before a reader asks for the ends of the shards; once it has read up to them, {@link expectSeen} holds. */
+  /**
+   * Take this before a reader asks for the ends of the shards; once it has read up to them, {@link expectSeen} holds.
+   */
   outstanding(): Outstanding {
     return [...this.#unseen];
   }
@@ -311,7 +316,10 @@ export class History {
     }
   }
 
-  /** It may have lain in a stretch that went with its process: where nobody was told of its offset, by where its neighbours lie. */
+  /**
+   * It may have lain in a stretch that went with its process: where nobody was told of its offset, by where its
+   * neighbours lie.
+   */
   #mayBeGone({ writer, sequence }: Held): boolean {
     const shard = writer.shards[sequence];
     if (shard === undefined) return false;

@@ -32,8 +32,9 @@ interface Batch {
 }
 
 /**
- * An idempotent producer of one partition that never gives up: up to five batches in flight; after a lost connection or an error all
- * that is not acknowledged is sent again, in order, with the same sequence numbers. So each record must be there exactly once in the end.
+ * An idempotent producer of one partition that never gives up: up to five batches in flight; after a lost connection or
+ * an error all that is not acknowledged is sent again, in order, with the same sequence numbers. So each record must be
+ * there exactly once in the end.
  */
 export class IdempotentLoad implements Load {
   readonly name: string;
@@ -59,7 +60,10 @@ export class IdempotentLoad implements Load {
     this.#stopping = true;
   }
 
-  /** It hears no answer any more on the connection that it has: before a kill, so that batches which are stored are sent again for sure. */
+  /**
+   * It hears no answer any more on the connection that it has: before a kill, so that batches which are stored are sent
+   * again for sure.
+   */
   goDeaf(): void {
     this.#wire?.goDeaf();
   }
@@ -74,7 +78,8 @@ export class IdempotentLoad implements Load {
       const wire = await KafkaWire.open(this.#to.port(), this.#to.patienceMs).catch(() => undefined);
       this.#wire = wire;
       if (wire !== undefined) {
-        await this.#session(wire, signal).catch(() => undefined); // the connection is gone, or it was told to send again
+        // the connection is gone, or it was told to send again
+        await this.#session(wire, signal).catch(() => undefined);
         wire.close();
       }
       await sleep(20);

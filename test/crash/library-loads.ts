@@ -7,7 +7,10 @@ import type { Guarantee, History } from './history.ts';
 import type { Load } from './load.ts';
 import { encodePayload } from './payload.ts';
 
-/** Sends one value and gives its offset, if the protocol tells. Rejects when the library has given up: then it may be there or not. */
+/**
+ * Sends one value and gives its offset, if the protocol tells. Rejects when the library has given up: then it may be
+ * there or not.
+ */
 interface Client {
   send(value: Buffer): Promise<number | undefined>;
   close(): Promise<unknown>;
@@ -119,7 +122,8 @@ export function mqttjsLoad(history: History, name: string, target: { topic: stri
       clientId: name,
       protocolVersion: 5,
       reconnectPeriod: 50,
-      // a node that is slow to load its sessions answers "server unavailable", and by default MQTT.js then stops for good
+      // a node that is slow to load its sessions answers "server unavailable", and by default MQTT.js then stops for
+      // good
       reconnectOnConnackError: true,
     });
     client.on('error', () => {}); // it connects again by itself

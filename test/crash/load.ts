@@ -1,4 +1,7 @@
-/** A client that writes, finds the server again when it is gone, and tells the history what it sent and what was acknowledged. */
+/**
+ * A client that writes, finds the server again when it is gone, and tells the history what it sent and what was
+ * acknowledged.
+ */
 export interface Load {
   readonly name: string;
   /** Replies that were errors, by code. */

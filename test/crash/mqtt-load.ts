@@ -16,7 +16,9 @@ export interface MqttTarget {
   readonly random: Random;
   /** Where its messages lie, when that is one shard. */
   readonly shard?: string;
-  /** Waited after each acknowledgement before something new is sent, on average; without it now and then, and shortly. */
+  /**
+   * Waited after each acknowledgement before something new is sent, on average; without it now and then, and shortly.
+   */
   readonly pauseMs?: () => number;
   /** It leaves a server that was silent for so long; without it, it waits. */
   readonly patienceMs?: number;
@@ -24,8 +26,8 @@ export interface MqttTarget {
 const PACKET_IDS = 65_535;
 
 /**
- * A QoS 1 publisher with up to ten messages in flight: after a lost connection all that is not acknowledged is sent again, in order,
- * with DUP set, as [MQTT-4.4.0-1] asks of a client.
+ * A QoS 1 publisher with up to ten messages in flight: after a lost connection all that is not acknowledged is sent
+ * again, in order, with DUP set, as [MQTT-4.4.0-1] asks of a client.
  */
 export class MqttLoad implements Load {
   readonly name: string;

@@ -6,8 +6,9 @@ const IN_FLIGHT = 10;
 const RETAINED = 'crash/sessions/retained';
 
 /**
- * Devices that keep their sessions: QoS 2 from publishers that repeat by the rules to readers that come and go. Each message reaches each reader once and in order, whoever was
- * killed when; and a newcomer never sees an older retained value than the one before, or than one that was acknowledged.
+ * Devices that keep their sessions: QoS 2 from publishers that repeat by the rules to readers that come and go. Each
+ * message reaches each reader once and in order, whoever was killed when; and a newcomer never sees an older retained
+ * value than the one before, or than one that was acknowledged.
  */
 export class MqttSessions {
   readonly violations = [];

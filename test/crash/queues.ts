@@ -37,8 +37,9 @@ interface Fate {
 type Letters = { readonly letters: readonly { readonly id: string }[] };
 
 /**
- * A queue with order by key, whose consumers accept, release, reject and abandon messages, and an operator who retries and drops its dead letters. Each message
- * is accepted or is exactly one dead letter, none comes again after its end or before an older one of its key is done, and a retried letter is published once.
+ * A queue with order by key, whose consumers accept, release, reject and abandon messages, and an operator who retries
+ * and drops its dead letters. Each message is accepted or is exactly one dead letter, none comes again after its end or
+ * before an older one of its key is done, and a retried letter is published once.
  */
 export class QueueLoad {
   readonly violations: { readonly anomaly: string; readonly detail: string }[] = [];

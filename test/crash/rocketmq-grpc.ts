@@ -11,7 +11,10 @@ export interface Received {
   readonly handle: string;
 }
 
-/** Calls of RocketMQ 5 on one topic. Unlike a client it repeats nothing, and does not wait seconds before it connects again. */
+/**
+ * Calls of RocketMQ 5 on one topic. Unlike a client it repeats nothing, and does not wait seconds before it connects
+ * again.
+ */
 export class RocketGrpc {
   readonly #stub: InstanceType<typeof service.MessagingServiceClient>;
   readonly #metadata = new Metadata();

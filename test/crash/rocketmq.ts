@@ -12,7 +12,10 @@ export const ROCKET_SETTINGS: readonly string[] = [
 ];
 const QUEUES = [0, 1, 2, 3];
 const PRODUCERS = 'rocket-producers';
-/** As Java's client: while a group loads, the broker gives no answer rather than one that would be taken for "no offset". */
+/**
+ * As Java's client: while a group loads, the broker gives no answer rather than one that would be taken for "no
+ * offset".
+ */
 const QUERY_PATIENCE_MS = 5000;
 const PULLERS = 'rocket-pullers';
 const RECEIVERS = 'rocket-receivers';
@@ -34,8 +37,9 @@ interface Fate {
 }
 
 /**
- * Both protocols of RocketMQ send plain and half messages to one topic, each once. Transactions are ended once, twice, or only when the broker asks. What was acknowledged,
- * and not rolled back, is in the topic once, and is received; what was rolled back never is. What a consumer has acknowledged stays away, and offsets do not go back.
+ * Both protocols of RocketMQ send plain and half messages to one topic, each once. Transactions are ended once, twice,
+ * or only when the broker asks. What was acknowledged, and not rolled back, is in the topic once, and is received; what
+ * was rolled back never is. What a consumer has acknowledged stays away, and offsets do not go back.
  */
 export class RocketLoad {
   readonly violations: { readonly anomaly: string; readonly detail: string }[] = [];

@@ -1,10 +1,11 @@
 /**
- * `npm test -- crash --rounds N [--seconds T] [--seed S] [--alter] [--tls] [--set path=value]`: kills the real server with -9 at moments that chance picks, again and
- * again, under Kafka and MQTT load, and checks from the clients' side that nothing acknowledged is lost, and nothing is duplicated,
- * reordered, renumbered, changed or made up. Consumer groups read along: what they have committed never goes back, and they get everything. So do MQTT clients that keep
+ * `npm test -- crash --rounds N [--seconds T] [--seed S] [--alter] [--tls] [--set path=value]`: kills the real server
+ * with -9 at moments that chance picks, again and again, under Kafka and MQTT load, and checks from the clients' side
+ * that nothing acknowledged is lost, and nothing is duplicated, reordered, renumbered, changed or made up. Consumer
+ * groups read along: what they have committed never goes back, and they get everything. So do MQTT clients that keep
  * their sessions, each message of QoS 2 once. Transactions consume, transform and produce exactly once (transactions/).
- * A queue's messages are accepted or become one dead letter each. Delayed messages come once, and none early. No message that AMQP has confirmed is lost,
- * nor one that RocketMQ has acknowledged, whose transactions end once.
+ * A queue's messages are accepted or become one dead letter each. Delayed messages come once, and none early. No
+ * message that AMQP has confirmed is lost, nor one that RocketMQ has acknowledged, whose transactions end once.
  * `--alter` moves the topics to and fro between two local-file instances meanwhile; with `--tls` all clients speak TLS.
  *
  * Ends with one line of JSON and exit code 0 when nothing was found. A failed run keeps its data directory.
@@ -56,7 +57,8 @@ const random = new SeededRandom(seed);
 const began = performance.now();
 const data = await mkdtemp(join(tmpdir(), 'robust-crash-'));
 const topics = { kafka: { name: 'crash', shards: 4 }, mqtt: { name: 'mqtt', shards: 1 } };
-// small segments and frequent upkeep, so that rolling, merging, moving, deleting and recovering many are part of every run
+// small segments and frequent upkeep, so that rolling, merging, moving, deleting and recovering many are part of every
+// run
 const sets = [
   'engines.second.use=local-file',
   'defaults.segment.bytes=200000',

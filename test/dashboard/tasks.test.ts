@@ -1,4 +1,6 @@
-/** Each task in a real browser, checked on the node. `ROBUST_PICTURES=docs/dashboard` takes the pictures of the manual. */
+/**
+ * Each task in a real browser, checked on the node. `ROBUST_PICTURES=docs/dashboard` takes the pictures of the manual.
+ */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import avro from 'avsc';
@@ -162,7 +164,7 @@ test('a group shows its lag; clients and sessions their subscriptions', async ()
   await open('clients');
   await shows(/sensor-1\s+mqtt.*sensors\/#/s, card('Connected'));
   await shows(/shop\s+kafka/, card('Connected'));
-  await shows(`${MARKUP}\taway for`, card('Persistent MQTT sessions'));
+  await shows(`${MARKUP}\toffline for`, card('Persistent MQTT sessions'));
   await shows(`alarms/${MARKUP}`, card('Persistent MQTT sessions'));
 });
 
@@ -190,13 +192,13 @@ test('a topic moves to another engine under load, and to a weaker one only when 
 
 test('engines show health and fill', async () => {
   await open('engines');
-  await shows(/Health: ok.*Topics keep [1-9].*Its disk holds/s, card('local'));
+  await shows(/Health: ok.*Topics store [1-9].*Its disk holds/s, card('local'));
   await shows(/Its memory holds/, card('memory'));
 });
 
 test('charts have what happened before the page was opened; it is light or dark as the system is', async () => {
   await open('');
-  await shows(/written\s*[1-9]/, card('Records a second'));
+  await shows(/written\s*[1-9]/, card('Records/s'));
   const background = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
   const light = await background();
   await page.emulateMedia({ colorScheme: 'dark' });
@@ -233,7 +235,7 @@ test('a node that is killed is missed; what is wrong when it is back stands ther
       await page.goto(url);
       await shows(/the node is ready/);
       await server.kill();
-      await shows(/The node does not answer/);
+      await shows(/The node is not responding/);
       server = new ServerProcess({ data, ports });
       await server.ready();
       const [, reason] = (await (await fetch(`${url}readyz`)).text()).split('\n');
@@ -250,6 +252,6 @@ test('a node of a cluster that wants a password shows its nodes to who has it', 
     expect((await fetch(urlOf(member))).status).toBe(401);
     const own = await browser.newPage({ httpCredentials: { username: 'admin', password: member.firstPassword } });
     await own.goto(urlOf(member));
-    await shows(/1 \(this one\)\s+up/, own.locator('main'));
+    await shows(/1 \(this node\)\s+up/, own.locator('main'));
   });
 });

@@ -66,7 +66,10 @@ async function carry(data: string, server: { bin?: string; cwd?: string }, use: 
   expect(await second.stop()).toBe(0);
 }
 
-/** 200 messages, half by each protocol: an MQTT subscriber gets them all as they come, and a Kafka fetch from the beginning afterwards. */
+/**
+ * 200 messages, half by each protocol: an MQTT subscriber gets them all as they come, and a Kafka fetch from the
+ * beginning afterwards.
+ */
 async function readBothWays(
   server: ServerProcess,
   word: string,
@@ -97,7 +100,10 @@ function missing(wanted: ReadonlySet<string>, there: ReadonlySet<string>): strin
   return [...wanted].filter((value) => !there.has(value));
 }
 
-/** `count` messages by each protocol; whatever the server has acknowledged goes into `acknowledged`. Ends when the server does. */
+/**
+ * `count` messages by each protocol; whatever the server has acknowledged goes into `acknowledged`. Ends when the
+ * server does.
+ */
 async function writeBoth({ ports }: ServerProcess, word: string, count: number, acknowledged: Set<string>) {
   const client = await connectAsync(`mqtt://127.0.0.1:${ports.mqtt}`, { reconnectPeriod: 0 });
   client.on('error', () => {});
@@ -152,8 +158,8 @@ async function subscribe(
 }
 
 /**
- * What a Kafka fetch gives, from the beginning to the end, by a library that has nothing of ours. Not kafkajs: it reads in consumer groups only, and there are none
- * yet.
+ * What a Kafka fetch gives, from the beginning to the end, by a library that has nothing of ours. Not kafkajs: it reads
+ * in consumer groups only, and there are none yet.
  */
 async function readKafka({ ports }: ServerProcess): Promise<Set<string>> {
   const seen = new Set<string>();

@@ -13,7 +13,10 @@ export async function exampleEngines(): Promise<string[]> {
   return folders.filter((name) => name.startsWith('robust-engine-')).map((name) => name.slice('robust-engine-'.length));
 }
 
-/** Packs the server and these engines, and installs them into an empty folder below `home`, as a user would. @returns that folder */
+/**
+ * Packs the server and these engines, and installs them into an empty folder below `home`, as a user would.
+ * @returns that folder
+ */
 export async function installAll(home: string, engines: readonly string[]): Promise<string> {
   const tarballs = join(home, 'tarballs');
   const user = join(home, 'user');

@@ -42,8 +42,9 @@ const WRITES = new Set(['write', 'writev', 'pwrite64', 'pwritev', 'pwritev2', 's
 const READS = new Set(['read', 'readv', 'recvfrom', 'recvmsg']);
 
 /**
- * What is wrong with the order of events, if anything: each marker must have come in on a descriptor, then been in a write to a file opened
- * with O_DSYNC (or O_SYNC) that returned with success, and only after that may anything have been written to the descriptor it came from.
+ * What is wrong with the order of events, if anything: each marker must have come in on a descriptor, then been in a
+ * write to a file opened with O_DSYNC (or O_SYNC) that returned with success, and only after that may anything have
+ * been written to the descriptor it came from.
  */
 export function findBrokenPromises(lines: readonly string[], markers: readonly string[]): string[] {
   const calls = parseTrace(lines);

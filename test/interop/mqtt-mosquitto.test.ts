@@ -30,7 +30,10 @@ describe('mosquitto clients', () => {
     return run('mosquitto_pub', [...at(), ...words], { timeout: 30_000 });
   }
 
-  /** mosquitto_sub (with its output by the line, which it keeps back on a pipe), once it has its SUBACK; `lines` resolves with what it printed when it has ended by itself. */
+  /**
+   * mosquitto_sub (with its output by the line, which it keeps back on a pipe), once it has its SUBACK; `lines`
+   * resolves with what it printed when it has ended by itself.
+   */
   async function subscribe(...words: string[]): Promise<{ lines: Promise<string[]> }> {
     const child = spawn('stdbuf', ['-oL', 'mosquitto_sub', ...at(), '-d', '-W', '30', ...words], {
       stdio: ['ignore', 'pipe', 'inherit'],

@@ -1,6 +1,7 @@
 /**
- * A new consumer reads a partition that nobody has written to since its shard changed state. Each client has a topic of its own, so that it is the first to
- * open the shard. `brokers/kafka/test/fetch/leader-epoch.node.test.ts` checks the leader epochs behind this on the wire.
+ * A new consumer reads a partition that nobody has written to since its shard changed state. Each client has a topic of
+ * its own, so that it is the first to open the shard. `brokers/kafka/test/fetch/leader-epoch.node.test.ts` checks the
+ * leader epochs behind this on the wire.
  */
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';

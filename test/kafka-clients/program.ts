@@ -5,8 +5,9 @@ import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
 
 /**
- * A program that uses one Kafka client, in the client's own language. It is started with the client's name and the broker's address, and reads one step a line:
- * `{"step":"create","topic":"t","partitions":3}`. To each it answers with a line: `{"ok":null}`, or `{"error":"why"}`. It ends with its input.
+ * A program that uses one Kafka client, in the client's own language. It is started with the client's name and the
+ * broker's address, and reads one step a line: `{"step":"create","topic":"t","partitions":3}`. To each it answers with
+ * a line: `{"ok":null}`, or `{"error":"why"}`. It ends with its input.
  *
  * | step | |
  * | --- | --- |

@@ -73,7 +73,10 @@ test('Connect copies each line of a file once, and on to a file, through kill -9
     .toEqual(expected);
 });
 
-/** Each kill comes as soon as the application has written something of a round. @param feed gives all results that are due so far */
+/**
+ * Each kill comes as soon as the application has written something of a round.
+ * @param feed gives all results that are due so far
+ */
 async function throughKills(topic: string, feed: (round: number) => Promise<readonly string[]>): Promise<void> {
   const written = async (): Promise<number> => (await broker.records(topic, 'read_uncommitted')).length;
   for (const [round, victim] of [node, application, undefined].entries()) {

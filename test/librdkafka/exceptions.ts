@@ -1,7 +1,10 @@
 export interface Exception {
   /** Why our node does not pass it. */
   readonly reason: string;
-  /** What Apache Kafka 4.1 does, started in the same way: `npm test -- librdkafka --apache` tells. Left out where nobody has asked it yet. */
+  /**
+   * What Apache Kafka 4.1 does, started in the same way: `npm test -- librdkafka --apache` tells. Left out where nobody
+   * has asked it yet.
+   */
   readonly apacheKafka?: 'passes' | 'fails';
 }
 

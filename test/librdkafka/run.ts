@@ -1,7 +1,8 @@
 /**
- * `npm test -- librdkafka [--quick | --tests 0012,0030] [--jobs 4] [--patience 3] [--logs DIRECTORY] [--apache]`: librdkafka's own tests, all that need a broker, against a
- * node of ours. Each passes, or stands in exceptions.ts with the reason; one that stands there and passes fails the run, too.
- * `--apache` asks a real Apache Kafka instead, and compares with what exceptions.ts says of it.
+ * `npm test -- librdkafka [--quick | --tests 0012,0030] [--jobs 4] [--patience 3] [--logs DIRECTORY] [--apache]`:
+ * librdkafka's own tests, all that need a broker, against a node of ours. Each passes, or stands in exceptions.ts with
+ * the reason; one that stands there and passes fails the run, too. `--apache` asks a real Apache Kafka instead, and
+ * compares with what exceptions.ts says of it.
  */
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -69,7 +70,10 @@ async function runInTheirScenario(numbers: readonly string[], setup: Setup): Pro
   }
 }
 
-/** What fails beside others may have had too little of the machine, or met what they left: it gets a second try alone, on a broker of its own. */
+/**
+ * What fails beside others may have had too little of the machine, or met what they left: it gets a second try alone,
+ * on a broker of its own.
+ */
 async function runAll(numbers: readonly string[], scenario: Cluster['scenario'], setup: Setup): Promise<TestResult[]> {
   if (numbers.length === 0) return [];
   const first: TestResult[] = [];

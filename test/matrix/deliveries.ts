@@ -12,8 +12,9 @@ export interface ReadLog {
 }
 
 /**
- * Each connection's messages are a stretch of the log: all of it, in order, each once. The first begins at offset 0, where it was there before
- * the first record. @returns what is wrong
+ * Each connection's messages are a stretch of the log: all of it, in order, each once. The first begins at offset 0,
+ * where it was there before the first record.
+ * @returns what is wrong
  */
 export function checkDeliveries(log: ReadLog, deliveries: readonly Delivery[]): string[] {
   const places = new Map<string, number[]>();

@@ -134,8 +134,9 @@ export class Group {
   }
 
   /**
-   * To where it is less safe only the head of a topic goes, and what is stored stays (docs/topics.md), unless it lies there as an archive. So the
-   * head goes, what is written then is archived where the topic came from, and is brought back.
+   * To where it is less safe only the head of a topic goes, and what is stored stays (docs/topics.md), unless it lies
+   * there as an archive. So the head goes, what is written then is archived where the topic came from, and is brought
+   * back.
    */
   async #moveWhatWasArchived(): Promise<void> {
     const { random } = this.#options;
@@ -160,7 +161,10 @@ export class Group {
     }
   }
 
-  /** Kills when chance and the progress of the moves say so, until each has been hit in the middle or is done; then waits for the rest. */
+  /**
+   * Kills when chance and the progress of the moves say so, until each has been hit in the middle or is done; then
+   * waits for the rest.
+   */
   async #crashInTheMiddle(): Promise<void> {
     for (let kills = 0; kills < MAX_KILLS; kills++) {
       const share = 0.15 + 0.5 * this.#options.random.next();

@@ -56,7 +56,8 @@ export function goneStretches({ rows, reserved }: ShardLeft, keepsNothing: (inst
   for (const [index, row] of unsealed.entries()) {
     if (!keepsNothing(row.instance)) continue;
     const before = unsealed[index - 1];
-    // where one that is only prepared begins is known to the process alone: behind all that is sealed, or behind one that is open
+    // where one that is only prepared begins is known to the process alone: behind all that is sealed, or behind one
+    // that is open
     const isBehindSafe = row.base < 0 && before !== undefined && !keepsNothing(before.instance);
     const base = row.base >= 0 ? row.base : Math.max(sealedEnd, before?.base ?? 0);
     const next = unsealed.slice(index + 1).find((other) => other.base >= 0);

@@ -1,7 +1,10 @@
 import { runCommand } from '@robustmq/server';
 import { type Ports, ServerProcess } from '../support/server-process.ts';
 
-/** One node with one data directory, through one life after another. What an operator says to it goes through the real command line. */
+/**
+ * One node with one data directory, through one life after another. What an operator says to it goes through the real
+ * command line.
+ */
 export class Node {
   /** Ready, and not killed yet. */
   isUp = false;

@@ -21,7 +21,9 @@ export interface Row {
   readonly details: readonly string[];
 }
 
-/** Nothing is wrong, and the pair was put to the test: something was moved, and the crash came in the middle of that. */
+/**
+ * Nothing is wrong, and the pair was put to the test: something was moved, and the crash came in the middle of that.
+ */
 export function isClean({ lost, repeated, renumbered, other, segments, wasInTheMiddle }: Row): boolean {
   return lost + repeated + renumbered + other === 0 && segments > 0 && wasInTheMiddle;
 }

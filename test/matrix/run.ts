@@ -1,10 +1,11 @@
 /**
- * `npm test -- matrix [--engines a,b --pair a:b,b:c --seed S --seconds N]`: topics move live between every two engines of the family, each way, while
- * Kafka and MQTT clients write and read them. The real node is killed with -9 in the middle of each move. Then everything that was acknowledged is
- * held against what is there: 0 lost, 0 repeated, 0 renumbered.
+ * `npm test -- matrix [--engines a,b --pair a:b,b:c --seed S --seconds N]`: topics move live between every two engines
+ * of the family, each way, while Kafka and MQTT clients write and read them. The real node is killed with -9 in the
+ * middle of each move. Then everything that was acknowledged is held against what is there: 0 lost, 0 repeated, 0
+ * renumbered.
  *
- * With `--seconds` pairs are drawn by the seed until the time is over. Prints a row for each pair and ends with one line of JSON; exit code 1
- * when anything was wrong. The data of a group that failed stays.
+ * With `--seconds` pairs are drawn by the seed until the time is over. Prints a row for each pair and ends with one
+ * line of JSON; exit code 1 when anything was wrong. The data of a group that failed stays.
  */
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -7,7 +7,10 @@ import { decodePayload, type Payload } from '../crash/payload.ts';
 /** What came over one connection, in order; undefined: what no writer wrote. */
 export type Delivery = (Payload | undefined)[];
 
-/** A QoS 1 subscriber of one topic that comes back whenever its connection is lost. Sessions do not outlive a connection: each begins where the log ends then. */
+/**
+ * A QoS 1 subscriber of one topic that comes back whenever its connection is lost. Sessions do not outlive a
+ * connection: each begins where the log ends then.
+ */
 export class Subscriber {
   /** One for each connection that was granted the subscription. */
   readonly deliveries: Delivery[] = [];

@@ -14,7 +14,10 @@ export const CHROMIUM: string | undefined = ['/usr/bin/chromium'].find(existsSyn
 const MQTT_JS = join(import.meta.dirname, '../../node_modules/mqtt/dist/mqtt.min.js');
 const WITHIN_MS = 60_000;
 
-/** What the body of an async function returns in a page that has MQTT.js. `certificate`: of the server to trust, a PEM file. */
+/**
+ * What the body of an async function returns in a page that has MQTT.js. `certificate`: of the server to trust, a PEM
+ * file.
+ */
 export async function inChromium(body: string, certificate: string): Promise<unknown> {
   const answer = `(async () => {${body}})().catch(String).then((result) =>
     fetch('/result', { method: 'POST', body: JSON.stringify(result) }))`;

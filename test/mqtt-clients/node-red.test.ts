@@ -5,7 +5,10 @@ import mqtt from 'mqtt';
 import { expect, inject, onTestFailed, onTestFinished, test } from 'vitest';
 import { nodeRed } from './node-red.ts';
 
-/** As the editor saves it: what comes from a thermometer is published again in another unit; and the program says whether it is there. */
+/**
+ * As the editor saves it: what comes from a thermometer is published again in another unit; and the program says
+ * whether it is there.
+ */
 function flows(protocolVersion: string, name: string): readonly object[] {
   const [host, port] = inject('mqtt').split(':');
   const status = { birthTopic: `${name}/status`, birthPayload: 'online', birthRetain: 'true', birthQos: '1' };

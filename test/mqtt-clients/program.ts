@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 
 /**
- * A program that uses one MQTT client, in the client's own language: started, asked and ended as those of Kafka's clients (../kafka-clients/program.ts). Each step but `read`
- * is done when the broker has answered.
+ * A program that uses one MQTT client, in the client's own language: started, asked and ended as those of Kafka's
+ * clients (../kafka-clients/program.ts). Each step but `read` is done when the broker has answered.
  *
  * | step | |
  * | --- | --- |

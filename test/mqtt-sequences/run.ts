@@ -1,6 +1,7 @@
 /**
- * `npm test -- mqtt-sequences [FOLDER]`: packet sequences, byte for byte, against a node. What is answered in another way stands in `not-yet.ts` with the reason; one that
- * stands there and passes fails the run, too. Without a folder: those that `ROBUSTMQ_MQTT_SEQUENCES` names.
+ * `npm test -- mqtt-sequences [FOLDER]`: packet sequences, byte for byte, against a node. What is answered in another
+ * way stands in `not-yet.ts` with the reason; one that stands there and passes fails the run, too. Without a folder:
+ * those that `ROBUSTMQ_MQTT_SEQUENCES` names.
  */
 import { existsSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';

@@ -58,13 +58,13 @@ const ROWS: readonly (Row & { readonly what: string })[] = [
     what: 'that asks for fewer requests',
     answer: xml(503, problem('SlowDown')),
     code: 'STORE_UNAVAILABLE',
-    hint: /fewer requests/,
+    hint: /throttling requests/,
   },
   {
     what: 'in another region',
     settings: { region: 'eu-north-1' },
     code: 'STORE_MISCONFIGURED',
-    hint: /correct the setting region/,
+    hint: /correct the region setting/,
   },
   {
     what: 'that does not know the access key',
@@ -119,7 +119,7 @@ const ROWS: readonly (Row & { readonly what: string })[] = [
     what: 'with the archive of another cluster only',
     words: ['--cluster', ANOTHER_CLUSTER],
     code: 'ARCHIVE_EMPTY',
-    hint: /bucket and prefix, and at --cluster/,
+    hint: /bucket, prefix and --cluster/,
   },
 ];
 
@@ -169,9 +169,9 @@ describe('On a store of which somebody has', () => {
   const gone = (): undefined => undefined;
 
   test.each([
-    ['deleted a segment', gone, 'SEGMENT_LOST', /The object was deleted from outside: restore it/],
-    ['cut a segment short', halved, 'CORRUPT', /The object was changed from outside: restore it/],
-    ['changed one bit of a segment', flipped, 'CORRUPT', /Put the object back as it was/],
+    ['deleted a segment', gone, 'SEGMENT_LOST', /The object was deleted externally: restore it/],
+    ['cut a segment short', halved, 'CORRUPT', /The object was modified externally: restore it/],
+    ['changed one bit of a segment', flipped, 'CORRUPT', /Restore the original object/],
   ] as const)('%s, verify and cat say so, and what to do', async (_, change, code, hint) => {
     const { places } = await placesIn(cwd);
     await having(places[0]?.object ?? '', change, async () => {
@@ -194,7 +194,8 @@ describe('On a store of which somebody has', () => {
     const numbers = (await archive('ls', '--manifests')).out.trim().split('\n');
     const [older, newest] = numbers.slice(-2);
     await having(`manifest/${newest?.padStart(16, '0')}`, change, async () => {
-      for (const verb of VERBS) failsWith(await archive(...verb), 'CORRUPT', /Name an older one with --manifest/);
+      for (const verb of VERBS)
+        failsWith(await archive(...verb), 'CORRUPT', /Select an older manifest with --manifest/);
       expect(await archive('ls', '--manifest', older ?? '')).toMatchObject({ code: 0 });
     });
     expect(await archive('ls')).toMatchObject({ code: 0 });
@@ -204,7 +205,7 @@ describe('On a store of which somebody has', () => {
     failsWith(
       await said(cwd, ['ls', '--manifest', '99999']),
       'IO_ERROR',
-      /archive ls --manifests shows which there are/,
+      /archive ls --manifests lists the available manifests/,
     );
   });
 });

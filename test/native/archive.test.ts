@@ -46,8 +46,8 @@ test.each([
     withArchive(startStore, own, async ({ cwd, archive }) => {
       expect(lines(await archive('cat', 'audit')).sort()).toEqual(sent);
       const verified = await archive('verify');
-      expect(verified).toMatchObject({ code: 0, out: expect.stringContaining('all are there') });
-      expect(verified.out).toContain('Nothing else lies there');
+      expect(verified).toMatchObject({ code: 0, out: expect.stringContaining('all are present') });
+      expect(verified.out).toContain('No other objects are in the store');
       await rm(join(cwd, 'data'), { recursive: true });
       expect(await archive('restore', '--data', 'new', '--old-cluster-is-gone')).toMatchObject({ code: 0, error: '' });
       const node = await startIn(cwd, silentLogger, { data: 'new' });
@@ -59,7 +59,7 @@ test.each([
       } finally {
         await node.stop();
       }
-      expect(await archive('verify')).toMatchObject({ code: 0, out: expect.stringContaining('all are there') });
+      expect(await archive('verify')).toMatchObject({ code: 0, out: expect.stringContaining('all are present') });
     }),
 );
 

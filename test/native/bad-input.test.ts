@@ -51,7 +51,7 @@ describe('A node whose store cannot be used', () => {
     'because the bucket is in another region',
     () =>
       answering(xml(301, problem('PermanentRedirect')), (endpoint) =>
-        without({ endpoint }, /STORE_MISCONFIGURED/, /setting region/),
+        without({ endpoint }, /STORE_MISCONFIGURED/, /region setting/),
       ),
     60_000,
   );

@@ -41,8 +41,8 @@ export async function configure(cwd: string, lake: EngineSettings): Promise<void
 }
 
 /**
- * A node whose store cannot be used starts, says in the log and on `/readyz` what is wrong and what to do, and serves what lies elsewhere. What was acknowledged before
- * is there again when the store can be used.
+ * A node whose store cannot be used starts, says in the log and on `/readyz` what is wrong and what to do, and serves
+ * what lies elsewhere. What was acknowledged before is there again when the store can be used.
  */
 export async function startsWithout(
   { good, bad }: { readonly good: EngineSettings; readonly bad: EngineSettings },

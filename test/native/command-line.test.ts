@@ -42,7 +42,7 @@ describe.each(['minio', 'versitygw'])('robust-server start, with %s', (name) => 
 
   test.each([
     ['a bucket that does not exist', { bucket: 'no-such-bucket' }, /Create the bucket/],
-    ['another region', { region: 'eu-north-1' }, /correct the setting region/],
+    ['another region', { region: 'eu-north-1' }, /correct the region setting/],
   ] as const)('says what is wrong with %s, and serves other topics', async (what, change, hint) => {
     const node = await started(`${name}-${what.length}`, { ...settingsOf(), ...change });
     try {

@@ -15,7 +15,10 @@ import { Producer } from './producer.ts';
 import { type EngineSettings, Log, shardOf, startIn } from './stress.ts';
 
 const PATH = '/failover';
-/** How a segment comes to the archive depends on its size: together with others, behind others in a file, in a file of its own. */
+/**
+ * How a segment comes to the archive depends on its size: together with others, behind others in a file, in a file of
+ * its own.
+ */
 const TOPICS = {
   small: { after: '500ms', segmentBytes: '64KiB', load: { inFlight: 4 } },
   middle: { after: '2s', segmentBytes: '1280KiB', load: { inFlight: 1, valueBytes: 16_384 } },
@@ -177,7 +180,7 @@ async function archiveThroughAFailover(pair: HdfsPair): Promise<void> {
       for (const { name, producer } of producers) await producer.check(await shardOf(node, name));
       await nothingIsLeft(await theActive(pair), meta);
       const verified = await command(['archive', 'verify', '-c', 'robust.yaml'], { cwd });
-      expect(verified).toMatchObject({ code: 0, out: expect.stringContaining('Nothing else lies there') });
+      expect(verified).toMatchObject({ code: 0, out: expect.stringContaining('No other objects are in the store') });
     } finally {
       await node.stop();
     }
@@ -204,7 +207,10 @@ async function untilAllArchived(shard: Shard): Promise<void> {
   );
 }
 
-/** In HDFS there is nothing but what a row of Meta leads to, the mark and the manifests, once what is in doubt has been swept. */
+/**
+ * In HDFS there is nothing but what a row of Meta leads to, the mark and the manifests, once what is in doubt has been
+ * swept.
+ */
 async function nothingIsLeft(nameNode: PairedNameNode, meta: Meta | undefined): Promise<void> {
   const [cluster = ''] = await namesBelow(nameNode, PATH).then((names) => names.map((name) => name.split('/')[0]));
   const root = `${PATH}/${cluster}`;

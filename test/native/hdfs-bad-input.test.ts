@@ -127,7 +127,7 @@ describe('A node whose HDFS cannot be used', () => {
     await without(
       bad,
       new RegExp(`STORE_UNAVAILABLE.*${new URL(gone).host}`, 's'),
-      /DataNodes are reached by the names/,
+      /DataNode host names that the NameNode returns/,
     );
   });
 });
@@ -172,7 +172,7 @@ test('A node that writes waits while its token has expired, and while DataNodes 
     front.answer = well;
     await timeToAcknowledge(live);
     front.answer = passOnTo(server.nameNode.httpAddress, ({ pathname, search }) => `${gone}${pathname}${search}`);
-    await says(/STORE_UNAVAILABLE.*DataNodes are reached by the names/s);
+    await says(/STORE_UNAVAILABLE.*DataNode host names that the NameNode returns/s);
     front.answer = well;
   });
 });
@@ -180,9 +180,9 @@ test('A node that writes waits while its token has expired, and while DataNodes 
 describe('A node whose settings cannot be meant does not start', () => {
   test.each([
     ['the address has no scheme', { nameNodes: ['nn1:9870'] }, /scheme, host and the port of WebHDFS/],
-    ['there are a user and a token', { delegationToken: 'x' }, /Set one of them/],
-    ['HDFS has no such names', { path: '/a:b' }, /no names with a colon/],
-    ['a token is to come from two places', { user: undefined, ...TWO_TOKENS }, /Set one of them/],
+    ['there are a user and a token', { delegationToken: 'x' }, /Set only one of them/],
+    ['HDFS has no such names', { path: '/a:b' }, /cannot contain a colon/],
+    ['a token is to come from two places', { user: undefined, ...TWO_TOKENS }, /Set only one of them/],
     ['the certificate is not there', { caFile: 'no-such.pem' }, /no-such\.pem cannot be read/],
     ['the module is not there', { authorize: './no-such.js' }, /there is no file .*no-such\.js/],
   ])('because %s', (_, own, hint) => refusesToStart(lake(own), 'CONFIG_VALUE', hint));

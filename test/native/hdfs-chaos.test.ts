@@ -10,7 +10,7 @@ import { lakeOn } from './hdfs-lake.ts';
 import { timeToAcknowledge, underStress } from './stress.ts';
 
 /** A DataNode may have been in the middle of asking the NameNode, and say it first. */
-const GONE = /STORE_UNAVAILABLE.*(Check nameNodes|Look into the NameNode)/s;
+const GONE = /STORE_UNAVAILABLE.*(Check nameNodes|Check the NameNode)/s;
 
 describe('An HDFS in trouble, and a node that writes to it and archives to it:', () => {
   let server: HdfsServer;
@@ -51,7 +51,9 @@ describe('An HDFS in trouble, and a node that writes to it and archives to it:',
       await server.dataNode.kill();
       await server.dataNode.start({ capacityBytes: 0 });
       // A NameNode that finds no DataNode with room to lead a CREATE to says so as it does of one that is away.
-      await says(/DISK_FULL.*Free space on the DataNodes|STORE_UNAVAILABLE.*whether DataNodes run and have room/s);
+      await says(
+        /DISK_FULL.*Free space on the DataNodes|STORE_UNAVAILABLE.*DataNodes are running and have free space/s,
+      );
       console.log(`the DataNode is full: ${(await problems()).slice(0, 400)}`);
       await server.dataNode.kill();
       await server.dataNode.start();

@@ -6,7 +6,7 @@ import { clientOf, lakeOn, theActive } from './hdfs-lake.ts';
 import { timeToAcknowledge, underStress } from './stress.ts';
 
 const STANDBY = /STORE_UNAVAILABLE.*state standby/s;
-const HINT = /Name all NameNodes of the cluster in nameNodes, and see that one of them is active/;
+const HINT = /List all NameNodes of the cluster in nameNodes, and make sure that one of them is active/;
 
 describe('A pair of NameNodes that fails over when it is told to, and a node', () => {
   let pair: HdfsPair;
@@ -61,7 +61,8 @@ describe('A pair of NameNodes that fails over when it is told to, and a node', (
       await standby.kill();
       await active.resume();
       expect(await active.haState()).toBe('active');
-      // the first attempt shows it the journal, and it ends; a connection of before may be told otherwise than a new one
+      // the first attempt shows it the journal, and it ends; a connection of before may be told otherwise than a new
+      // one
       for (let i = 0; i < 3; i++)
         await expect(client.status('/made-since', {})).rejects.toThrow(/ECONNREFUSED|ECONNRESET/);
       await active.kill();

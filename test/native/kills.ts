@@ -12,7 +12,10 @@ const TOPICS = ['live', 'old'];
 const LIVES = 3;
 const WRITERS = 8;
 const WRITES = 150;
-/** HDFS closes a file that it was killed in the middle of a minute after it is back, or two; until then the shard cannot be opened. */
+/**
+ * HDFS closes a file that it was killed in the middle of a minute after it is back, or two; until then the shard cannot
+ * be opened.
+ */
 const BEGINS_WITHIN_MS = 300_000;
 
 const configFor = (lake: EngineSettings): string => `
@@ -32,7 +35,8 @@ export interface Troubled {
 }
 
 /**
- * A node under load is killed three times while its store stands still or is gone: it has lost nothing, and doubled nothing.
+ * A node under load is killed three times while its store stands still or is gone: it has lost nothing, and doubled
+ * nothing.
  * @param afterwards what else has to hold, with the node running again
  */
 export async function killedInTrouble(

@@ -9,7 +9,10 @@ const VALUES_PER_SEND = 4;
 /** A fetch of few of them at once. */
 const FETCH_BYTES = 1024 * 1024;
 
-/** Records that are large, so that much is written and compared in little time. Over Kafka's protocol, to the one partition of a topic. */
+/**
+ * Records that are large, so that much is written and compared in little time. Over Kafka's protocol, to the one
+ * partition of a topic.
+ */
 export class LargeRecords {
   readonly #topic: string;
   readonly #pool = randomBytes(VALUE_BYTES);

@@ -130,7 +130,10 @@ class Stage {
     await this.#records.write(this.node.ports.kafka, BYTES);
   }
 
-  /** All of it becomes due. Returns when the so many-th request of that kind has come so far and waits there, and MinIO has a part. */
+  /**
+   * All of it becomes due. Returns when the so many-th request of that kind has come so far and waits there, and MinIO
+   * has a part.
+   */
   async archiveUntil(kind: S3Kind, moment: S3Moment, nth: number): Promise<void> {
     const isHeld = this.#hold.at(kind, moment, nth);
     const altered = await command(['topic', 'alter', TOPIC, '--archive-after', '1ms', '--admin', this.#admin]);

@@ -58,7 +58,10 @@ export class NumberedLoad {
     await Promise.all(this.#ends.splice(0).map((end) => end()));
   }
 
-  /** Each reader of a restored log of `end` messages goes on without a gap behind what it `had` when the snapshot was finished. */
+  /**
+   * Each reader of a restored log of `end` messages goes on without a gap behind what it `had` when the snapshot was
+   * finished.
+   */
   async expectGoesOn(had: Readonly<Record<string, number>>, end: number): Promise<void> {
     await this.#publisher.publishAsync('numbers', `${end}`, { qos: 2 });
     for (const [reader, got] of Object.entries(this.got)) {

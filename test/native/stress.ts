@@ -82,7 +82,9 @@ export interface Stage {
   logs(what: RegExp): Promise<void>;
 }
 
-/** A node that writes to a store and archives to it, while `disturb` is at work; afterwards all is well again by itself. */
+/**
+ * A node that writes to a store and archives to it, while `disturb` is at work; afterwards all is well again by itself.
+ */
 export async function underStress(lake: EngineSettings, disturb: (stage: Stage) => Promise<void>): Promise<void> {
   await inFolder(async (cwd) => {
     await writeFile(join(cwd, 'robust.yaml'), configFor(lake));

@@ -1,6 +1,7 @@
 /**
- * `npm test -- paho-go [--mosquitto]`: the functional tests of Eclipse Paho's MQTT client for Go against a node of ours. Each passes, or stands in exceptions.ts with the
- * reason; one that stands there and passes fails the run, too. `--mosquitto` asks that broker instead, and compares with what exceptions.ts says of it.
+ * `npm test -- paho-go [--mosquitto]`: the functional tests of Eclipse Paho's MQTT client for Go against a node of
+ * ours. Each passes, or stands in exceptions.ts with the reason; one that stands there and passes fails the run, too.
+ * `--mosquitto` asks that broker instead, and compares with what exceptions.ts says of it.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,4 +1,5 @@
-// `npm test -- raft-core`: the packed WebAssembly file is what its source gives, and etcd's own tests of Raft pass as WebAssembly, too.
+// `npm test -- raft-core`: the packed WebAssembly file is what its source gives, and etcd's own tests of Raft pass as
+// WebAssembly, too.
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';

@@ -1,6 +1,7 @@
 /**
- * A program uses one client as its manual does. It gets the broker's address and names such as `go-delay`, runs all these scenarios at once, each on a topic and with a
- * group of that name, and prints `NAME<tab>ANSWER` for each. It ends with its input.
+ * A program uses one client as its manual does. It gets the broker's address and names such as `go-delay`, runs all
+ * these scenarios at once, each on a topic and with a group of that name, and prints `NAME<tab>ANSWER` for each. It
+ * ends with its input.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

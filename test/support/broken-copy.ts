@@ -2,7 +2,10 @@ import { cp, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 
-/** Imports `file` of a copy of a package's source beside it, with each of `changes` made in it, and gives it to `use`, with the folder of the copy. */
+/**
+ * Imports `file` of a copy of a package's source beside it, with each of `changes` made in it, and gives it to `use`,
+ * with the folder of the copy.
+ */
 export async function withBrokenCopy(folder, { name, changes }, file, use) {
   const dir = await mkdtemp(join(folder, '.mutant-'));
   try {

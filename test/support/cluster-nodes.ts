@@ -204,7 +204,9 @@ export class ClusterNodes {
     return leader;
   }
 
-  /** Who serves the partition, once one alone does: a former owner that has not heard yet shows an old end, as in Kafka. */
+  /**
+   * Who serves the partition, once one alone does: a former owner that has not heard yet shows an old end, as in Kafka.
+   */
   async portOf(topic: string, partition: number): Promise<number> {
     let found = 0;
     const serves = async (id: number): Promise<number> => {

@@ -19,7 +19,9 @@ export interface FaultSteps {
   during(id: number, fault: Fault): Promise<void>;
 }
 
-/** What the three-node crash scripts share: `--rounds` and `--seed`, a cluster on the journal, the faults, the report. */
+/**
+ * What the three-node crash scripts share: `--rounds` and `--seed`, a cluster on the journal, the faults, the report.
+ */
 export class FaultRunner {
   readonly nodes: ClusterNodes;
   readonly random: SeededRandom;

@@ -1,4 +1,7 @@
-/** Kafka's non-flexible field types, written one behind the other or taken from the front. Throws RangeError when there is too little. */
+/**
+ * Kafka's non-flexible field types, written one behind the other or taken from the front. Throws RangeError when there
+ * is too little.
+ */
 export class Fields {
   readonly #parts: Buffer[] = [];
   readonly #bytes: Buffer;

@@ -4,8 +4,9 @@ import { dial } from './dial.ts';
 import { Fields } from './kafka-fields.ts';
 
 /**
- * A Kafka connection of few words, so that the crash rounds know exactly what was sent and what was answered: client libraries retry and
- * time out on their own. Old, non-flexible versions; one node. The requests of consumer groups are in group-wire.ts.
+ * A Kafka connection of few words, so that the crash rounds know exactly what was sent and what was answered: client
+ * libraries retry and time out on their own. Old, non-flexible versions; one node. The requests of consumer groups are
+ * in group-wire.ts.
  */
 export class KafkaWire {
   /** Resolves when the connection is gone, whoever ended it. */

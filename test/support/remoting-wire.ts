@@ -35,7 +35,10 @@ const VERSION = 409;
 const IS_ANSWER = 1;
 const ONE_WAY = 2;
 
-/** RocketMQ's remoting with headers in JSON, written without the broker's code. It repeats nothing, so a test knows what was sent. */
+/**
+ * RocketMQ's remoting with headers in JSON, written without the broker's code. It repeats nothing, so a test knows what
+ * was sent.
+ */
 export class RemotingWire {
   /** Requests of the broker. */
   onRequest: (request: Command) => void = () => {};

@@ -5,7 +5,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 const TIMEOUT_MS = 120_000;
 const MAX_POLL_INTERVAL_MS = 100;
 
-/** Calls `ask` until its answer satisfies `holds`, and returns that answer. On a timeout the error shows the last one. */
+/**
+ * Calls `ask` until its answer satisfies `holds`, and returns that answer. On a timeout the error shows the last one.
+ */
 export async function eventually<T>(
   ask: () => Promise<T> | T,
   holds: (answer: T) => boolean = Boolean,
@@ -22,7 +24,9 @@ export async function eventually<T>(
   }
 }
 
-/** `eventually` for a system under faults: `ask` returns `true` or what is still missing, and an error means "not yet". */
+/**
+ * `eventually` for a system under faults: `ask` returns `true` or what is still missing, and an error means "not yet".
+ */
 export async function until(what: string, ask: () => Promise<boolean | string> | boolean | string): Promise<void> {
   const attempt = (): Promise<boolean | string> => Promise.resolve().then(ask).catch(String);
   await eventually(attempt, (answer) => answer === true, TIMEOUT_MS, what);

@@ -1,4 +1,7 @@
-/** Runs "Start a cluster" of docs/cluster.md as it is typed there, on three hosts with a client on a fourth. Then one host is lost, and comes back. */
+/**
+ * Runs "Start a cluster" of docs/cluster.md as it is typed there, on three hosts with a client on a fourth. Then one
+ * host is lost, and comes back.
+ */
 import assert from 'node:assert/strict';
 import { copyFile, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

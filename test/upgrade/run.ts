@@ -1,4 +1,7 @@
-/** Three nodes of an earlier release are upgraded one at a time under the chaos load, as docs/cluster.md describes. Nothing acknowledged may be lost. */
+/**
+ * Three nodes of an earlier release are upgraded one at a time under the chaos load, as docs/cluster.md describes.
+ * Nothing acknowledged may be lost.
+ */
 import { existsSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { homedir, tmpdir } from 'node:os';

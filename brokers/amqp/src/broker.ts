@@ -23,24 +23,24 @@ import {
   Pace,
   type Principal,
 } from '@robustmq/core';
-import { Arrival, type ProtocolVersion } from './arrival.ts';
 import type { VirtualHosts } from './model/port.ts';
+import { PendingConnection, type ProtocolVersion } from './pending-connection.ts';
 import type { AmqpServices, ClientConnection } from './services.ts';
 import type { AmqpSettings } from './settings.ts';
 import { Connection } from './v091/connection.ts';
 
 const PROTOCOL = 'amqp';
-/** Received bytes that are worked on in one turn of the event loop. */
-const BYTES_A_TURN = 262_144;
-/** The shortest heartbeat timeout is a second, and wants two beats. */
+/** Received bytes processed per event loop iteration. */
+const BYTES_PER_TICK = 262_144;
+/** The shortest heartbeat timeout is one second, in which two heartbeats must be sent. */
 const SWEEP_MS = 200;
-/** How long clients may take to hang up when they are told that the node stops. */
-const GOODBYE_MS = 1000;
-/** How long connections may take to give back what they hold, when the node stops. */
+/** How long clients get to disconnect after being notified of a shutdown. */
+const DISCONNECT_GRACE_MS = 1000;
+/** How long connections get to release their resources during shutdown. */
 const CLOSE_MS = 5000;
 /** Connections that may have `maxTransactionBytes` uncommitted at the same time. */
 const FULL_TRANSACTIONS = 4;
-/** The user and password that clients send unless they are told others. */
+/** The default user name and password of AMQP clients. */
 const GUEST = 'guest';
 
 type OpenHosts = VirtualHosts & { close(): Promise<void> };
@@ -56,7 +56,7 @@ export class AmqpBroker implements Broker {
   readonly #refused: Counter;
   readonly #unwatchIsolation: () => void;
   #listeners: readonly OpenListener[] = [];
-  #allGone: (() => void) | undefined;
+  #onAllClosed: (() => void) | undefined;
   #closing: Promise<void> | undefined;
 
   private constructor(ctx: BrokerContext<AmqpSettings>, hosts: OpenHosts) {
@@ -73,15 +73,15 @@ export class AmqpBroker implements Broker {
       ...{ settings, hosts, clock, random, logger, memory, clusterId: ctx.node.clusterId },
       uncommitted: new MemoryShare('uncommitted', FULL_TRANSACTIONS * settings.maxTransactionBytes),
       sweep: new DeadlineSweep(clock, SWEEP_MS),
-      reading: new FewATurn(BYTES_A_TURN),
+      reading: new FewATurn(BYTES_PER_TICK),
       traffic: {
         messages: {
-          received: metrics.counter('robust_amqp_messages_received_total', 'Messages from clients'),
-          sent: metrics.counter('robust_amqp_messages_sent_total', 'Messages to clients'),
+          received: metrics.counter('robust_amqp_messages_received_total', 'Messages received from clients'),
+          sent: metrics.counter('robust_amqp_messages_sent_total', 'Messages sent to clients'),
         },
         bytes: {
-          received: metrics.counter('robust_amqp_bytes_received_total', 'Bytes of frames from clients'),
-          sent: metrics.counter('robust_amqp_bytes_sent_total', 'Bytes of frames to clients'),
+          received: metrics.counter('robust_amqp_bytes_received_total', 'Frame bytes received from clients'),
+          sent: metrics.counter('robust_amqp_bytes_sent_total', 'Frame bytes sent to clients'),
         },
       },
       identify: (login) => identify(ctx, login),
@@ -89,7 +89,7 @@ export class AmqpBroker implements Broker {
       meter: (principal, clientId) => authenticator?.meter?.(principal, { clientId, protocol: PROTOCOL }),
       closed: (connection) => {
         this.#connections.delete(connection);
-        if (this.#connections.size === 0) this.#allGone?.();
+        if (this.#connections.size === 0) this.#onAllClosed?.();
       },
     };
     this.#unwatchIsolation = watchIsolation(ctx, () => {
@@ -97,7 +97,10 @@ export class AmqpBroker implements Broker {
     });
   }
 
-  /** It closes `hosts`, also when it fails. @throws PORT_IN_USE, BIND_FAILED, TLS_INVALID */
+  /**
+   * The broker takes ownership of `hosts` and closes it, even if opening fails.
+   * @throws PORT_IN_USE, BIND_FAILED, TLS_INVALID
+   */
   static async open(ctx: BrokerContext<AmqpSettings>, hosts: OpenHosts): Promise<AmqpBroker> {
     const { config, clock, logger, metrics } = ctx;
     const broker = new AmqpBroker(ctx, hosts);
@@ -142,9 +145,9 @@ export class AmqpBroker implements Broker {
     if (this.#connections.size === 0) return;
     // a socket that is closed with unread bytes is reset, and the last confirms may be lost with it
     const gone = new Promise<void>((resolve) => {
-      this.#allGone = resolve;
+      this.#onAllClosed = resolve;
     });
-    await this.#atMost(GOODBYE_MS, gone);
+    await this.#waitAtMost(DISCONNECT_GRACE_MS, gone);
   }
 
   close(): Promise<void> {
@@ -156,11 +159,11 @@ export class AmqpBroker implements Broker {
     this.#unwatchIsolation();
     for (const listener of this.#listeners) listener.stop();
     const gone = Promise.all([...this.#connections].map((connection) => connection.destroy()));
-    await this.#atMost(CLOSE_MS, gone);
+    await this.#waitAtMost(CLOSE_MS, gone);
     await this.#hosts.close();
   }
 
-  #atMost(ms: number, work: Promise<unknown>): Promise<void> {
+  #waitAtMost(ms: number, work: Promise<unknown>): Promise<void> {
     return new Promise((resolve) => {
       const timer = this.#ctx.clock.timer(ms, resolve);
       void work.then(() => {
@@ -191,21 +194,21 @@ export class AmqpBroker implements Broker {
     const log = new ClientLog(this.#logLimit, this.#ctx.logger, peer.host);
     const speak = async (version: ProtocolVersion): Promise<void> => {
       try {
-        const Speaker = await connectionOf(version);
+        const ConnectionClass = await connectionOf(version);
         if (stream.destroyed) return;
-        this.#connections.add(new Speaker(stream, this.#services, log, peer));
+        this.#connections.add(new ConnectionClass(stream, this.#services, log, peer));
         arrival.handOver();
       } catch (error) {
-        log.error({ err: error }, 'an AMQP connection is closed because of an error in the broker');
+        log.error({ err: error }, 'closing an AMQP connection because of an internal broker error');
         await arrival.destroy();
       }
     };
-    const arrival = new Arrival(stream, this.#services, (version) => void speak(version));
+    const arrival = new PendingConnection(stream, this.#services, (version) => void speak(version));
     this.#connections.add(arrival);
   }
 }
 
-/** AMQP 1.0 is loaded when somebody speaks it. */
+/** The AMQP 1.0 code is loaded on first use. */
 async function connectionOf(
   version: ProtocolVersion,
 ): Promise<new (stream: Duplex, services: AmqpServices, log: ClientLog, peer: Peer) => ClientConnection> {
@@ -217,12 +220,12 @@ async function identify(ctx: BrokerContext, login: Login): Promise<Principal | u
   const isUnnamed = (login.user ?? login.password ?? login.token) === undefined || isGuest(ctx, login);
   if (authenticator !== undefined && !isUnnamed) return authenticator.login(login);
   const principal = authenticator === undefined ? ANONYMOUS : authenticator.unnamed(login);
-  // refused as a login is: later each time, and written down
+  // fail like any other login: with an increasing delay, and logged
   if (principal === undefined) return authenticator?.login(login);
   return authorizer.authorize(principal, 'connect', { type: 'cluster' }) ? principal : undefined;
 }
 
-/** Clients send this when they were told no user: it says nothing, unless there is such a user. */
+/** Clients send guest/guest when no user is configured, so it counts as no credentials unless a user `guest` exists. */
 function isGuest({ accessControl }: BrokerContext, { user, password = '' }: Login): boolean {
   if (user !== GUEST || Buffer.from(password).toString() !== GUEST) return false;
   return ![...(accessControl?.users() ?? [])].some(({ name }) => name === GUEST);

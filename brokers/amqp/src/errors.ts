@@ -23,7 +23,7 @@ export const REPLY = {
 
 export type ReplyName = keyof typeof REPLY;
 
-/** What a client is told. Whether it ends the channel or the connection follows from the reply code. */
+/** An error reported to the client. The reply code determines whether it closes the channel or the connection. */
 export class AmqpError extends RobustError {
   readonly reply: ReplyName;
 

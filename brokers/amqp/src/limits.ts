@@ -1,15 +1,15 @@
 /** Limits on counts that a client controls. docs/amqp.md lists them. */
 
-/** Of a frame before the login has succeeded. It leaves room for a large token. */
+/** Maximum frame size before a successful login. Large enough for a big token. */
 export const MAX_LOGIN_FRAME_BYTES = 16_384;
 /** Values in a field table of 0-9-1 or in a list, map or array of 1.0, including nested ones. */
 export const MAX_VALUES = 10_000;
-/** The same for stored messages: as many as earlier releases accepted in a frame of the default size. */
+/** The same limit for stored messages: as many values as earlier releases accepted in a frame of the default size. */
 export const MAX_STORED_VALUES = 131_072;
 export const MAX_HEADERS = 1000;
 /** Routing keys in each of the headers `CC` and `BCC`. */
 export const MAX_CC_KEYS = 1000;
-/** Sections of a message of 1.0. */
+/** Sections in an AMQP 1.0 message. */
 export const MAX_SECTIONS = 1024;
 
 /** Cheap steps, such as map look-ups, that a job does between two yields. */

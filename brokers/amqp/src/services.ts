@@ -13,7 +13,7 @@ import type {
 import type { VirtualHosts } from './model/port.ts';
 import type { AmqpSettings } from './settings.ts';
 
-/** What the broker gives to a connection of either version. */
+/** The broker services available to connections of both versions. */
 export interface AmqpServices {
   readonly settings: AmqpSettings;
   readonly hosts: VirtualHosts;
@@ -22,17 +22,23 @@ export interface AmqpServices {
   readonly random: Random;
   readonly logger: Logger;
   readonly memory: MemoryShare;
-  /** Messages in the open transactions of all connections. Apart from `memory`: clients hold them as long as they like. */
+  /**
+   * Messages in the open transactions of all connections. Separate from `memory`, because clients can hold them
+   * indefinitely.
+   */
   readonly uncommitted: MemoryShare;
   readonly sweep: DeadlineSweep;
-  /** Received bytes that are worked on in one turn of the event loop. */
+  /** Limits the received bytes processed per event loop iteration. */
   readonly reading: FewATurn;
   readonly traffic: { readonly messages: Flow; readonly bytes: Flow };
-  /** With neither user nor password it is who its certificate names, or anonymous. Undefined: refused. */
+  /**
+   * Without user and password, the client is identified by its certificate or is anonymous. Undefined if the login is
+   * refused.
+   */
   identify(login: Login): Promise<Principal | undefined>;
   isValid(principal: Principal): boolean;
   meter(principal: Principal, clientId: string): QuotaMeter | undefined;
-  /** Its socket is closed, and so is its session. */
+  /** Call this when both the socket and the session are closed. */
   closed(connection: ClientConnection): void;
 }
 
@@ -41,16 +47,19 @@ export interface Flow {
   readonly sent: Counter;
 }
 
-/** What the broker asks of a connection of either version. */
+/** The interface that connections of both versions implement for the broker. */
 export interface ClientConnection {
   /** Undefined before it has logged in. */
   describe(): ConnectedClient | undefined;
-  /** After users or rules have changed. */
+  /** Rechecks permissions after users or rules have changed. */
   checkRights(): void;
-  /** Takes no further messages. Resolves when those that came before are answered. */
+  /** Stops accepting messages. Resolves when those already received are answered. */
   hold(): Promise<void>;
-  /** Tells the client why, and hangs up. */
+  /** Sends the client the reason and closes the connection. */
   kick(why: string): void;
-  /** At once, without a word. Resolves when its deliveries are given back and its session is closed. */
+  /**
+   * Closes immediately, without notifying the client. Resolves when its deliveries are requeued and its session is
+   * closed.
+   */
   destroy(): Promise<void>;
 }

@@ -36,13 +36,13 @@ export const settingsSchema: JsonSchema = {
     virtualHosts: {
       type: 'array',
       items: { type: 'string', minLength: 1, maxLength: 255 },
-      description: 'Virtual hosts that are made at start, beside /. Taking a name out deletes nothing.',
+      description: 'Virtual hosts to create at startup, in addition to /. Removing a name deletes nothing.',
     },
     maxConnections: {
       type: 'integer',
       minimum: 1,
       default: 100_000,
-      description: 'Connections at once; further ones are closed at once.',
+      description: 'Maximum concurrent connections; further ones are closed immediately.',
     },
     connectTimeoutMs: {
       type: 'integer',
@@ -63,20 +63,20 @@ export const settingsSchema: JsonSchema = {
       minimum: 0,
       default: 0,
       description:
-        'A channel of AMQP 0-9-1 that leaves a delivery unacknowledged for so long is closed, unless x-consumer-timeout says otherwise. 0: never.',
+        'An AMQP 0-9-1 channel that leaves a delivery unacknowledged for this long is closed, unless x-consumer-timeout overrides it. 0: never.',
     },
     maxChannels: {
       type: 'integer',
       minimum: 1,
       maximum: 65_535,
       default: 2047,
-      description: 'Channels of one connection.',
+      description: 'Maximum channels per connection.',
     },
     maxConsumers: {
       type: 'integer',
       minimum: 1,
       default: 10_000,
-      description: 'Consumers of one connection.',
+      description: 'Maximum consumers per connection.',
     },
     maxFrameBytes: {
       type: 'integer',
@@ -98,21 +98,21 @@ export const settingsSchema: JsonSchema = {
       minimum: 1,
       default: 268_435_456,
       description:
-        'Bytes of the messages in all queues of this node that lie in memory. A queue refuses messages once it holds four times what is still free.',
+        'Maximum bytes of messages in all in-memory queues of this node. A queue refuses messages once it holds four times what is still free.',
     },
     keepAcknowledgedMs: {
       type: 'integer',
       minimum: -1,
       default: 600_000,
       description:
-        'How long acknowledged messages stay at least in the topic of their queue, for Kafka and MQTT clients; never: keep all.',
+        'Minimum time that acknowledged messages stay in the topic of their queue, for Kafka and MQTT clients; never: keep all.',
     },
     maxTransactionBytes: {
       type: 'integer',
       minimum: 1,
       default: 134_217_728,
       description:
-        'Bytes of the messages that one connection has published in transactions and not yet committed; all connections of a node together may have four times as much.',
+        'Maximum bytes of uncommitted transactional messages per connection; all connections of a node together may have four times as much.',
     },
   },
 };

@@ -1,4 +1,7 @@
-/** What protocol brokers share: publish and subscribe over shards, MQTT's names and messages on topics and records, the shell of a connection. */
+/**
+ * What protocol brokers share: publish and subscribe over shards, MQTT's names and messages on topics and records, the
+ * shell of a connection.
+ */
 export { EXPIRY_HEADERS, expiresAt } from '@robustmq/core';
 export * from './access/access.ts';
 export type { AuditEvent } from './access/audit-event.ts';
@@ -55,7 +58,7 @@ export * from './message/message.ts';
 export * from './message/properties-to-headers.ts';
 export * from './message/record.ts';
 export * from './message/utf8.ts';
-export { expiryWarnings } from './net/certificate-end.ts';
+export { expiryWarnings } from './net/certificate-expiry.ts';
 export * from './net/client-log.ts';
 export * from './net/corked-writer.ts';
 export * from './net/deadline-sweep.ts';

@@ -1,4 +1,7 @@
-/** A client may ask for a higher `maxMessageBytes` than the topic's engine allows. The setting is then the engine's limit, and an annotation keeps the request. */
+/**
+ * A client may ask for a higher `maxMessageBytes` than the topic's engine allows. The setting is then the engine's
+ * limit, and an annotation keeps the request.
+ */
 import type { Topic, TopicOverrides } from '@robustmq/core';
 
 /** `REQUESTED/EFFECTIVE`, in bytes. */
@@ -16,7 +19,10 @@ export function capMessageBytes(overrides: TopicOverrides, limit: number): Topic
   };
 }
 
-/** Undefined unless the setting is a capped request. It may have been changed since by a tool that leaves the annotation behind. */
+/**
+ * Undefined unless the setting is a capped request. It may have been changed since by a tool that leaves the annotation
+ * behind.
+ */
 export function requestedMessageBytes({ annotations, settings, origins }: Topic): number | undefined {
   const [requested, effective] = annotations?.[ANNOTATION]?.split('/').map(Number) ?? [];
   return origins.maxMessageBytes === 'topic' && effective === settings.maxMessageBytes ? requested : undefined;

@@ -5,7 +5,7 @@ import { PassThrough, Writable } from 'node:stream';
 import { VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { CorkedWriter, type Deadline, DeadlineSweep, FewATurn } from '../src/index.ts';
-import { HalfTheTime } from '../src/net/half-the-time.ts';
+import { HandshakeScheduler } from '../src/net/handshake-scheduler.ts';
 import { TcpListener } from '../src/net/tcp-listener.ts';
 
 describe('the corked writer', () => {
@@ -119,7 +119,7 @@ test('work of different sizes shares a turn by its amount, and waits in order', 
 
 test('strangers get as much of the event loop’s time as everybody else, a piece of work a turn at least', async () => {
   let now = 0;
-  const half = new HalfTheTime({ monotonic: () => now });
+  const half = new HandshakeScheduler({ monotonic: () => now });
   const doneIn = async (turns, othersMs) => {
     let done = 0;
     for (let at = 0; at < 100; at++)

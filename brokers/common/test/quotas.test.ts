@@ -1,13 +1,13 @@
 import { VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, test } from 'vitest';
-import { QuotaBook } from '../src/access/quotas.ts';
+import { QuotaTracker } from '../src/access/quotas.ts';
 
 const alice = { user: 'alice', clientId: 'a', protocol: 'kafka' };
 
 describe('quotas', () => {
   test('let a client use a second’s worth at once, and then what comes back', async () => {
     const clock = new VirtualClock();
-    const book = new QuotaBook(clock);
+    const book = new QuotaTracker(clock);
     const meter = book.meter(alice);
     expect(meter.take({ bytesIn: 1e9 })).toBe(0);
     book.set([{ user: 'alice', bytesIn: 1000, messagesIn: 10 }]);
@@ -20,7 +20,7 @@ describe('quotas', () => {
   });
 
   test('the most exact one holds, and each user has its own', () => {
-    const book = new QuotaBook(new VirtualClock());
+    const book = new QuotaTracker(new VirtualClock());
     book.set([
       { user: 'alice', clientId: 'a', bytesIn: 1 },
       { user: 'alice', bytesIn: 10 },

@@ -5,7 +5,7 @@ import { Identity } from './access/identity.ts';
 import { apis } from './api/registry.ts';
 import { Connection, type ConnectionServices } from './connection.ts';
 import { Coordinators } from './coordinator/coordinators.ts';
-import { ReadAhead } from './fetch/read-ahead.ts';
+import { FetchReadAhead } from './fetch/read-ahead.ts';
 import { FilteredTopics } from './filtered/filtered-topics.ts';
 import { FramePool } from './frame-pool.ts';
 import { consumerGroups } from './groups/consumer-groups.ts';
@@ -15,18 +15,18 @@ import { TurnWriter } from './net/turn-writer.ts';
 import { OutputAccount } from './output-account.ts';
 import type { KafkaSettings } from './settings.ts';
 
-/** Memory of requests that is kept for the next ones: some producers' batches on their way. */
+/** The size of the pool of reusable request buffers, enough for the in-flight batches of a few producers. */
 const FREE_FRAME_BYTES = 16 * 1024 * 1024;
 
-/** How often connections are looked at for being idle or stalled: one timer for all of them. */
+/** The interval of the shared timer that checks for idle and stalled connections. */
 const SWEEP_MS = 1000;
 
-/** Listens, and gives each accepted socket a connection. */
+/** Opens the listeners and creates a connection for each accepted socket. */
 export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promise<Broker> {
   const { config } = ctx;
   const output = new OutputAccount(config.maxResponseBytes);
   const frames = new FramePool(FREE_FRAME_BYTES);
-  const readAhead = new ReadAhead(ctx.clock);
+  const readAhead = new FetchReadAhead(ctx.clock);
   const filtered = new FilteredTopics(
     ctx.storage,
     ctx.nodes && { nodes: ctx.nodes, node: ctx.node.id, service: `${ctx.instance}.filtered` },
@@ -97,13 +97,13 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
   }
 
   let sweep: Timer | undefined;
-  function sweepLater(): void {
+  function scheduleSweep(): void {
     sweep = ctx.clock.timer(SWEEP_MS, () => {
       const now = ctx.clock.monotonic();
-      // thousands that fell silent together end together
+      // paced, because thousands of connections can time out together
       void new Pace(ctx.clock).map(open.keys(), (connection) => connection.expire(now));
       coordinators.openIfUsed();
-      sweepLater();
+      scheduleSweep();
     });
   }
 
@@ -116,7 +116,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
   const listeners = await openListeners({
     ...{ protocol: 'kafka', settings: config, setting: `brokers.${ctx.instance}` },
     ...{ clock: ctx.clock, logger: ctx.logger, metrics: ctx.metrics },
-    // none of them speaks WebSocket
+    // Kafka listeners never use WebSocket
     connection: (stream, peer) => accept(stream as Socket, peer),
   }).catch(async (error: unknown) => {
     filtered.close();
@@ -126,7 +126,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
   const stop = (): void => {
     for (const listener of listeners) listener.stop();
   };
-  sweepLater();
+  scheduleSweep();
   coordinators.openIfUsed();
   const unwatchIsolation = watchIsolation(ctx, () => {
     for (const connection of open.keys()) connection.isolated();

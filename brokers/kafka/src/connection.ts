@@ -5,7 +5,7 @@ import { type Answer, CLOSE_CONNECTION } from './api/api.ts';
 import { unsupportedApiVersions } from './api/api-versions.ts';
 import type { ApiRegistry } from './api/registry.ts';
 import { KafkaProtocolError, malformed } from './errors.ts';
-import { Frames, SHOWN_BYTES } from './frames.ts';
+import { ADMISSION_BYTES, Frames } from './frames.ts';
 import { API_VERSIONS_KEY, decodePaced, encodePaced, readRequestHeader, skipHeaderTags } from './messages.ts';
 import type { CloseReason } from './metrics.ts';
 import type { Receiver } from './net/direct-socket.ts';
@@ -15,29 +15,38 @@ import type { Decoded, MessageTable } from './schema/table.ts';
 import type { Endpoint, Services } from './services.ts';
 import { Reader } from './wire/reader.ts';
 
-/** What a connection needs of its socket. */
+/** The socket operations that a connection needs. */
 export interface ConnectionPort {
-  /** Sends, some time this turn; `heldBytes` of it are released from the output account once they have left. */
+  /**
+   * Sends the parts during this event loop turn. `heldBytes` are released from the output account once they are
+   * written.
+   */
   write(parts: readonly Uint8Array[], heldBytes: number): void;
-  /** Whether bytes should come in. */
+  /** Pauses or resumes reading from the socket. */
   setReading(reading: boolean): void;
-  /** Ends the connection, after what has been written when `flush` is set. */
+  /** Closes the connection, after sending pending writes if `flush` is set. */
   close(flush: boolean): void;
 }
 
-/** A request arrives at this rate at least, after a while in which a client may have paused; less when memory is kept for it. */
-const SLOWEST_BYTES_PER_MS = 64;
+/**
+ * The minimum rate at which a request must arrive after a grace period. The grace period is shorter if memory is
+ * reserved for the request.
+ */
+const MIN_BYTES_PER_MS = 64;
 const ARRIVAL_GRACE_MS = 30_000;
 const CLAIM_GRACE_MS = 10_000;
-/** How long a client that was told to go may take to read what was left for it. */
+/** How long a client may take to read the remaining responses after its connection is closed. */
 const LINGER_MS = 10_000;
-/** How long the requests of a producer that has hung up may wait for the storage. */
+/** How long the remaining requests of a disconnected producer may wait for storage. */
 const LAST_REQUESTS_MS = 30_000;
 
 /** How long requests in flight may take once the node is isolated: enough for a sync of its own disk. */
 const ISOLATED_GRACE_MS = 500;
 
-/** So many Produce requests that each took less than this to begin are taken without a look at the connection's time. */
+/**
+ * Up to this many Produce requests, each started within `CHEAP_MS`, are processed without checking the connection's
+ * time budget.
+ */
 const CHEAP_REQUESTS = 256;
 const CHEAP_MS = 2;
 
@@ -45,18 +54,21 @@ const PRODUCE_KEY = 0;
 const FETCH_KEY = 1;
 /** SaslHandshake, ApiVersions, SaslAuthenticate. */
 const BEFORE_LOGIN: ReadonlySet<number> = new Set([17, 18, 36]);
-/** Of a request before the login, as `sasl.server.max.receive.size` of Kafka: strangers must not take the producers' memory. */
+/**
+ * The request size limit before login, like Kafka's `sasl.server.max.receive.size`. Unauthenticated clients must not
+ * use up the memory for producers.
+ */
 const MAX_LOGIN_BYTES = 512 * 1024;
 
-/** What the handlers share, and the handlers themselves. */
+/** The shared services plus the API handlers. */
 export interface ConnectionServices extends Services {
   readonly apis: ApiRegistry;
 }
 
 /**
- * One client's connection without its socket: bytes in, bytes out. Requests are taken in order, up to a bound at a time, and
- * answered in order. While there is no room (memory of the node, a shard's credit, too many at a time, an unread answer) nothing more is
- * taken, and the socket is not read.
+ * The protocol state of one client connection, independent of its socket. Requests are started in order, up to a
+ * concurrency limit, and answered in order. Under backpressure (node memory, a shard's credit, too many requests in
+ * flight, unread responses) no request is started and the socket is not read.
  */
 export class Connection implements Receiver {
   readonly #services: ConnectionServices;
@@ -68,7 +80,7 @@ export class Connection implements Receiver {
   #slots: Slot[] = [];
   #holds = 0;
   #cheapRequests = 0;
-  /** Record bytes of answers that the port does not have yet. */
+  /** Record bytes in responses that have not been passed to the port yet. */
   #heldBytes = 0;
   /** Bytes in the memory account for the request that is arriving. */
   #admittedBytes = 0;
@@ -80,7 +92,7 @@ export class Connection implements Receiver {
   #closed = false;
   /** Its last Produce had acks=0. */
   #wantsNoAcks = false;
-  /** Runs while such a client is gone, and its last requests are not done. */
+  /** Limits how long the remaining requests of a disconnected acks=0 producer may run. */
   #lastRequests: Timer | undefined;
   #abort: AbortController | undefined;
   #lastActive: number;
@@ -117,7 +129,6 @@ export class Connection implements Receiver {
     this.#lastActive = services.clock.monotonic();
   }
 
-  /** What the client calls itself. */
   get clientId(): string {
     return this.#log.clientId ?? '';
   }
@@ -150,21 +161,27 @@ export class Connection implements Receiver {
     if (!this.#frames.partial) this.#frameSince = this.#lastActive;
   }
 
-  /** Called when more is on its way to the client than allowed, and when it has caught up; also from within a write. */
+  /**
+   * Called when pending output exceeds the limit and again when the client has caught up. May be called from within a
+   * write.
+   */
   outputFull(full: boolean): void {
     this.#lastActive = this.#services.clock.monotonic();
     this.#outputFull = full;
     if (!full) this.#pump();
   }
 
-  /** Takes no more requests; ends once those in flight are answered. Waiting fetches are answered now. */
+  /** Stops accepting requests and closes once those in flight are answered. Waiting fetches return immediately. */
   drain(): void {
     this.#draining = true;
     this.#abort?.abort();
     this.#finishDrain();
   }
 
-  /** Requests in flight may wait for nodes that no longer answer, and hold up all behind them. If they do not finish soon, the connection ends and the client retries elsewhere. */
+  /**
+   * Requests in flight may be waiting for unreachable nodes and block the ones behind them. If they do not finish soon,
+   * the connection is closed and the client retries elsewhere.
+   */
   isolated(): void {
     const newest = this.#slots.at(-1);
     if (newest === undefined) return;
@@ -173,7 +190,10 @@ export class Connection implements Receiver {
     });
   }
 
-  /** The socket has ended, which TLS tells even while it is not read. A producer that waits for no answers takes all that it has sent for delivered; others send it again. */
+  /**
+   * Called when the socket has ended, which TLS reports even while reading is paused. An acks=0 producer considers
+   * everything it sent delivered, so its remaining requests are still processed. Other clients resend theirs.
+   */
   hungUp(): void {
     if (!this.#wantsNoAcks) this.close('client');
     if (this.#closed) return;
@@ -181,23 +201,23 @@ export class Connection implements Receiver {
     this.outputFull(false);
   }
 
-  /** The shared sweep asks this now and then. */
+  /** Closes an idle or stalled connection. Called periodically by the shared sweep. */
   expire(now: number): void {
     if (this.#closed) {
-      // it was told good-bye, and does not read that
+      // the connection is closed, but the client is not reading the remaining output
       if (now - this.#lastActive > LINGER_MS) this.#port.close(false);
       return;
     }
     const { idleTimeoutMs } = this.#services.settings;
     const grace = this.#admittedBytes > 0 ? CLAIM_GRACE_MS : ARRIVAL_GRACE_MS;
-    const allowed = grace + this.#frames.availableBytes / SLOWEST_BYTES_PER_MS;
+    const allowed = grace + this.#frames.availableBytes / MIN_BYTES_PER_MS;
     const expecting = this.#frames.partial && (this.#reading || (this.#outputFull && this.#admittedBytes > 0));
     if (expecting && now - this.#frameSince > allowed) this.close('stalled', 'a request did not arrive in time');
     else if (now - this.#lastActive > idleTimeoutMs && (this.#slots.length === 0 || this.#outputFull))
-      this.close('idle', `nothing moved for ${idleTimeoutMs} ms`);
+      this.close('idle', `idle for ${idleTimeoutMs} ms`);
   }
 
-  /** Ends the connection and gives everything back. Idempotent. */
+  /** Closes the connection and releases its memory. Idempotent. */
   close(reason: CloseReason, why?: string): void {
     if (this.#closed) return;
     this.#closed = true;
@@ -211,9 +231,9 @@ export class Connection implements Receiver {
     this.#port.close(reason !== 'client' && reason !== 'error');
   }
 
-  /** Takes requests while there is room for them. */
+  /** Starts requests while there is capacity for them. */
   #pump(): void {
-    // a handler that answers at once calls back into here; the loop below goes on anyway
+    // a synchronous handler re-enters this method; the outer loop continues
     if (this.#pumping || this.#closed) return;
     this.#pumping = true;
     try {
@@ -225,11 +245,11 @@ export class Connection implements Receiver {
         else if (frame === 'more') starved = true;
         else {
           this.#take(frame);
-          if (this.#frames.partial) this.#giveWay(frame);
+          if (this.#frames.partial) this.#yieldToOthers(frame);
         }
       }
       if (this.#lastRequests !== undefined && starved && this.#slots.length === 0) this.close('client');
-      // what comes next may come in; only with that at hand, and no way to go on, is the socket left alone
+      // pause the socket only when part of the next request is buffered and cannot be processed
       if (!this.#closed) this.#setReading(starved || !this.#frames.partial);
     } catch (error) {
       this.#fail(error);
@@ -238,8 +258,11 @@ export class Connection implements Receiver {
     }
   }
 
-  /** Lets other connections have their turn between pipelined requests. Ordinary producers are left alone: they wait for the disk anyway. */
-  #giveWay(taken: Buffer): void {
+  /**
+   * Yields to other connections between pipelined requests. Ordinary producers are exempt, because they wait for the
+   * disk anyway.
+   */
+  #yieldToOthers(taken: Buffer): void {
     const isProduce = taken[0] === 0 && taken[1] === PRODUCE_KEY;
     const wasCheap = isProduce && this.#services.clock.monotonic() - this.#frameSince < CHEAP_MS;
     if (wasCheap && ++this.#cheapRequests < CHEAP_REQUESTS) return;
@@ -259,11 +282,11 @@ export class Connection implements Receiver {
   }
 
   /**
-   * Room for a request that is about to arrive. Only what carries data has to ask: a stalled disk whose producers have used up the
-   * memory for requests must not keep others from reading, or from asking how things are.
+   * Reserves memory for an incoming request. Small requests other than Produce need no reservation: when a stalled disk
+   * makes producers use up the request memory, other clients must still be able to fetch and query state.
    */
   #admit(bytes: number, apiKey: number): boolean {
-    if (apiKey !== PRODUCE_KEY && bytes <= SHOWN_BYTES) return true;
+    if (apiKey !== PRODUCE_KEY && bytes <= ADMISSION_BYTES) return true;
     if (bytes > MAX_LOGIN_BYTES && this.#host.identity.principal === undefined)
       throw malformed(`a request of ${bytes} bytes before the login, the limit is ${MAX_LOGIN_BYTES}`);
     if (!this.#services.memory.tryTake(bytes)) return false;
@@ -275,7 +298,7 @@ export class Connection implements Receiver {
     if (reading === this.#reading) return;
     this.#reading = reading;
     const now = this.#services.clock.monotonic();
-    // the time in which we did not read is not the client's
+    // time spent paused does not count against the client
     if (reading) this.#frameSince = now;
     else this.#services.metrics.pauses.value++;
     this.#port.setReading(reading);
@@ -311,9 +334,9 @@ export class Connection implements Receiver {
     }
   }
 
-  /** SASL after version 0 of its handshake: `int32 size, token` each way, and no word for a refusal. */
+  /** SASL after a version 0 handshake: `int32 size, token` in each direction, with no way to report a failure. */
   async #takeToken(frame: Buffer, slot: Slot): Promise<void> {
-    const step = await this.#host.identity.take(Buffer.from(frame));
+    const step = await this.#host.identity.step(Buffer.from(frame));
     if (step === undefined || step.is === 'refused') {
       this.#settle(slot, []);
       this.close('refused', step?.why);
@@ -329,12 +352,12 @@ export class Connection implements Receiver {
     const header = readRequestHeader(reader);
     this.#log.clientId = header.clientId;
     const entry = this.#services.apis.get(header.apiKey);
-    if (entry === undefined) throw malformed(`API key ${header.apiKey} is not served here`);
+    if (entry === undefined) throw malformed(`API key ${header.apiKey} is not supported`);
     if (header.apiVersion < entry.min || header.apiVersion > entry.max) {
-      // KIP-511: a client from the future learns what there is, in the one form that every client can read
+      // KIP-511: a newer client gets the supported versions in the one format that every client can read
       if (header.apiKey !== API_VERSIONS_KEY)
         throw malformed(
-          `version ${header.apiVersion} of ${entry.api.name} is not served here, ${entry.min} to ${entry.max} are`,
+          `version ${header.apiVersion} of ${entry.api.name} is not supported, use ${entry.min} to ${entry.max}`,
         );
       this.#settle(slot, unsupportedApiVersions(header, this.#services.apis));
       return;
@@ -353,7 +376,7 @@ export class Connection implements Receiver {
       this.#handle(pending, request);
       return;
     }
-    // nothing of this connection may overtake it
+    // later requests on this connection must not overtake this one
     const release = this.#hold();
     this.#orFail(slot, request.then((whole) => this.#handle(pending, whole)).finally(release));
   }
@@ -373,7 +396,7 @@ export class Connection implements Receiver {
     if (done !== undefined) this.#orFail(pending.slot, done);
   }
 
-  /** A client beyond its quota is told so, and nothing more of it is taken until its time has come. */
+  /** Reports the throttle time to a client that is over its quota, and pauses its requests for that long. */
   #throttled({ slot, header }: PendingRequest, answer: Answer<MessageTable>): Answer<MessageTable> {
     if (header.apiKey > FETCH_KEY) return answer;
     const { requestBytes: bytesIn, heldBytes: bytesOut, records } = slot;
@@ -389,10 +412,10 @@ export class Connection implements Receiver {
     const parts = typeof answer === 'symbol' ? [] : encodePaced(entry.api, header, answer, pending);
     if (parts instanceof Promise) return parts.then((whole) => this.#settle(slot, whole));
     this.#settle(slot, parts);
-    if (answer === CLOSE_CONNECTION) this.close('refused', 'an error on a request that wants no answer');
+    if (answer === CLOSE_CONNECTION) this.close('refused', 'a request that expects no response failed');
   }
 
-  /** What fails on the way to an answer ends the connection. */
+  /** Closes the connection if building the response fails. */
   #orFail(slot: Slot, done: Promise<void>): void {
     done.catch((error: unknown) => {
       if (!slot.done) this.#settle(slot, []);
@@ -417,7 +440,7 @@ export class Connection implements Receiver {
     };
   }
 
-  /** The request is done: its frame's bytes go back, and all answers that are next in order go out. */
+  /** Completes a request: releases its buffer and sends all responses that are next in order. */
   #settle(slot: Slot, parts: readonly Uint8Array[]): void {
     slot.done = true;
     slot.parts = parts;

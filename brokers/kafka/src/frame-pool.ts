@@ -1,16 +1,16 @@
-/** Frames are of the sizes of their producers' batches, about: rounded up, one fits where another was. */
+/** Frames are roughly the size of a producer's batches, so rounding up to this step makes buffers reusable. */
 const STEP_BYTES = 65_536;
 
 /**
- * The memory of large requests, used again: what is new is given by the system page by page, and V8 collects its whole heap for it. What is free takes no more than
- * `limitBytes`.
+ * Reuses the buffers of large requests. New buffers are faulted in page by page and trigger full V8 garbage
+ * collections. Free buffers take at most `limitBytes`.
  */
 export class FramePool {
   readonly #limitBytes: number;
-  /** The one that was given back last is the last. */
+  /** Ordered from least to most recently returned. */
   readonly #free: Buffer[] = [];
   #freeBytes = 0;
-  /** Given out, and not given back yet. */
+  /** Buffers currently in use. */
   readonly #lent = new WeakSet<ArrayBufferLike>();
 
   constructor(limitBytes: number) {
@@ -21,7 +21,7 @@ export class FramePool {
     return this.#freeBytes;
   }
 
-  /** A buffer of that length, with anything in it. */
+  /** Returns an uninitialized buffer of this length. */
   take(bytes: number): Buffer {
     const size = Math.ceil(bytes / STEP_BYTES) * STEP_BYTES;
     const at = this.#free.findLastIndex(({ length }) => length === size);
@@ -34,13 +34,16 @@ export class FramePool {
     return memory.subarray(0, bytes);
   }
 
-  /** The caller has made sure that nobody reads it any more: the next request is written over it. What is not from here, or was given back, is left alone. */
+  /**
+   * Returns a buffer to the pool. Nothing may read it afterwards, because the next request overwrites it. Foreign and
+   * already returned buffers are ignored.
+   */
   give(frame: Buffer): void {
     const memory = Buffer.from(frame.buffer);
     if (!this.#lent.delete(frame.buffer) || memory.length > this.#limitBytes) return;
     this.#free.push(memory);
     this.#freeBytes += memory.length;
-    // sizes that nobody asks for any more go first
+    // evict the oldest first, which drops sizes that are no longer used
     while (this.#freeBytes > this.#limitBytes) this.#freeBytes -= this.#free.shift()?.length ?? 0;
   }
 }

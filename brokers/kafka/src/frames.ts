@@ -2,25 +2,29 @@ import { otherProtocolHint } from '@robustmq/broker-common';
 import { KafkaProtocolError } from './errors.ts';
 import type { FramePool } from './frame-pool.ts';
 
-/** Size, API key, API version, correlation id: no request is shorter than what follows the size. */
+/** The API key, API version and correlation id that follow the size in every request. */
 export const MIN_REQUEST_BYTES = 8;
 
-/** A larger request has to show this much of itself before room is made for the rest: a claim alone gets nothing. */
-export const SHOWN_BYTES = 65_536;
+/**
+ * This much of a larger request must arrive before memory is reserved for the rest, so a size prefix alone reserves
+ * nothing.
+ */
+export const ADMISSION_BYTES = 65_536;
 
 /**
- * Cuts the byte stream of a connection into frames: `int32 size, size bytes`. A frame that lies in one chunk is a view of
- * it; one that spans chunks is copied once, into a buffer of its size, and a large one as it comes, so that it is in memory once.
+ * Splits a connection's byte stream into frames: `int32 size, size bytes`. A frame within one chunk is a view of that
+ * chunk. A frame that spans chunks is copied once into its own buffer. Large frames are copied as they arrive, so they
+ * are never in memory twice.
  */
 export class Frames {
   readonly #maxBytes: number;
   readonly #pool: FramePool;
   #chunks: Buffer[] = [];
   #available = 0;
-  /** Of the frame whose size is known, and for which there was room. */
+  /** The size of the current frame once known, and whether memory is reserved for it. */
   #size: number | undefined;
   #admitted = false;
-  /** Of a large frame that is on its way, and how much of it is there. */
+  /** The buffer of a partly received large frame, and how much of it is filled. */
   #body: Buffer | undefined;
   #filled = 0;
 
@@ -36,35 +40,36 @@ export class Frames {
     if (used < chunk.length) this.#chunks.push(used === 0 ? chunk : chunk.subarray(used));
   }
 
-  /** Where the rest of a large frame that is on its way goes. */
+  /** The unfilled part of a large frame's buffer. */
   get room(): Buffer | undefined {
     return this.#body?.subarray(this.#filled);
   }
 
-  /** So many bytes have been written into {@link room}. */
+  /** Records that this many bytes were written into {@link room}. */
   filled(bytes: number): void {
     this.#available += bytes;
     this.#filled += bytes;
   }
 
-  /** True while part of a frame, or of its size, is here and the rest is not. */
+  /** True while a frame or its size prefix is partly received. */
   get partial(): boolean {
     return this.#available > 0 || this.#size !== undefined;
   }
 
-  /** Bytes that are here and not taken. */
+  /** Bytes received but not yet consumed. */
   get availableBytes(): number {
     return this.#available;
   }
 
-  /** Bytes of the frame whose size is known. */
+  /** The size of the current frame, or 0 if not known yet. */
   get expectedBytes(): number {
     return this.#size ?? 0;
   }
 
   /**
-   * The next frame without its size. `admit` is asked for room for it once it is here, or its first {@link SHOWN_BYTES}, until it says yes.
-   * @returns `more` when bytes are missing, `full` when `admit` has refused.
+   * Returns the next frame without its size prefix. Once the frame or its first {@link ADMISSION_BYTES} have arrived,
+   * each call asks `admit` to reserve memory until it succeeds.
+   * @returns `more` if bytes are missing, `full` if `admit` refused.
    * @throws KAFKA_FRAME_INVALID
    */
   next(admit: (bytes: number, apiKey: number) => boolean, least: number = MIN_REQUEST_BYTES): Buffer | 'more' | 'full' {
@@ -73,12 +78,12 @@ export class Frames {
       this.#size = this.#check(this.#take(4).readInt32BE(), least);
     }
     if (!this.#admitted) {
-      if (this.#available < Math.min(this.#size, SHOWN_BYTES)) return 'more';
+      if (this.#available < Math.min(this.#size, ADMISSION_BYTES)) return 'more';
       if (!admit(this.#size, this.#size < 2 ? -1 : this.#peekInt16())) return 'full';
       this.#admitted = true;
     }
     if (this.#available < this.#size) {
-      if (this.#size > SHOWN_BYTES) this.#gather(this.#size);
+      if (this.#size > ADMISSION_BYTES) this.#gather(this.#size);
       return 'more';
     }
     const frame = this.#takeBody() ?? this.#take(this.#size);
@@ -87,7 +92,10 @@ export class Frames {
     return frame;
   }
 
-  /** All that is here is of this frame. The system backs no page of the buffer before something is written there. */
+  /**
+   * Moves the buffered chunks, which all belong to this frame, into its own buffer. The OS commits the buffer's pages
+   * only when they are written.
+   */
   #gather(size: number): void {
     if (this.#body !== undefined) return;
     this.#body = this.#pool.take(size);
@@ -110,7 +118,7 @@ export class Frames {
     return body;
   }
 
-  /** Two bytes are there; they stay. */
+  /** Reads two bytes without consuming them. The caller ensures that they have arrived. */
   #peekInt16(): number {
     const [head, next] = this.#chunks;
     if (head === undefined) return 0;
@@ -123,7 +131,7 @@ export class Frames {
       'KAFKA_FRAME_INVALID',
       size > this.#maxBytes
         ? `a request of ${size} bytes, the limit is ${this.#maxBytes}`
-        : `a request of ${size} bytes, none is shorter than ${least}`,
+        : `a request of ${size} bytes, the minimum is ${least}`,
       {
         hint:
           otherProtocolHint(size >>> 24) ??

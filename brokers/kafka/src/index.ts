@@ -1,4 +1,4 @@
-/** Kafka's protocol over topics and shards: a broker plug-in. `connection.ts` is the core, `net/` the sockets around it. */
+/** The Kafka broker plug-in. `connection.ts` implements the protocol state, and `net/` connects it to sockets. */
 import { checkListeners } from '@robustmq/broker-common';
 import { BROKER_API_VERSION, type BrokerDefinition, defineBroker } from '@robustmq/core';
 import { openKafkaBroker } from './broker.ts';

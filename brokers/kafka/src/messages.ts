@@ -1,17 +1,19 @@
 /**
  * Headers of requests and responses.
  *
- *     request   size int32 | api key int16 | api version int16 | correlation id int32 | client id nullable string | [tags]
+ *     request size int32 | api key int16 | api version int16 | correlation id int32 | client id nullable string |
+ *     [tags]
  *     response  size int32 | correlation id int32 | [tags]
  *
- * The tags are there in flexible versions; never in ApiVersions responses, so that a client can read one before it knows us.
+ * The tags are there in flexible versions; never in ApiVersions responses, so that a client can read one before it
+ * knows us.
  */
 import type { Pace } from '@robustmq/core';
 import type { Api } from './api/api.ts';
 import { type Codec, codecOf } from './schema/compile.ts';
 import type { Decoded, Encodable, MessageTable } from './schema/table.ts';
-import { AT_ONCE, TOO_MUCH_AT_ONCE } from './wire/at-once.ts';
 import { Reader } from './wire/reader.ts';
+import { MAX_SYNC_ELEMENTS, SYNC_LIMIT_EXCEEDED } from './wire/sync-limit.ts';
 import { Writer } from './wire/writer.ts';
 
 export interface RequestHeader {
@@ -42,20 +44,20 @@ export function skipHeaderTags(reader: Reader): void {
 type ResponseHeader = Pick<RequestHeader, 'apiVersion' | 'correlationId'>;
 type Responding = Pick<Api, 'key' | 'response'>;
 
-/** A whole frame, its size in front. */
+/** Encodes a complete frame, including the size prefix. */
 export function encodeResponse(
   api: Responding,
   header: ResponseHeader,
   message: Encodable<MessageTable>,
-  atOnce?: number,
+  syncLimit?: number,
 ): readonly Uint8Array[] {
   const codec = codecOf(api.response, header.apiVersion);
-  const writer = begin(api, header, atOnce);
+  const writer = begin(api, header, syncLimit);
   codec.encode(writer, message);
   return end(writer);
 }
 
-/** As {@link encodeResponse}; a large one is written in pieces. */
+/** Like {@link encodeResponse}, but yields while encoding a large response. */
 export function encodePaced(
   api: Responding,
   header: ResponseHeader,
@@ -63,9 +65,9 @@ export function encodePaced(
   paced: { readonly pace: Pace },
 ): readonly Uint8Array[] | Promise<readonly Uint8Array[]> {
   try {
-    return encodeResponse(api, header, message, AT_ONCE);
+    return encodeResponse(api, header, message, MAX_SYNC_ELEMENTS);
   } catch (error) {
-    if (error !== TOO_MUCH_AT_ONCE) throw error;
+    if (error !== SYNC_LIMIT_EXCEEDED) throw error;
     const writer = begin(api, header);
     return paced.pace
       .run(codecOf(api.response, header.apiVersion).encodeSteps(writer, message))
@@ -73,7 +75,7 @@ export function encodePaced(
   }
 }
 
-/** The body of a request, whose header `reader` has read; a large one is read in pieces. @throws KAFKA_REQUEST_INVALID */
+/** Decodes a request body after `reader` has read the header, yielding if it is large. @throws KAFKA_REQUEST_INVALID */
 export function decodePaced<T extends MessageTable>(
   codec: Codec<T>,
   frame: Buffer,
@@ -81,17 +83,17 @@ export function decodePaced<T extends MessageTable>(
   paced: { readonly pace: Pace },
 ): Decoded<T> | Promise<Decoded<T>> {
   const at = reader.position;
-  reader.atOnce = AT_ONCE;
+  reader.syncLimit = MAX_SYNC_ELEMENTS;
   try {
     return codec.decode(reader);
   } catch (error) {
-    if (error !== TOO_MUCH_AT_ONCE) throw error;
+    if (error !== SYNC_LIMIT_EXCEEDED) throw error;
     return paced.pace.run(codec.decodeSteps(new Reader(frame, at)));
   }
 }
 
-function begin(api: Responding, { apiVersion, correlationId }: ResponseHeader, atOnce?: number): Writer {
-  const writer = new Writer(atOnce);
+function begin(api: Responding, { apiVersion, correlationId }: ResponseHeader, syncLimit?: number): Writer {
+  const writer = new Writer(syncLimit);
   writer.int32(0);
   writer.int32(correlationId);
   if (codecOf(api.response, apiVersion).flexible && api.key !== API_VERSIONS_KEY) writer.uvarint(0);
@@ -102,7 +104,7 @@ function end(writer: Writer): readonly Uint8Array[] {
   const length = writer.length;
   const parts = writer.finish();
   const first = parts[0];
-  // the size was written first, so the first part has its four bytes
+  // the size is written first, so its four bytes are in the first part
   if (first !== undefined) new DataView(first.buffer, first.byteOffset).setInt32(0, length - 4);
   return parts;
 }

@@ -1,7 +1,7 @@
 import type { Counter, Histogram, Metrics } from '@robustmq/core';
 import { ERRORS, type ErrorName } from './error-codes.ts';
 
-/** What closes a connection; the label of `robust_kafka_disconnects_total`. */
+/** Reasons for closing a connection, used as the label of `robust_kafka_disconnects_total`. */
 export const CLOSE_REASONS = [
   'client',
   'idle',
@@ -39,10 +39,10 @@ export function createMetrics(
   const apis = new Map<string, ApiMetrics>();
   const errors = new Map<number, Counter>();
   metrics.gauge('robust_kafka_connections', 'Open Kafka connections', read.connections);
-  metrics.gauge('robust_kafka_output_bytes', 'Record bytes on their way to Kafka clients', read.outputBytes);
+  metrics.gauge('robust_kafka_output_bytes', 'Record bytes waiting to be sent to Kafka clients', read.outputBytes);
   return {
     bytesIn: metrics.counter('robust_kafka_received_bytes_total', 'Bytes received from Kafka clients'),
-    bytesOut: metrics.counter('robust_kafka_sent_bytes_total', 'Bytes handed to sockets of Kafka clients'),
+    bytesOut: metrics.counter('robust_kafka_sent_bytes_total', 'Bytes written to sockets of Kafka clients'),
     pauses: metrics.counter(
       'robust_kafka_pauses_total',
       'Times that reading from a Kafka connection paused because memory was used up',
@@ -53,7 +53,7 @@ export function createMetrics(
         requests: metrics.counter('robust_kafka_requests_total', 'Kafka requests received', { api: name }),
         seconds: metrics.histogram(
           'robust_kafka_request_seconds',
-          'Time from a complete Kafka request to its answer, waits of fetches included',
+          'Time from receiving a complete Kafka request to its response, including fetch waits',
           SECONDS,
           { api: name },
         ),
@@ -74,7 +74,7 @@ export function createMetrics(
 }
 
 const NAMES: ReadonlyMap<number, ErrorName> = new Map(
-  // Object.entries forgets that the keys are the names
+  // Object.entries loses the key type
   (Object.entries(ERRORS) as [ErrorName, number][]).map(([name, code]) => [code, name]),
 );
 
@@ -83,6 +83,6 @@ function disconnects(metrics: Metrics): Record<CloseReason, Counter> {
     reason,
     metrics.counter('robust_kafka_disconnects_total', 'Kafka connections that ended, by reason', { reason }),
   ]);
-  // one entry for each reason, just made
+  // the entries cover every reason
   return Object.fromEntries(counters) as Record<CloseReason, Counter>;
 }

@@ -1,9 +1,10 @@
-/** Below this a fetch is not made smaller however much is on its way to clients. */
-const LEAST_FETCH_BYTES = 64 * 1024;
+/** The minimum fetch allowance, however much output is pending. */
+const MIN_FETCH_BYTES = 64 * 1024;
 
 /**
- * The bytes of records that have been read for clients and have not left the process yet, for all connections together. Nobody waits
- * here, so a client that never reads its socket can't hold others back: as the account fills up, each next fetch gets half of what is left.
+ * Tracks the record bytes that were read for clients but have not left the process, across all connections. Nothing
+ * waits on it, so a client that never reads its socket cannot block others. Instead, each fetch may use half of the
+ * remaining capacity.
  */
 export class OutputAccount {
   readonly #limit: number;
@@ -17,9 +18,9 @@ export class OutputAccount {
     return this.#held;
   }
 
-  /** What one more fetch may read. */
+  /** How many bytes the next fetch may read. */
   allowance(): number {
-    return Math.max(LEAST_FETCH_BYTES, Math.floor((this.#limit - this.#held) / 2));
+    return Math.max(MIN_FETCH_BYTES, Math.floor((this.#limit - this.#held) / 2));
   }
 
   hold(bytes: number): void {

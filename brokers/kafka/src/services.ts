@@ -10,10 +10,10 @@ import type {
   SchemaCheck,
   StorageAdapter,
 } from '@robustmq/core';
-import type { ReadAhead } from './fetch/read-ahead.ts';
+import type { FetchReadAhead } from './fetch/read-ahead.ts';
 import type { FilteredTopics } from './filtered/filtered-topics.ts';
 import type { FramePool } from './frame-pool.ts';
-import type { GroupCoordinator } from './groups/ask.ts';
+import type { GroupCoordinator } from './groups/call-group.ts';
 import type { KafkaMetrics } from './metrics.ts';
 import type { OutputAccount } from './output-account.ts';
 import type { KafkaSettings } from './settings.ts';
@@ -34,7 +34,7 @@ export interface Services {
   readonly memory: MemoryShare;
   readonly output: OutputAccount;
   readonly frames: FramePool;
-  readonly readAhead: ReadAhead;
+  readonly readAhead: FetchReadAhead;
   readonly filtered: FilteredTopics;
   readonly settings: KafkaSettings;
   readonly clock: Clock;

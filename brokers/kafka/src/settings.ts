@@ -6,7 +6,10 @@ import { INSECURE_SCHEMA } from '@robustmq/core/config';
 export interface KafkaSettings {
   readonly host: string;
   readonly port: number;
-  /** `host:port` that Metadata tells clients to connect to. Without it: where the listener is, or for a wildcard where the client came in. */
+  /**
+   * The `host:port` that Metadata tells clients to connect to. Defaults to the listener's address or, for a wildcard,
+   * the address that the client connected to.
+   */
   readonly advertised?: string;
   readonly listeners?: readonly ListenerSettings[];
   readonly maxConnections: number;
@@ -34,7 +37,7 @@ export const settingsSchema: JsonSchema = {
   additionalProperties: false,
   properties: {
     host: { type: 'string', format: 'bind-host', default: '127.0.0.1', description: 'Address the listener binds.' },
-    port: { type: 'integer', minimum: 0, maximum: 65535, default: 9092, description: 'Port; 0 takes a free one.' },
+    port: { type: 'integer', minimum: 0, maximum: 65535, default: 9092, description: 'Port; 0 picks a free one.' },
     advertised: {
       type: 'string',
       format: 'host-port',
@@ -48,7 +51,7 @@ export const settingsSchema: JsonSchema = {
       type: 'integer',
       minimum: 1,
       default: 10_000,
-      description: 'Connections beyond it are closed at once.',
+      description: 'Connections above this limit are closed immediately.',
     },
     maxRequestBytes: {
       type: 'integer',
@@ -56,39 +59,42 @@ export const settingsSchema: JsonSchema = {
       maximum: 1024 * MIB,
       default: 100 * MIB,
       description:
-        'Largest request, as `socket.request.max.bytes` of Kafka; a connection that announces a larger one is closed before any of it is kept.',
+        'Maximum request size, like `socket.request.max.bytes` in Kafka. A connection that announces a larger request is closed before the request is buffered.',
     },
     maxFetchBytes: {
       type: 'integer',
       minimum: 1024,
       maximum: 1024 * MIB,
       default: 55 * MIB,
-      description: 'Largest Fetch response, whatever the client asks for. A single larger batch still passes.',
+      description:
+        'Maximum Fetch response size, even if the client asks for more. A single larger batch is still returned.',
     },
     maxInFlightPerConnection: {
       type: 'integer',
       minimum: 1,
       maximum: 1000,
       default: 16,
-      description: 'Requests of one connection that are worked on at a time; more wait in the socket.',
+      description:
+        'Maximum number of requests processed concurrently per connection. Further requests wait in the socket.',
     },
     maxOutputBytesPerConnection: {
       type: 'integer',
       minimum: 1024,
       default: MIB,
-      description: 'While a client has left more than this unread, its next requests wait.',
+      description: 'Requests from a client are paused while it has more than this many response bytes unread.',
     },
     maxResponseBytes: {
       type: 'integer',
       minimum: MIB,
       default: 256 * MIB,
-      description: 'Record bytes on their way to all clients together; fetches get smaller as it fills up.',
+      description:
+        'Total record bytes waiting to be sent to all clients. Fetches get smaller as this limit is approached.',
     },
     idleTimeoutMs: {
       type: 'integer',
       minimum: 1000,
       default: 600_000,
-      description: 'A connection on which nothing has moved for this long is closed.',
+      description: 'A connection that is idle for this long is closed.',
     },
     groupInitialRebalanceDelayMs: {
       type: 'integer',
@@ -96,7 +102,7 @@ export const settingsSchema: JsonSchema = {
       maximum: 60_000,
       default: 500,
       description:
-        'How long the first member of an empty group waits for others, and again while more come. Longer saves rebalances when many start together, shorter starts a single one sooner; who comes later joins all the same.',
+        'How long the first member of an empty group waits for others; the wait repeats while more members join. A longer delay avoids rebalances when many start together, and a shorter one starts a single consumer sooner. Members can still join afterwards.',
     },
     groupMinSessionTimeoutMs: {
       type: 'integer',
@@ -116,21 +122,21 @@ export const settingsSchema: JsonSchema = {
       minimum: 1,
       maximum: 10_000,
       default: 2000,
-      description: 'Members of one consumer group; more are refused with GROUP_MAX_SIZE_REACHED.',
+      description: 'Maximum number of members in a consumer group. Further members get GROUP_MAX_SIZE_REACHED.',
     },
     offsetMetadataMaxBytes: {
       type: 'integer',
       minimum: 0,
       maximum: 32_767,
       default: 4096,
-      description: 'Longest text that a client may commit with an offset.',
+      description: 'Maximum length of the metadata string that a client may commit with an offset.',
     },
     offsetsRetentionMs: {
       type: 'integer',
       allowNever: true,
       minimum: 1000,
       default: 604_800_000,
-      description: 'How long committed offsets stay after the last member of their group has left; never: keep all.',
+      description: 'How long committed offsets are kept after the last member has left their group; never: keep all.',
     },
     transactionMaxTimeoutMs: {
       type: 'integer',
@@ -138,26 +144,26 @@ export const settingsSchema: JsonSchema = {
       maximum: 86_400_000,
       default: 900_000,
       description:
-        'Longest `transaction.timeout.ms` that a producer may ask for: so long an open transaction can hold up readers of committed records, MQTT subscribers too.',
+        'Longest `transaction.timeout.ms` that a producer may ask for. An open transaction can block readers of committed records, including MQTT subscribers, for this long.',
     },
     transactionalIdExpiryMs: {
       type: 'integer',
       allowNever: true,
       minimum: 1000,
       default: 604_800_000,
-      description: 'A transactional id that has not been used for this long is forgotten; never: keep all.',
+      description: 'A transactional id expires after being unused for this long; never: keep all.',
     },
     checkRecords: {
       type: 'string',
       enum: ['all', 'uncompressed', 'none'],
       default: 'all',
       description:
-        'Which batches are decoded before they are stored. One that cannot be decoded stops the readers of its partition; header and CRC are always checked.',
+        'Which batches are decoded before they are stored. A stored batch that cannot be decoded blocks the consumers of its partition. The header and CRC are always checked.',
     },
   },
 };
 
-/** Every default of the schema, for tests and for whoever opens the broker without a config. */
+/** The schema's defaults, for tests and for callers that open the broker without a config. */
 export const DEFAULT_SETTINGS: KafkaSettings & Required<Omit<KafkaSettings, 'advertised' | 'listeners'>> = {
   host: '127.0.0.1',
   port: 9092,

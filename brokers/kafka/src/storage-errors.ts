@@ -2,9 +2,9 @@ import { isStorageError, type Logger, type StorageCode } from '@robustmq/core';
 import { ERRORS, type ErrorName } from './error-codes.ts';
 
 /**
- * What a client is told for each error of the storage layer. Errors that may heal go to codes that every client retries
- * (kafkajs, librdkafka and the Java client agree on the ones used here); those with outcome unknown go to codes after which an idempotent
- * producer sends the same sequence again, and is deduplicated. Consumers retry fewer codes: see {@link fetchFailure}.
+ * Maps storage errors to Kafka errors. Transient errors map to codes that kafkajs, librdkafka and the Java client all
+ * retry. Errors with an unknown outcome map to codes after which an idempotent producer resends the same sequence and
+ * is deduplicated. Consumers retry fewer codes: see {@link fetchFailure}.
  */
 export const STORAGE_TO_KAFKA: { readonly [C in StorageCode]: ErrorName } = {
   INVALID_ARGUMENT: 'INVALID_REQUEST',
@@ -62,14 +62,17 @@ export interface KafkaFailure {
   readonly message: string;
 }
 
-/** Messages quote what a client sent, and a string of the protocol holds 32,767 bytes. */
+/** Messages may quote client input, and a protocol string holds at most 32,767 bytes. */
 const MAX_MESSAGE = 1000;
 
 export function failure(error: ErrorName, message: string): KafkaFailure {
   return { error, code: ERRORS[error], message: message.slice(0, MAX_MESSAGE) };
 }
 
-/** The answer to an error of storage; anything else is a bug of ours, logged, and told as UNKNOWN_SERVER_ERROR. */
+/**
+ * Maps a storage error to a Kafka failure. Any other error is a bug, which is logged and reported as
+ * UNKNOWN_SERVER_ERROR.
+ */
 export function failureOf(error: unknown, logger: Logger): KafkaFailure {
   if (isStorageError(error)) {
     const hint = error.hint === undefined ? '' : `. ${error.hint}`;
@@ -79,16 +82,19 @@ export function failureOf(error: unknown, logger: Logger): KafkaFailure {
   return failure('UNKNOWN_SERVER_ERROR', 'internal error, see the log of the server');
 }
 
-/** Producers retry these. In the answer to a Fetch they make the Java consumer throw from `poll()`. */
+/** Producers retry these, but in a Fetch response they make the Java consumer throw from `poll()`. */
 const UNKNOWN_TO_CONSUMERS: readonly ErrorName[] = ['LEADER_NOT_AVAILABLE', 'REQUEST_TIMED_OUT', 'NOT_ENOUGH_REPLICAS'];
 
-/** As a Fetch of this version may tell it. */
-export function fetchFailure(told: KafkaFailure, version: number): KafkaFailure {
-  const isUnknown = UNKNOWN_TO_CONSUMERS.includes(told.error) || (told.error === 'KAFKA_STORAGE_ERROR' && version < 6);
-  return isUnknown ? failure('NOT_LEADER_OR_FOLLOWER', told.message) : told;
+/** Converts a failure to one that clients of this Fetch version handle. */
+export function fetchFailure(failed: KafkaFailure, version: number): KafkaFailure {
+  const isUnknown =
+    UNKNOWN_TO_CONSUMERS.includes(failed.error) || (failed.error === 'KAFKA_STORAGE_ERROR' && version < 6);
+  return isUnknown ? failure('NOT_LEADER_OR_FOLLOWER', failed.message) : failed;
 }
 
-/** As a Produce of this version may tell it. */
-export function produceFailure(told: KafkaFailure, version: number): KafkaFailure {
-  return told.error === 'KAFKA_STORAGE_ERROR' && version < 4 ? failure('NOT_LEADER_OR_FOLLOWER', told.message) : told;
+/** Converts a failure to one that clients of this Produce version handle. */
+export function produceFailure(failed: KafkaFailure, version: number): KafkaFailure {
+  return failed.error === 'KAFKA_STORAGE_ERROR' && version < 4
+    ? failure('NOT_LEADER_OR_FOLLOWER', failed.message)
+    : failed;
 }

@@ -2,17 +2,17 @@ import { topicInTenant } from '@robustmq/broker-common';
 import type { Principal, StorageAdapter, Topic } from '@robustmq/core';
 import { ZERO_UUID } from './wire/uuid.ts';
 
-/** The way back from {@link topicInTenant}. @returns undefined for a topic of another tenant. */
+/** The inverse of {@link topicInTenant}. @returns undefined for a topic of another tenant. */
 export function clientName(_principal: Principal, topic: Topic): string | undefined {
   return topic.name;
 }
 
-/** The name under which a group or a transactional id is kept: of all tenants, as those of topics are. */
+/** The internal name of a group or transactional id. Like topic names, it is unique across tenants. */
 export function groupInTenant(principal: Principal, group: string): string {
   return topicInTenant(principal, group);
 }
 
-/** The way back. @returns undefined for a group of another tenant. */
+/** The inverse of {@link groupInTenant}. @returns undefined for a group of another tenant. */
 export function clientGroup(_principal: Principal, group: string): string | undefined {
   return group;
 }

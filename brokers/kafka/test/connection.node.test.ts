@@ -201,12 +201,16 @@ describe('a connection', () => {
 
 describe('a connection is closed with a log line, and the node goes on, for', () => {
   it.each([
-    ['a negative length', Buffer.from('ffffffff', 'hex'), /a request of -1 bytes, none is shorter than 8/],
+    ['a negative length', Buffer.from('ffffffff', 'hex'), /a request of -1 bytes, the minimum is 8/],
     ['a length below any request', Buffer.from('00000003', 'hex'), /a request of 3 bytes/],
     ['a length above the limit', Buffer.from('7fffffff', 'hex'), /2147483647 bytes, the limit is 104857600/],
     ['HTTP', Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n'), /1195725856 bytes/],
-    ['an unknown API', framed(Buffer.from('7fff000000000001ffff', 'hex')), /API key 32767 is not served/],
-    ['an unknown version', framed(Buffer.from('0003007f00000001ffff', 'hex')), /version 127 of Metadata is not served/],
+    ['an unknown API', framed(Buffer.from('7fff000000000001ffff', 'hex')), /API key 32767 is not supported/],
+    [
+      'an unknown version',
+      framed(Buffer.from('0003007f00000001ffff', 'hex')),
+      /version 127 of Metadata is not supported/,
+    ],
     ['a body that ends early', framed(Buffer.from('0003000100000001ffff7fff', 'hex')), /KAFKA_REQUEST_INVALID/],
   ])('%s', (_, bytes, message) => {
     const client = new CoreClient();

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { FramePool } from '../src/frame-pool.ts';
-import { Frames, SHOWN_BYTES } from '../src/frames.ts';
+import { ADMISSION_BYTES, Frames } from '../src/frames.ts';
 
 function frame(size: number, fill: number): Buffer {
   const bytes = Buffer.alloc(4 + size, fill);
@@ -11,7 +11,7 @@ function frame(size: number, fill: number): Buffer {
 test.each([1, 3, 1000, 65_536, 200_000, 1_000_000])(
   'frames of any size come out whole from chunks of %i bytes',
   (step) => {
-    const sizes = [8, SHOWN_BYTES, SHOWN_BYTES + 1, 300_000, 9, 500_000, 8];
+    const sizes = [8, ADMISSION_BYTES, ADMISSION_BYTES + 1, 300_000, 9, 500_000, 8];
     // a byte at a time is enough for the small ones
     const sent = sizes.slice(0, step < 1000 ? 1 : undefined).map((size, at) => frame(size, at + 1));
     const stream = Buffer.concat(sent);

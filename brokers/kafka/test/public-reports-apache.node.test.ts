@@ -1,4 +1,7 @@
-/** What went wrong in Apache Kafka's transactions and share groups, by the number of its report. Those about the log are in core's tests. */
+/**
+ * What went wrong in Apache Kafka's transactions and share groups, by the number of its report. Those about the log are
+ * in core's tests.
+ */
 import { systemClock } from '@robustmq/core';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { openNode } from '../../../core/test/storage/harness.ts';

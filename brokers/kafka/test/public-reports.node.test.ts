@@ -1,4 +1,7 @@
-/** What went wrong with other brokers that speak Kafka, by the number of the report on GitHub. Those about logins are in `access/sasl.long.test.ts`. */
+/**
+ * What went wrong with other brokers that speak Kafka, by the number of the report on GitHub. Those about logins are in
+ * `access/sasl.long.test.ts`.
+ */
 import { encodeBatch, patchMaxTimestamp, writeCrc } from '@robustmq/core';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { Nodes } from '../../../core/test/cluster/nodes.ts';

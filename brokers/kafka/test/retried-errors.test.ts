@@ -43,7 +43,7 @@ it('an idempotent producer is told to ask for its id again while Meta is away, a
   vi.spyOn(client.storage, 'allocateProducerId').mockRejectedValue(new StorageError('META_UNAVAILABLE', 'no leader'));
   const { errorCode } = await client.call(22, 4, { transactionalId: null, transactionTimeoutMs: 1 });
   expect(errorCode).toBe(ERRORS.COORDINATOR_LOAD_IN_PROGRESS);
-  expect(client.log).toEqual([expect.stringMatching(/no producer id.*no leader/)]);
+  expect(client.log).toEqual([expect.stringMatching(/InitProducerId failed.*no leader/)]);
 });
 
 const { NONE, NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE, COORDINATOR_LOAD_IN_PROGRESS, REBALANCE_IN_PROGRESS } =

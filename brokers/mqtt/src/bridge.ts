@@ -22,7 +22,7 @@ import {
   type Shard,
   StorageError,
 } from '@robustmq/core';
-import { UNFIT } from './codec/byte-reader.ts';
+import { FORBIDDEN_CHARACTERS } from './codec/byte-reader.ts';
 import { isDelayed } from './delayed.ts';
 import { asStorageError, type Publishing, type PublishPath, type Sender } from './publishing.ts';
 import type { MqttSettings } from './settings.ts';
@@ -56,12 +56,12 @@ export function checkAmqpFilters(filters: readonly string[] = []): void {
 /** Messages from AMQP go straight to `Publishing`, so they never cross back. */
 function mqttEnd({ ctx, publishing, mapping, mayPublish }: BridgeOptions): MqttEnd {
   const { amqpFilters = ['#'] } = ctx.config;
-  const counts = new Counts(ctx, 'mqtt');
+  const counts = new BridgeCounters(ctx, 'mqtt');
   return {
     accepts: (name) =>
       !name.startsWith('$') &&
       topicNameProblem(name) === undefined &&
-      !UNFIT.test(name) &&
+      !FORBIDDEN_CHARACTERS.test(name) &&
       amqpFilters.some((filter) => filterMatches(filter, name)),
     topicOf: (name) => mapping.destination(name, (topic) => ctx.storage.topic(topic)?.internal === false).topic,
     prepare: async (message, principal) => {
@@ -82,20 +82,23 @@ function mqttEnd({ ctx, publishing, mapping, mayPublish }: BridgeOptions): MqttE
   };
 }
 
-/** Stores a message in its topic and in the AMQP queues that it is routed to. Both sides check it before either stores it. */
+/**
+ * Stores a message in its topic and in the AMQP queues that it is routed to. Both sides check it before either stores
+ * it.
+ */
 class BridgedPublishing implements PublishPath {
   readonly isBridged = true;
   readonly #publishing: Publishing;
   readonly #bridge: Bridge;
-  readonly #counts: Counts;
+  readonly #counts: BridgeCounters;
   readonly #senders = new WeakMap<PublishSink, AmqpSender>();
-  /** One promise for each crossing message, until both sides have answered. */
+  /** One promise for each message crossing the bridge, until both sides have answered. */
   readonly #crossing = new Set<Promise<unknown>>();
 
   constructor(ctx: BrokerContext, publishing: Publishing, bridge: Bridge) {
     this.#publishing = publishing;
     this.#bridge = bridge;
-    this.#counts = new Counts(ctx, 'amqp');
+    this.#counts = new BridgeCounters(ctx, 'amqp');
   }
 
   publish(message: Message, sender: Sender, from: PublishSink, token: number): Promise<void> | undefined {
@@ -107,7 +110,7 @@ class BridgedPublishing implements PublishPath {
   async publishWill(will: Message, principal: Principal | undefined): Promise<void> {
     const copy = this.#prepareCopy(will, principal, undefined);
     if (copy === undefined) return this.#publishing.publishWill(will, principal);
-    // a token asks for an answer, also with QoS 0
+    // a non-zero token requests an answer, even with QoS 0
     await new Promise<void>((resolve) => {
       void this.#track(this.#cross(copy, will, { principal }, { published: () => resolve() }, 1));
     });
@@ -136,7 +139,7 @@ class BridgedPublishing implements PublishPath {
     await this.#publishing.drain();
   }
 
-  /** Undefined, at once or later, if the message does not cross. */
+  /** Returns or resolves to undefined if the message does not cross the bridge. */
   #prepareCopy(
     message: Message,
     principal: Principal | undefined,
@@ -175,7 +178,7 @@ class BridgedPublishing implements PublishPath {
       return;
     }
     sender.shards?.add(checked.shard);
-    const answers = new Answers(from, token === 0 ? 1 : 2); // the topic does not answer for QoS 0
+    const answers = new CombinedSink(from, token === 0 ? 1 : 2); // the topic does not answer for QoS 0
     void this.#track(answers.complete);
     await this.#publishing.store(checked, answers, token, name);
     if (copy === undefined) answers.published(token, undefined, name);
@@ -191,7 +194,7 @@ class BridgedPublishing implements PublishPath {
 }
 
 /** Answers the publisher after the last side has answered, with the first error. */
-class Answers implements PublishSink {
+class CombinedSink implements PublishSink {
   readonly complete: Promise<void>;
   readonly #from: PublishSink;
   #left: number;
@@ -213,7 +216,7 @@ class Answers implements PublishSink {
 }
 
 /** Counts the messages of one direction, and logs a refusal once a minute for each reason. */
-class Counts {
+class BridgeCounters {
   readonly #to: string;
   readonly #logger: Logger;
   readonly #limit: LogLimit;

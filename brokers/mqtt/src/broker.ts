@@ -47,16 +47,16 @@ import { countTraffic } from './traffic.ts';
 import { Wills } from './wills.ts';
 
 const PROTOCOL = 'mqtt';
-/** Records that wait for one shard; beyond it publishers' sockets are not read. */
+/** Limit on the bytes waiting for one shard. Above it, publishers' sockets are not read. */
 const MAX_PENDING_BYTES = 8_388_608;
 const READ_BYTES = 262_144;
-/** Connections whose end is worked on in one turn of the event loop. */
-const LEAVING_A_TURN = 8;
+/** Closed connections cleaned up per event loop iteration. */
+const DISCONNECTS_PER_TICK = 8;
 /**
- * Received bytes that are worked on in one turn. A socket hands over up to 2 MB at once, which may be ten thousand messages: others would wait for all of them,
- * and V8 would take them for objects that stay.
+ * Received bytes processed per event loop iteration. A socket delivers up to 2 MB at once, which may be ten thousand
+ * messages: other clients would wait for all of them, and V8 would treat them as long-lived objects.
  */
-const BYTES_A_TURN = 65_536;
+const BYTES_PER_TICK = 65_536;
 
 /** All MQTT connections of a node. */
 export class MqttBroker implements Broker {
@@ -107,7 +107,7 @@ export class MqttBroker implements Broker {
       'Connections closed at once because there were too many',
     );
     metrics.gauge('robust_mqtt_connections', 'Open connections', () => this.#connections.size);
-    metrics.gauge('robust_mqtt_queued_bytes', 'Bytes held for slow clients, in queues and behind sockets', () => {
+    metrics.gauge('robust_mqtt_queued_bytes', 'Bytes held for slow clients, in queues and socket write buffers', () => {
       let bytes = 0;
       for (const connection of this.#connections) bytes += connection.backlog;
       return bytes;
@@ -166,8 +166,8 @@ export class MqttBroker implements Broker {
       wills,
       isDeleted,
       sweep: this.#sweep,
-      leaving: new FewATurn(LEAVING_A_TURN),
-      reading: new FewATurn(BYTES_A_TURN),
+      leaving: new FewATurn(DISCONNECTS_PER_TICK),
+      reading: new FewATurn(BYTES_PER_TICK),
       traffic,
       attach: (clientId, connection) => this.#attach(clientId, connection),
       detach: (clientId, connection) => {
@@ -179,7 +179,7 @@ export class MqttBroker implements Broker {
         if (authenticator !== undefined && (login.user ?? login.password) !== undefined)
           return authenticator.login(login);
         const principal = authenticator === undefined ? ANONYMOUS : authenticator.unnamed(login);
-        // refused as a login is: later each time, and written down
+        // fail like any other login: with an increasing delay, and logged
         if (principal === undefined) return authenticator?.login(login);
         const mayConnect = authorizer.authorize(principal, 'connect', { type: 'cluster' });
         return mayConnect ? principal : undefined;
@@ -268,7 +268,7 @@ export class MqttBroker implements Broker {
   }
 
   #accept(stream: Duplex, peer: Peer): void {
-    // without a CONNACK: after a refusal, MQTT.js by default never connects again
+    // send no CONNACK, because by default MQTT.js never reconnects after a refusal
     if (this.#ctx.storage.isIsolated?.() === true) {
       stream.destroy();
       return;
@@ -299,7 +299,7 @@ export class MqttBroker implements Broker {
   }
 }
 
-/** The topics that a name is written to, or a filter read from: rules may speak of them. */
+/** The topics that a name is written to, or that a filter reads from. Access rules may refer to them. */
 function topicsBehind(name: string, mapping: TopicMapping, storage: StorageAdapter): string[] {
   if (!hasWildcard(name)) return [mapping.destination(name, (topic) => storage.topic(topic)?.internal === false).topic];
   const there = [...storage.topics()].filter((topic) => mapping.mayHold(topic, name)).map((topic) => topic.name);

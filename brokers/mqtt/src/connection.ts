@@ -1,4 +1,7 @@
-/** The shell around one session: bytes to packets, packets to bytes, and the session's wishes to the rest of the broker. */
+/**
+ * The I/O layer around one session. It decodes and encodes packets, and forwards the session's requests to the rest of
+ * the broker.
+ */
 import type { Duplex } from 'node:stream';
 import {
   ANONYMOUS,
@@ -37,11 +40,11 @@ import { onUnsubscribed } from './handlers/unsubscribe.ts';
 import type { Sender } from './publishing.ts';
 import { publishReason } from './reasons.ts';
 import type { MqttServices } from './services.ts';
-import { BriefSession } from './session/brief-session.ts';
-import { foundSession, KeptSession } from './session/kept-session.ts';
-import type { SessionChange, SessionEnd, SessionPort, SessionRequest, SubscribeWish } from './session/port.ts';
+import { CleanSession } from './session/clean-session.ts';
+import { foundSession, PersistentSession } from './session/persistent-session.ts';
+import type { SessionChange, SessionEnd, SessionPort, SessionRequest, SubscriptionRequest } from './session/port.ts';
 import { maySubscribe } from './session/read-rights.ts';
-import type { Standing } from './session/records.ts';
+import type { Positions } from './session/records.ts';
 import { FAILURE, Session } from './session/session.ts';
 import { storedWill, willMessage } from './session/will.ts';
 import { Subscriber } from './subscriber.ts';
@@ -49,13 +52,16 @@ import { SysTopics } from './sys-topics.ts';
 
 /** Deliveries stop while more than this waits for the socket. */
 const SOFT_BACKLOG_BYTES = 262_144;
-/** And reading stops while more answers than this do. Deliveries do not count: a client on a slow link still has to be heard. */
+/**
+ * Reading stops while more than this many bytes of replies wait for the socket. Deliveries do not count, because a
+ * client on a slow link must still be read.
+ */
 const HARD_BACKLOG_BYTES = 1_048_576;
-/** How long a peer may take to hang up after we did. */
+/** How long a peer may take to disconnect after we have closed our side. */
 const LINGER_MS = 2000;
-/** How long the packets of a peer that has hung up may wait for the storage. */
+/** How long the remaining packets of a disconnected peer may wait for storage. */
 const LAST_PACKETS_MS = 30_000;
-/** Messages of QoS 2 from one client that are being stored. */
+/** Maximum QoS 2 messages from one client that are being stored at once. */
 const MAX_RECEIVING = 100;
 const RETRY_MS = 20;
 /** How long a SUBSCRIBE waits for the client's earlier messages to be stored. */
@@ -67,39 +73,39 @@ export class Connection implements SessionPort, Deadline {
   readonly #services: MqttServices;
   readonly #log: ClientLog;
   readonly #peer: Peer;
-  /** Who it is, once its CONNECT has said so. */
+  /** Set once its CONNECT is authenticated. */
   #principal: Principal | undefined;
   #meter: QuotaMeter | undefined;
   readonly #since: number;
-  /** Of any listener: TCP today, TLS and WebSocket streams are duplex streams too. */
+  /** The stream from any listener: TCP, TLS or WebSocket. */
   readonly #socket: Duplex;
   readonly #writer: CorkedWriter;
   readonly #framer: Framer;
   readonly #subscriber: Subscriber;
-  readonly #room: PacketRoom;
+  readonly #reservation: PacketRoom;
   #budget: TurnBudget | undefined;
-  /** Of a session that outlives this connection. */
-  #kept: KeptSession | undefined;
-  /** In a cluster: of one that does not. */
-  #brief: BriefSession | undefined;
-  /** Messages of QoS 2 that are being stored with it. */
+  /** Set if the session outlives this connection. */
+  #persistent: PersistentSession | undefined;
+  /** Set in a cluster if the session ends with this connection. */
+  #clean: CleanSession | undefined;
+  /** QoS 2 messages that are being stored for the persistent session. */
   #receiving = 0;
   #wakeReceiving: (() => void) | undefined;
   /** The shards that it has published to since its last SUBSCRIBE. */
   #shards: Set<Shard> | undefined;
-  #silentUntil: number;
-  /** When its token ends. */
+  #idleDeadline: number;
+  /** When its token expires. */
   #validUntil = Number.POSITIVE_INFINITY;
-  /** A packet waits for storage or memory: nothing behind it is looked at. */
+  /** A packet is waiting for storage or memory, so later packets are not processed. */
   #blocked = false;
   #held = false;
-  /** What has come waits for the next turn of the event loop. */
-  #givesWay = false;
+  /** Received data is waiting for the next event loop iteration. */
+  #isYielding = false;
   #paused = false;
   /** Bytes of packets other than PUBLISH that were written since the socket last kept up. */
-  #answerBytes = 0;
+  #replyBytes = 0;
   #ended = false;
-  /** The peer is gone, and its last packets are not done. */
+  /** Set while the peer has disconnected but its last packets are still being processed. */
   #hangUp: { readonly finish: () => void; readonly dueAt: number } | undefined;
 
   constructor(socket: Duplex, services: MqttServices, log: ClientLog, peer: Peer) {
@@ -113,8 +119,8 @@ export class Connection implements SessionPort, Deadline {
     this.#framer = new Framer(settings.maxPacketBytes);
     this.session = new Session(settings, this, clock);
     this.#subscriber = new Subscriber(this.session, services);
-    this.#room = new PacketRoom(services.memory, clock);
-    this.#silentUntil = clock.monotonic() + settings.connectTimeoutMs;
+    this.#reservation = new PacketRoom(services.memory, clock);
+    this.#idleDeadline = clock.monotonic() + settings.connectTimeoutMs;
     services.sweep.add(this);
     socket.on('data', (chunk: Buffer) => this.#onData(chunk));
     socket.on('drain', () => this.#onDrain());
@@ -129,9 +135,9 @@ export class Connection implements SessionPort, Deadline {
     return `${this.#peer.host}:${this.#peer.port}`;
   }
 
-  /** On the monotonic clock: when silence, or a packet that does not get on, ends the connection. */
+  /** The monotonic time at which silence, or a stalled packet, closes the connection. */
   get dueAt(): number {
-    return Math.min(this.#hangUp?.dueAt ?? this.#silentUntil, this.#room.dueAt, this.#validUntil);
+    return Math.min(this.#hangUp?.dueAt ?? this.#idleDeadline, this.#reservation.dueAt, this.#validUntil);
   }
 
   /** Bytes held for this client. */
@@ -139,17 +145,17 @@ export class Connection implements SessionPort, Deadline {
     return this.#writer.backlog + this.session.queuedBytes;
   }
 
-  /** By the sweep. */
+  /** Called by the deadline sweep. */
   expired(): void {
     if (this.#ended) this.#socket.destroy();
     else if (this.#hangUp !== undefined) this.#finishHangUp();
-    else if (this.#validUntil <= this.#services.clock.monotonic()) this.#sendAway();
-    else if (this.#room.dueAt <= this.#services.clock.monotonic())
+    else if (this.#validUntil <= this.#services.clock.monotonic()) this.#kickInvalidLogin();
+    else if (this.#reservation.dueAt <= this.#services.clock.monotonic())
       this.session.kick(REASON.implementationSpecific, 'a large packet did not arrive in time');
-    else if (this.#blocked || this.#held || this.#givesWay)
-      this.#connected(); // it may have spoken: we are the ones who don't listen
+    else if (this.#blocked || this.#held || this.#isYielding)
+      this.#connected(); // the client may have sent data while we were not reading
     else if (this.session.connected)
-      this.session.kick(REASON.keepAliveTimeout, 'nothing heard for 1.5 keep alive intervals');
+      this.session.kick(REASON.keepAliveTimeout, 'nothing received for 1.5 keep alive intervals');
     else this.session.lost('no CONNECT in time');
   }
 
@@ -168,10 +174,10 @@ export class Connection implements SessionPort, Deadline {
     }
     // Paho C reads only the first packet of a WebSocket message
     if (this.#peer.isWebSocket) this.#writer.flushAsOne();
-    if (this.#writer.backlog <= SOFT_BACKLOG_BYTES) this.#answerBytes = 0;
+    if (this.#writer.backlog <= SOFT_BACKLOG_BYTES) this.#replyBytes = 0;
     else {
       this.session.writable(false);
-      if (packet.type !== 'publish') this.#answerBytes += bytesOut;
+      if (packet.type !== 'publish') this.#replyBytes += bytesOut;
     }
   }
 
@@ -221,10 +227,10 @@ export class Connection implements SessionPort, Deadline {
     return { protocol: 'mqtt', clientId, user, peer: this.#address, connectedMs, subscriptions };
   }
 
-  /** After users or rules have changed. */
+  /** Rechecks permissions after users or rules have changed. */
   checkRights(): void {
     if (this.#principal !== undefined && !this.#services.isValid(this.#principal)) {
-      this.#sendAway();
+      this.#kickInvalidLogin();
       return;
     }
     for (const filter of this.#subscriber.readable())
@@ -234,7 +240,7 @@ export class Connection implements SessionPort, Deadline {
       }
   }
 
-  #sendAway(): void {
+  #kickInvalidLogin(): void {
     this.session.kick(REASON.notAuthorized, 'its login is no longer valid');
   }
 
@@ -249,8 +255,8 @@ export class Connection implements SessionPort, Deadline {
       if (token !== 0) onStored(this.session, token, REASON.success);
       return;
     }
-    if (message.qos === 2 && this.#kept !== undefined) {
-      this.#block(this.#receive(this.#kept, message, token, packetId));
+    if (message.qos === 2 && this.#persistent !== undefined) {
+      this.#block(this.#receive(this.#persistent, message, token, packetId));
       return;
     }
     const waiting = publishing.publish(message, this.#sender, this, token);
@@ -266,26 +272,27 @@ export class Connection implements SessionPort, Deadline {
     return this.#ended;
   }
 
-  /** By the publisher, once a token; of QoS 0 only when the message is refused. */
+  /** Called by the publisher once per token. For QoS 0 it is called only if the message is refused. */
   published(token: number, error: StorageError | undefined, topic: string): void {
     this.#settled(token, error, topic, error === undefined ? this.#successOf(topic) : 0);
   }
 
-  subscribe(packetId: number, wishes: readonly (SubscribeWish | undefined)[], codes: readonly number[]): void {
-    this.#block(this.#subscribe(packetId, wishes, codes));
+  subscribe(packetId: number, requests: readonly (SubscriptionRequest | undefined)[], codes: readonly number[]): void {
+    this.#block(this.#subscribe(packetId, requests, codes));
   }
 
   unsubscribe(packetId: number, filters: readonly string[]): void {
     const codes = filters.map((filter) =>
       this.#subscriber.unsubscribe(filter) ? REASON.success : REASON.noSubscriptionExisted,
     );
-    if (this.#kept === undefined) onUnsubscribed(this.session, packetId, codes);
-    else this.#block(this.#kept.subscribed([], filters).then(() => onUnsubscribed(this.session, packetId, codes)));
+    if (this.#persistent === undefined) onUnsubscribed(this.session, packetId, codes);
+    else
+      this.#block(this.#persistent.subscribed([], filters).then(() => onUnsubscribed(this.session, packetId, codes)));
   }
 
   remember(change: SessionChange, then: () => void): void {
-    if (this.#kept === undefined) then();
-    else this.#kept.remember(change, then);
+    if (this.#persistent === undefined) then();
+    else this.#persistent.remember(change, then);
   }
 
   reject(group: GroupSeat, place: Place, then: () => void): void {
@@ -293,44 +300,44 @@ export class Connection implements SessionPort, Deadline {
   }
 
   drained(): void {
-    this.#kept?.moved();
+    this.#persistent?.moved();
     this.#subscriber.pump();
   }
 
   close(end: SessionEnd): void {
     if (this.#ended) return;
-    const { will, why, isGoodbye } = end;
+    const { will, why, isGraceful: isGoodbye } = end;
     this.#ended = true;
     const { wills, sessions, clock } = this.#services;
     const fields = { peer: this.#address, why };
     if (isGoodbye) this.#log.debug(fields, 'an MQTT client has left');
     else this.#log.ended(fields, 'an MQTT connection has ended');
-    const awayMs = this.#kept === undefined ? 0 : end.expiry * 1000;
-    this.#kept?.leave(end);
+    const awayMs = this.#persistent === undefined ? 0 : end.expiry * 1000;
+    this.#persistent?.leave(end);
     if (awayMs > 0) this.#services.feed.hold(this.#subscriber.inbox, awayMs);
     this.#subscriber.leave(awayMs);
-    this.#room.close();
+    this.#reservation.close();
     this.#wakeReceiving?.();
     this.#services.detach(this.session.clientId, this);
-    if (will !== undefined && this.#kept === undefined && this.authorize('write', will.message.topic))
+    if (will !== undefined && this.#persistent === undefined && this.authorize('write', will.message.topic))
       sessions.cleanups.add(this.session.clientId, wills.publish(willMessage(will, clock), this.#principal));
-    this.#brief?.leave();
+    this.#clean?.leave();
     this.#writer.flush();
-    // it ends by itself when the client hangs up; once more would cost an error that nobody reads
+    // the socket ends by itself when the client disconnects; a second end() would create a needless error
     if (!this.#socket.writableEnded) this.#socket.end();
-    this.#socket.resume(); // what still comes is read and thrown away, so that the peer gets our last words and no reset
-    this.#silentUntil = clock.monotonic() + LINGER_MS;
+    this.#socket.resume(); // read and discard further input, so that the peer gets our last packets instead of a reset
+    this.#idleDeadline = clock.monotonic() + LINGER_MS;
     this.#validUntil = Number.POSITIVE_INFINITY;
     this.#finishHangUp();
   }
 
-  /** Takes no further packets: what came before is still acknowledged. */
+  /** Stops accepting packets. Those already received are still acknowledged. */
   hold(): void {
     this.#held = true;
     this.#setFlow();
   }
 
-  /** At once, without a word: the node is done. */
+  /** Closes immediately, without notifying the client. Used at node shutdown. */
   destroy(): void {
     this.session.lost('the node stops');
     this.#socket.destroy();
@@ -343,7 +350,7 @@ export class Connection implements SessionPort, Deadline {
     const { version = 4 } = this.session;
     if (principal === undefined)
       throw user === undefined
-        ? new ConnectRefused(version, REASON.notAuthorized, 5, 'it did not say who it is')
+        ? new ConnectRefused(version, REASON.notAuthorized, 5, 'it sent no credentials')
         : new ConnectRefused(version, REASON.badUserNameOrPassword, 4, 'wrong user name or password');
     this.#principal = principal;
     const { clock } = this.#services;
@@ -358,7 +365,7 @@ export class Connection implements SessionPort, Deadline {
   }
 
   #start(request: SessionRequest, principal: Principal): Promise<void> | undefined {
-    // where no session has ever been stored there is none to find, or to end
+    // if no session has ever been stored, there is none to resume or end
     if (request.expiry > 0 || this.#services.sessions.isUsed) return this.#open(request, principal);
     onOpened(this.session, undefined);
     this.#connected();
@@ -376,39 +383,40 @@ export class Connection implements SessionPort, Deadline {
         (hasWill) => this.#takenOver(hasWill),
       )
       .catch((error: unknown) => {
-        // the other connection may be an earlier, dead one of the same client, and MQTT.js never reconnects after a refusal
+        // the other connection may be an earlier, dead one of the same client, and MQTT.js never reconnects after a
+        // refusal
         if (isStorageError(error, 'FENCED')) this.session.lost('another connection has taken its client id');
         this.#log.warn({ peer: this.#address, err: error }, 'a session cannot be opened now');
         const { version = 4 } = this.session;
         throw new ConnectRefused(version, REASON.serverUnavailable, 3, 'its session cannot be opened now');
       });
-    // rules may have changed, and a session without an owner goes to any user
+    // rules may have changed, and a session without an owner can be resumed by any user
     const left = found && { ...found, filters: found.filters.filter(({ filter }) => maySubscribe(this, filter)) };
-    this.#subscriber.left = left ?? { next: [], sent: [] };
+    this.#subscriber.resumeFrom = left ?? { next: [], sent: [] };
     const own = {
       ...{ host: sessions, way, client: clientId },
       failed: (failure: RobustError) => this.#lostSession(failure),
     };
     if (isStored) {
-      const standing = (isLeaving?: boolean): Standing => this.#subscriber.standing(isLeaving);
-      this.#kept = new KeptSession({ ...own, standing });
-      if (this.#ended) this.#kept.leave({ expiry, will: undefined, why: '', isGoodbye: false });
+      const standing = (isLeaving?: boolean): Positions => this.#subscriber.standing(isLeaving);
+      this.#persistent = new PersistentSession({ ...own, standing });
+      if (this.#ended) this.#persistent.leave({ expiry, will: undefined, why: '', isGraceful: false });
     } else if (sessions.isCluster) {
-      this.#brief = new BriefSession(own);
-      if (this.#ended) this.#brief.leave();
+      this.#clean = new CleanSession(own);
+      if (this.#ended) this.#clean.leave();
     }
     onOpened(this.session, found && foundSession(found, storage));
     this.#connected();
-    if (left === undefined) this.#subscriber.left = undefined;
+    if (left === undefined) this.#subscriber.resumeFrom = undefined;
     else if (!this.#ended) await this.#subscriber.resume(left);
     await confirmed;
   }
 
   /**
-   * A message of QoS 2 for a session that outlives the connection: its packet id is stored with it. Resolves when the next packet may be looked at, which is before it is
-   * stored: so several share a transaction.
+   * Handles a QoS 2 message of a persistent session, whose packet id is stored with it. Resolves when the next packet
+   * may be processed. That is before the message is stored, so that several can share a transaction.
    */
-  async #receive(kept: KeptSession, message: Message, token: number, packetId: number): Promise<void> {
+  async #receive(persistent: PersistentSession, message: Message, token: number, packetId: number): Promise<void> {
     const settled = (refusal: RobustError | undefined): void => {
       this.#receiving--;
       this.#wakeReceiving?.();
@@ -420,7 +428,7 @@ export class Connection implements SessionPort, Deadline {
       const publish = await this.#services.publishing.prepare(message, this.#sender);
       for (;;)
         try {
-          kept.receive(packetId, publish, to);
+          persistent.receive(packetId, publish, to);
           break;
         } catch (error) {
           if (!isStorageError(error, 'BACKPRESSURE')) throw error;
@@ -451,7 +459,7 @@ export class Connection implements SessionPort, Deadline {
     else this.session.kick(REASON.serverBusy, `its session cannot be stored: ${failure.message}`);
   }
 
-  /** A message is stored, or refused; then the log says why, since not every client can hear it. */
+  /** Called when a message is stored or refused. A refusal is logged, since not every client can be told the reason. */
   #settled(token: number, refusal: RobustError | undefined, topic: string, success: number): void {
     const reason = refusal === undefined ? success : publishReason(refusal);
     if (reason === REASON.notAuthorized) this.#services.traffic.denied.value++;
@@ -470,7 +478,7 @@ export class Connection implements SessionPort, Deadline {
 
   async #subscribe(
     packetId: number,
-    wishes: readonly (SubscribeWish | undefined)[],
+    requests: readonly (SubscriptionRequest | undefined)[],
     codes: readonly number[],
   ): Promise<void> {
     if (this.#shards !== undefined) {
@@ -480,20 +488,20 @@ export class Connection implements SessionPort, Deadline {
       await inTime(clock, OWN_MESSAGES_MS, stored);
       if (this.#ended) return;
     }
-    const answers = await this.#subscriber.subscribe(wishes, codes);
-    const granted = wishes.flatMap((wish, at) =>
-      wish === undefined || (answers[at] ?? FAILURE) >= FAILURE ? [] : [wish],
+    const answers = await this.#subscriber.subscribe(requests, codes);
+    const granted = requests.flatMap((request, at) =>
+      request === undefined || (answers[at] ?? FAILURE) >= FAILURE ? [] : [request],
     );
-    if (this.#kept !== undefined && granted.length > 0)
-      await this.#kept.subscribed(this.#subscriber.stored(granted), []);
+    if (this.#persistent !== undefined && granted.length > 0)
+      await this.#persistent.subscribed(this.#subscriber.stored(granted), []);
     onSubscribed(this.session, packetId, answers);
     this.#subscriber.sendRetained();
   }
 
-  /** MQTT 5 has a word for a message that nobody waited for. */
+  /** MQTT 5 has a reason code for a message without matching subscribers. */
   #successOf(topic: string): number {
     const { feed, sessions, publishing } = this.#services;
-    // on other nodes, or in AMQP, there may be some
+    // there may be subscribers on other nodes or in AMQP
     if (this.session.version !== 5 || sessions.isCluster || publishing.isBridged || feed.hasSubscriber(topic))
       return REASON.success;
     return isDelayedName(topic) ? REASON.success : REASON.noMatchingSubscribers;
@@ -503,19 +511,19 @@ export class Connection implements SessionPort, Deadline {
     if (this.#ended) return;
     const { clock, traffic } = this.#services;
     traffic.bytes.received.value += chunk.length;
-    if (this.session.connected) this.#silentUntil = clock.monotonic() + this.session.silenceMs;
+    if (this.session.connected) this.#idleDeadline = clock.monotonic() + this.session.silenceMs;
     this.#framer.push(chunk);
-    if (this.#services.reading.run(this.#goOn, chunk.length)) return;
-    this.#givesWay = true;
+    if (this.#services.reading.run(this.#resume, chunk.length)) return;
+    this.#isYielding = true;
     this.#setFlow();
   }
 
-  readonly #goOn = (): void => {
-    this.#givesWay = false;
+  readonly #resume = (): void => {
+    this.#isYielding = false;
     if (!this.#ended) this.#read();
   };
 
-  /** Packet by packet until the input is used up or one has to wait. */
+  /** Processes packets until the input is used up or one has to wait. */
   #read(): void {
     const { session } = this;
     const { packets, messages } = this.#services.traffic;
@@ -523,10 +531,10 @@ export class Connection implements SessionPort, Deadline {
       while (!this.#blocked && !this.#held && !session.closed) {
         const body = this.#framer.next();
         if (body === undefined) {
-          this.#makeRoom();
+          this.#reserveMemory();
           break;
         }
-        this.#room.leave();
+        this.#reservation.leave();
         const packet = decodePacket(this.#framer.firstByte, body, session.version);
         packets.received.value++;
         if (packet.type === 'publish') messages.received.value++;
@@ -540,28 +548,28 @@ export class Connection implements SessionPort, Deadline {
     this.#setFlow();
   }
 
-  /** Beyond its quota a client's next packets wait, and so does it. */
+  /** Delays the next packets of a client that is over its quota. */
   #slowDown(waitMs: number): void {
     if (waitMs > 0 && !this.#blocked) this.#block(sleep({ clock: this.#services.clock }, waitMs));
   }
 
-  /** For the packet of which a part is here. */
-  #makeRoom(): void {
-    const waiting = this.#framer.expected > 0 ? this.#room.enter(this.#framer.expected) : undefined;
+  /** Reserves memory for the partly received packet. */
+  #reserveMemory(): void {
+    const waiting = this.#framer.expected > 0 ? this.#reservation.enter(this.#framer.expected) : undefined;
     if (waiting !== undefined) this.#block(waiting);
   }
 
   #connected(): void {
     if (!this.session.connected) return;
     this.#framer.onlyConnect = false;
-    this.#silentUntil = this.#services.clock.monotonic() + this.session.silenceMs;
+    this.#idleDeadline = this.#services.clock.monotonic() + this.session.silenceMs;
   }
 
   #failed(error: unknown): void {
     try {
       this.session.failed(error);
     } catch (bug) {
-      this.#services.logger.error({ err: bug }, 'an MQTT connection is closed because of an error in the broker');
+      this.#services.logger.error({ err: bug }, 'closing an MQTT connection because of an internal broker error');
       this.session.kick(REASON.unspecifiedError, 'an error in the broker');
     }
   }
@@ -580,7 +588,7 @@ export class Connection implements SessionPort, Deadline {
   #unblock(): void {
     this.#blocked = false;
     if (this.#ended) return;
-    // a wait may have ended within the same turn of the event loop
+    // the wait may have ended within the same event loop iteration
     this.#budget ??= new TurnBudget(this.#services.clock);
     const turn = this.#framer.hasUnread ? this.#budget.betweenRequests() : undefined;
     if (turn === undefined) this.#read();
@@ -593,11 +601,11 @@ export class Connection implements SessionPort, Deadline {
     this.#setFlow();
   }
 
-  /** Reads the socket exactly while its packets can be worked on. */
+  /** Reads the socket only while its packets can be processed. */
   #setFlow(): void {
     if (this.#ended) return;
-    const takesNoAnswers = Math.min(this.#answerBytes, this.#writer.backlog) > HARD_BACKLOG_BYTES;
-    const pause = this.#blocked || this.#held || this.#givesWay || takesNoAnswers;
+    const hasReplyBacklog = Math.min(this.#replyBytes, this.#writer.backlog) > HARD_BACKLOG_BYTES;
+    const pause = this.#blocked || this.#held || this.#isYielding || hasReplyBacklog;
     if (pause === this.#paused) return;
     this.#paused = pause;
     if (pause) this.#socket.pause();
@@ -607,16 +615,19 @@ export class Connection implements SessionPort, Deadline {
     }
   }
 
-  /** Node tells of the end of a socket even while it is paused. What came before counts first: messages, and a DISCONNECT that takes the will back. */
+  /**
+   * Node reports the end of a socket even while it is paused. Packets received before that are processed first:
+   * messages, and a DISCONNECT that cancels the will.
+   */
   #afterLastPacket(finish: () => void): void {
     this.#hangUp = { finish, dueAt: this.#services.clock.monotonic() + LAST_PACKETS_MS };
     if (this.#hasPackets) this.session.writable(false);
     else this.#finishHangUp();
   }
 
-  /** A CONNECT alone is not worth waiting for, nor is half a packet. */
+  /** A lone CONNECT or a partial packet is not worth waiting for. */
   get #hasPackets(): boolean {
-    if (this.#ended || !(this.#blocked || this.#givesWay)) return false;
+    if (this.#ended || !(this.#blocked || this.#isYielding)) return false;
     return this.#framer.hasUnread || (this.session.connected && this.#framer.expected === 0);
   }
 

@@ -1,7 +1,7 @@
 import { RobustError } from '@robustmq/core';
 import { REASON, type ReasonCode } from './codec/reason-codes.ts';
 
-/** What a client did wrong. `reason` is what MQTT 5 has to say about it. */
+/** A client error. `reason` is its MQTT 5 reason code. */
 export class MqttError extends RobustError {
   readonly reason: ReasonCode;
 
@@ -12,10 +12,10 @@ export class MqttError extends RobustError {
   }
 }
 
-/** A CONNECT that gets a CONNACK with a reason, in the format of `version`. */
+/** A CONNECT that is refused with a CONNACK, in the format of `version`. */
 export class ConnectRefused extends MqttError {
   readonly version: 3 | 4 | 5;
-  /** Of MQTT 3: the return code in the CONNACK. */
+  /** The CONNACK return code for MQTT 3. */
   readonly returnCode: number;
 
   constructor(version: 3 | 4 | 5, reason: ReasonCode, returnCode: number, message: string) {
@@ -25,12 +25,12 @@ export class ConnectRefused extends MqttError {
   }
 }
 
-/** The bytes are no packet: 0x81. */
+/** The bytes are not a valid packet: 0x81. */
 export function malformed(what: string): MqttError {
   return new MqttError('MQTT_MALFORMED', REASON.malformedPacket, what);
 }
 
-/** A packet that must not come, or not now, or not so: 0x82 unless there is a better word. */
+/** A packet that violates the protocol: 0x82, unless there is a more specific reason code. */
 export function protocolError(what: string, reason: ReasonCode = REASON.protocolError): MqttError {
   return new MqttError('MQTT_PROTOCOL', reason, what);
 }

@@ -2,7 +2,7 @@ import type { Clock, Counter } from '@robustmq/core';
 
 const MINUTE_MS = 60_000;
 
-/** How much a counter grows in a minute: over the last minutes, where what is older weighs less and less, as mosquitto has it. */
+/** A counter's growth per minute, as an exponentially weighted average over the last minutes, like mosquitto's. */
 export class LoadAverage {
   readonly #clock: Clock;
   readonly #counter: Counter;
@@ -18,7 +18,7 @@ export class LoadAverage {
     this.#at = clock.monotonic();
   }
 
-  /** A rate that has not changed since it was last asked is taken for the time between. */
+  /** Assumes a constant rate since the previous call. */
   read(): string {
     const now = this.#clock.monotonic();
     const elapsed = now - this.#at;

@@ -12,7 +12,7 @@ import {
 } from '@robustmq/broker-common';
 import type { Counter, Later, Principal, RecordToWrite, SchemaCheck, Shard, Topic } from '@robustmq/core';
 import { isStorageError, StorageError } from '@robustmq/core';
-import { isDelayed, undelayed } from './delayed.ts';
+import { isDelayed, parseDelayed } from './delayed.ts';
 
 export interface Sender {
   /** Undefined for a will that an earlier release stored. */
@@ -28,16 +28,16 @@ export interface PublishPath extends Pick<Publishing, 'publish' | 'publishWill' 
   readonly isBridged?: boolean;
 }
 
-/** A message's way from a session into a shard. */
+/** Carries messages from a session into a shard. */
 export class Publishing {
-  /** Without it topics take any payload. */
+  /** If unset, topics accept any payload. */
   schemas: SchemaCheck | undefined;
   readonly #router: TopicRouter;
   readonly #publisher: Publisher;
   readonly #retained: Pick<RetainedMessages, 'takePart'>;
   readonly #unroutable: Counter;
   readonly #delayed: Later | undefined;
-  /** Messages that the publisher does not have yet: they wait for their topic, a schema check or memory. */
+  /** Messages not yet handed to the publisher, because they wait for their topic, a schema check or memory. */
   readonly #waiting: Set<Promise<void>> = new Set();
 
   constructor(
@@ -54,7 +54,10 @@ export class Publishing {
     this.#delayed = delayed;
   }
 
-  /** `undefined` when the message is on its way; else a promise: until it has resolved, nothing that came behind it may be published. Never rejects. */
+  /**
+   * Returns `undefined` if the message was queued. Otherwise returns a promise, and no later message may be published
+   * until it resolves. Never rejects.
+   */
   publish(message: Message, sender: Sender, from: PublishSink, token: number): Promise<void> | undefined {
     const started = this.#start(message, sender, from, token);
     if (started === undefined) return undefined;
@@ -72,14 +75,14 @@ export class Publishing {
   #start(message: Message, sender: Sender, from: PublishSink, token: number): Promise<void> | undefined {
     if (this.#delayed !== undefined && isDelayed(message)) return this.#sendChecked(message, sender, from, token);
     const route = this.#route(message, sender);
-    if (route instanceof Promise) return this.#later(route, message, sender, from, token);
+    if (route instanceof Promise) return this.#sendWhenRouted(route, message, sender, from, token);
     return this.#send(route, message, sender, from, token);
   }
 
   /** Resolves when the will is stored or refused. */
   async publishWill(will: Message, principal: Principal | undefined): Promise<void> {
     const shards = new Set<Shard>();
-    await this.publish(will, { principal, shards }, NOBODY, will.qos);
+    await this.publish(will, { principal, shards }, NULL_SINK, will.qos);
     await this.settled(shards);
   }
 
@@ -88,10 +91,11 @@ export class Publishing {
     return this.#publisher.settled(shards);
   }
 
-  /** The record of a message that is stored together with a session's state. @throws StorageError */
+  /** Builds the record of a message that is stored together with a session's state. @throws StorageError */
   async prepare(message: Message, sender: Sender): Promise<Publish> {
     try {
-      if (this.#delayed !== undefined && isDelayed(message)) return await this.#held(this.#delayed, message, sender);
+      if (this.#delayed !== undefined && isDelayed(message))
+        return await this.#prepareDelayed(this.#delayed, message, sender);
       const route = await this.#route(message, sender);
       const record = recordOf(message, route, sender.note);
       const refusal = refusalOf(route.topic, record, sizeBound(record));
@@ -103,15 +107,15 @@ export class Publishing {
     }
   }
 
-  /** Queues what {@link prepare} returned. Until this has resolved, nothing that came behind it may be published. */
+  /** Queues what {@link prepare} returned. No later message may be published until this resolves. */
   store({ shard, record }: Publish, from: PublishSink, token: number, name: string): Promise<void> {
     const sink = token === 0 ? undefined : from;
     return this.#whenReserved(Promise.resolve(), shard, record, sizeBound(record), sink, token, name);
   }
 
-  /** It is routed and checked now, as if it were not delayed. */
-  async #held(later: Later, delayed: Message, sender: Sender): Promise<Publish> {
-    const { message, when } = undelayed(delayed);
+  /** A delayed message is routed and checked now, as if it were not delayed. */
+  async #prepareDelayed(later: Later, delayed: Message, sender: Sender): Promise<Publish> {
+    const { message, when } = parseDelayed(delayed);
     const { shard, record } = await this.prepare(message, sender);
     return later.prepare({
       topic: shard.topic,
@@ -135,7 +139,7 @@ export class Publishing {
     });
   }
 
-  async #later(
+  async #sendWhenRouted(
     routing: Promise<Route>,
     message: Message,
     sender: Sender,
@@ -207,13 +211,19 @@ export class Publishing {
   }
 }
 
-/** The empty message that clears a retained one fits no schema: there it is a tombstone, which readers of any schema know. */
+/**
+ * The empty message that clears a retained one fits no schema. In a topic with a schema it is stored as a tombstone,
+ * which readers of any schema understand.
+ */
 function recordOf(message: Message, { topic, destination }: Route, note: string | undefined): RecordToWrite {
   const record = toRecord(message, destination, note);
   return message.retain && message.payload.length === 0 && hasSchema(topic) ? { ...record, value: null } : record;
 }
 
-/** Why the topic does not take the record. Alone it is refused here; in a batch that it shares with others it would take them along. */
+/**
+ * The error with which the topic would reject the record. It is checked here because an invalid record would fail the
+ * whole batch that it shares with others.
+ */
 function refusalOf(topic: Topic, record: RecordToWrite, bytes: number): StorageError | undefined {
   const { name, settings } = topic;
   if (record.key === null && settings.cleanup !== 'delete')
@@ -231,9 +241,12 @@ export function asStorageError(error: unknown, name: string): StorageError {
   });
 }
 
-const NOBODY: PublishSink = { published: () => {} };
+const NULL_SINK: PublishSink = { published: () => {} };
 
-/** At least what the record takes in a batch with its headers; the batch header is counted too, so that one record always fits alone. */
+/**
+ * An upper bound for the record's size in a batch, with its headers. The batch header is included, so that one record
+ * always fits alone.
+ */
 function sizeBound({ key, value, headers }: RecordToWrite): number {
   let bytes = 61 + 40 + (key?.length ?? 0) + (value?.length ?? 0);
   for (const header of headers ?? []) bytes += 10 + header.key.length * 3 + (header.value?.length ?? 0);

@@ -1,7 +1,7 @@
 import { isStorageError, RobustError } from '@robustmq/core';
 import { REASON } from './codec/reason-codes.ts';
 
-/** What an MQTT 5 client hears whose message could not be stored. */
+/** The MQTT 5 reason code for a message that could not be stored. */
 export function publishReason(error: unknown): number {
   if (isStorageError(error, 'DISK_FULL', 'BACKPRESSURE', 'BATCH_TOO_LARGE', 'QUEUE_FULL')) return REASON.quotaExceeded;
   if (isStorageError(error, 'TOPIC_UNKNOWN', 'TOPIC_INVALID')) return REASON.topicNameInvalid;
@@ -12,7 +12,7 @@ export function publishReason(error: unknown): number {
   return REASON.unspecifiedError;
 }
 
-/** And one whose subscription failed. */
+/** The MQTT 5 reason code for a failed subscription. */
 export function subscribeReason(error: unknown): number {
   return error instanceof RobustError ? REASON.implementationSpecific : REASON.unspecifiedError;
 }

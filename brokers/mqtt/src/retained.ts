@@ -8,14 +8,14 @@ import {
 } from '@robustmq/broker-common';
 import type { Topic } from '@robustmq/core';
 
-/** Retained messages. A single node that has never had any has no topic for them, either. */
+/** Retained messages. A single node creates their topic only when the first one is published. */
 export class Retained {
   readonly #options: RetainedMessagesOptions;
   readonly #messages = new Lazy(() => RetainedMessages.open(this.#options));
 
   constructor(options: RetainedMessagesOptions) {
     this.#options = options;
-    // in a cluster others may publish what this node has to copy
+    // in a cluster, other nodes may publish messages that this node has to copy
     if (this.isUsed || options.cluster !== undefined)
       this.#messages.get().catch((err) => options.logger.warn({ err }, 'retained messages cannot be read yet'));
   }

@@ -9,7 +9,7 @@ import type { SysTopics } from './sys-topics.ts';
 import type { Traffic } from './traffic.ts';
 import type { Wills } from './wills.ts';
 
-/** What a connection needs of the broker it belongs to. */
+/** The broker services that a connection uses. */
 export interface MqttServices {
   readonly settings: MqttSettings;
   readonly clock: Clock;
@@ -25,23 +25,23 @@ export interface MqttServices {
   readonly sessions: SessionHost;
   readonly storage: StorageAdapter;
   readonly sweep: DeadlineSweep;
-  /** For connections that break. */
+  /** Limits the closed connections cleaned up per event loop iteration. */
   readonly leaving: FewATurn;
-  /** For what clients send, by the byte. */
+  /** Limits the received bytes processed per event loop iteration. */
   readonly reading: FewATurn;
   readonly traffic: Traffic;
   /** Disconnects the connection that has this client id now, if there is one [MQTT-3.1.4-3]. */
   attach(clientId: string, connection: Connection): void;
   detach(clientId: string, connection: Connection): void;
-  /** Undefined: refused. At once where nobody has to be asked. */
+  /** Undefined if the login is refused. Synchronous if no authenticator has to be called. */
   identify(login: Login): Principal | undefined | Promise<Principal | undefined>;
-  /** Whether a client that has come in may stay. */
+  /** Whether a connected client's login is still valid. */
   isValid(principal: Principal): boolean;
   /** Whether a user of this name was deleted, and not created again. */
   isDeleted(user: string): boolean;
   meter(principal: Principal, clientId: string): QuotaMeter | undefined;
   authorize(principal: Principal, operation: 'read' | 'write', name: string): boolean;
-  /** Like `authorize`, without an audit line. */
+  /** Like `authorize`, but without an audit log entry. */
   mayRead(principal: Principal, name: string): boolean;
   newClientId(): string;
   closed(connection: Connection): void;

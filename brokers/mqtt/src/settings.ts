@@ -41,7 +41,7 @@ export const settingsSchema: JsonSchema = {
       type: 'integer',
       minimum: 1,
       default: 100_000,
-      description: 'Connections at once; further ones are closed at once.',
+      description: 'Maximum concurrent connections; further ones are closed immediately.',
     },
     connectTimeoutMs: {
       type: 'integer',
@@ -63,7 +63,7 @@ export const settingsSchema: JsonSchema = {
       maximum: 65_535,
       default: 65_535,
       description:
-        'QoS 1 messages that an MQTT 5 client may have unacknowledged. Some clients do not heed a lower one.',
+        'QoS 1 and 2 messages that an MQTT 5 client may have unacknowledged. Some clients ignore a lower value.',
     },
     topicAliasMaximum: {
       type: 'integer',
@@ -78,26 +78,26 @@ export const settingsSchema: JsonSchema = {
       maximum: 65_535,
       default: 256,
       description:
-        'QoS 1 messages sent to one client and not acknowledged; a lower receive maximum of the client wins.',
+        'Maximum unacknowledged QoS 1 and 2 messages sent to one client; a lower receive maximum of the client takes precedence.',
     },
     maxQueuedBytes: {
       type: 'integer',
       minimum: 1024,
       default: 1_048_576,
       description:
-        'Bytes of messages that wait in memory for one slow client. The rest is read from the log when there is room.',
+        'Bytes of messages that wait in memory for one slow client. The rest is read from the log as the client catches up.',
     },
     maxQueuedMessages: {
       type: 'integer',
       minimum: 1,
       default: 1000,
-      description: 'Messages that wait in memory for one slow client, as maxQueuedBytes.',
+      description: 'Number of messages that wait in memory for one slow client; see maxQueuedBytes.',
     },
     maxSubscriptions: {
       type: 'integer',
       minimum: 1,
       default: 10_000,
-      description: 'Subscriptions of one client; further ones are refused in the SUBACK.',
+      description: 'Maximum subscriptions per client; further ones are refused in the SUBACK.',
     },
     maxSessionExpiryMs: {
       type: 'integer',
@@ -105,7 +105,7 @@ export const settingsSchema: JsonSchema = {
       minimum: 0,
       default: 2_592_000_000,
       description:
-        'How long the session of a client that is away is kept at most: its subscriptions, and what it missed; 0: no session outlives its connection; never: no limit.',
+        'Maximum time that the session of a disconnected client is kept, with its subscriptions and missed messages; 0: no session outlives its connection; never: no limit.',
     },
     maxKeepAliveMs: {
       type: 'integer',
@@ -113,13 +113,13 @@ export const settingsSchema: JsonSchema = {
       maximum: 65_535_000,
       default: 0,
       description:
-        'The longest keep alive of an MQTT 5 client: one that wants a longer one, or none, is told this. 0: each has what it asks for.',
+        'Maximum keep alive of an MQTT 5 client. A client that asks for a longer one, or none, is assigned this value. 0: no limit.',
     },
     publishRetryMs: {
       type: 'integer',
       minimum: 0,
       default: 5000,
-      description: 'How long a message is tried again that the storage refuses for now (disk full, no credit).',
+      description: 'How long to retry a message that storage refuses temporarily (disk full, no credit).',
     },
     catchAll: {
       type: 'string',
@@ -138,7 +138,7 @@ export const settingsSchema: JsonSchema = {
       type: 'array',
       items: { type: 'string' },
       description:
-        'Topic filters: a message from amq.topic goes to MQTT only if one matches its MQTT name. All messages do unless set.',
+        'Topic filters: a message from amq.topic goes to MQTT only if one matches its MQTT name. If unset, all messages do.',
     },
     mappings: {
       type: 'array',

@@ -14,13 +14,13 @@ import { Pace, type Shard, type Subscriptions } from '@robustmq/core';
 import { REASON } from './codec/reason-codes.ts';
 import { subscribeReason } from './reasons.ts';
 import type { MqttServices } from './services.ts';
-import type { LeftSession } from './session/commands.ts';
-import { placesOf, sentOf, shardAt, storedFilter } from './session/kept-session.ts';
+import type { ResumedSession } from './session/commands.ts';
 import { shownSubscriptions } from './session/listing.ts';
 import type { Outbound } from './session/outbox.ts';
-import type { SubscribeWish } from './session/port.ts';
+import { placesOf, sentOf, shardAt, storedFilter } from './session/persistent-session.ts';
+import type { SubscriptionRequest } from './session/port.ts';
 import { ReadCheck } from './session/read-check.ts';
-import type { Standing, StoredFilter, StoredPlace } from './session/records.ts';
+import type { Positions, StoredFilter, StoredPlace } from './session/records.ts';
 import { RetainedSender } from './session/retained-sender.ts';
 import { resend } from './session/send-again.ts';
 import type { Session } from './session/session.ts';
@@ -28,21 +28,24 @@ import { groupName, sharedParts, writtenFilter } from './session/shared-filter.t
 import { SysTopics } from './sys-topics.ts';
 
 interface SharedSubscription {
-  /** Of its group: that in `$share/name/filter`, and what tells it from those with another record filter. */
+  /** The name of its group: the name in `$share/name/filter`, plus its record filter if it has one. */
   readonly name: string;
   readonly subscription: Subscription;
   readonly group: GroupSeat;
 }
 
-/** A kept session stores its client id with each subscription: for a long id, this limits the characters of all copies. */
+/**
+ * A persistent session stores its client id with each subscription. For a long id, this limits the total length of all
+ * copies.
+ */
 const MAX_STORED_ID_LENGTH = 16 * 1024 * 1024;
 const LONG_ID = 1024;
-/** Of the work for a SUBSCRIBE with thousands of filters. */
-const PIECE_MS = 2;
+/** Time slice for processing a SUBSCRIBE with thousands of filters. */
+const TIME_SLICE_MS = 2;
 /** Longer than a failover takes. */
-const REJECT_PATIENCE_MS = 60_000;
+const REJECT_TIMEOUT_MS = 60_000;
 
-/** What one client has subscribed to, wherever it comes from: the log, a group that shares it, retained messages, the state of the broker. */
+/** All subscriptions of one client, whatever their source: the log, shared groups, retained messages or `$SYS`. */
 export class Subscriber implements DeliverySink, GroupMember {
   readonly inbox: Inbox;
   readonly #session: Session;
@@ -50,17 +53,20 @@ export class Subscriber implements DeliverySink, GroupMember {
   /** By the filter as the client wrote it. */
   readonly #shared = new Map<string, SharedSubscription>();
   readonly #sys = new Map<string, Subscription>();
-  /** The newest value of each `$SYS` name that waits for room in the queue. */
-  readonly #sysOwed = new Map<string, Outbound>();
+  /** The newest value of each `$SYS` name that is waiting for capacity in the queue. */
+  readonly #pendingSys = new Map<string, Outbound>();
   readonly #retained: RetainedSender;
   readonly #check: ReadCheck;
-  /** Of a kept session, by filter: where a subscription begins that was made while the client had a backlog. */
+  /**
+   * For a persistent session, by filter: the start positions of a subscription that was made while the client had a
+   * backlog.
+   */
   readonly #starts = new Map<string, Map<Shard, number>>();
-  /** What was sent in an earlier connection goes first. */
+  /** While true, only messages from an earlier connection are sent. */
   #isResuming = false;
-  /** Where the client stood when it came: it stands there until its subscriptions are in force again. */
-  left: Standing | undefined;
-  /** Messages of QoS 2 below these were sent before the node was killed. */
+  /** The client's positions when it connected. They apply until its subscriptions are active again. */
+  resumeFrom: Positions | undefined;
+  /** QoS 2 messages below these offsets were sent before the node was killed. */
   readonly #done = new Map<Shard, number>();
   #wake: (() => void)[] = [];
 
@@ -70,7 +76,7 @@ export class Subscriber implements DeliverySink, GroupMember {
     this.inbox = new Inbox(this, services.feed);
     this.#check = new ReadCheck(session);
     this.#retained = new RetainedSender(session, services, {
-      room: () => this.#room(() => this.#hasRoomForRetained()),
+      room: () => this.#waitForCapacity(() => this.#hasRoomForRetained()),
       take: (outbound) => this.#takeIfAllowed(outbound),
     });
   }
@@ -87,7 +93,7 @@ export class Subscriber implements DeliverySink, GroupMember {
   *readable(): IterableIterator<string> {
     for (const filter of [...this.inbox.subscriptions.keys(), ...this.#sys.keys()])
       if (!this.#check.isRestricted(filter)) yield filter;
-    if (this.#check.checksEachName) yield* [...this.#session.outbox.queuedNames(), ...this.#sysOwed.keys()];
+    if (this.#check.checksEachName) yield* [...this.#session.outbox.queuedNames(), ...this.#pendingSys.keys()];
     for (const { subscription } of this.#shared.values()) yield subscription.filter;
   }
 
@@ -102,7 +108,7 @@ export class Subscriber implements DeliverySink, GroupMember {
   take(delivery: Delivery | Outbound): void {
     if (this.#done.size > 0 && this.#isDone(delivery)) return;
     if (this.#takeIfAllowed(delivery)) return;
-    // a wildcard leaves a forbidden message out; a subscription to this very name ends the connection
+    // a wildcard subscription skips a forbidden message; a subscription to this exact name ends the connection
     if (this.#check.checksEachName || !this.inbox.subscriptions.has(delivery.message.topic)) return;
     this.#check.refuse(delivery);
     this.#session.take(delivery);
@@ -110,7 +116,7 @@ export class Subscriber implements DeliverySink, GroupMember {
 
   takeSys(outbound: Outbound): void {
     if (!this.#check.allows(outbound)) return;
-    this.#sysOwed.set(outbound.message.topic, outbound);
+    this.#pendingSys.set(outbound.message.topic, outbound);
     this.#sendSys();
   }
 
@@ -124,31 +130,37 @@ export class Subscriber implements DeliverySink, GroupMember {
     this.#session.take({ ...outbound, group });
   }
 
-  /** The client refuses a message of a group. Without `then` it stays in flight, and goes to others with the end of the connection. */
+  /**
+   * The client refuses a message of a group. If `then` is never called, the message stays in flight and goes to other
+   * members when the connection ends.
+   */
   reject(group: GroupSeat, { shard, offset }: Place, then: () => void): void {
     const { queues, clock, logger } = this.#services;
-    retried(clock, clock.monotonic() + REJECT_PATIENCE_MS, () =>
+    retried(clock, clock.monotonic() + REJECT_TIMEOUT_MS, () =>
       queues.giveBack('subscription', group.id, shard, offset, 'rejected'),
     ).then(then, (err: unknown) =>
       logger.warn({ err, client: this.clientId }, 'a refused message stays with its client'),
     );
   }
 
-  /** Resolves when the wishes are in force. @returns a code for each, the given one where that was a refusal */
-  async subscribe(wishes: readonly (SubscribeWish | undefined)[], codes: readonly number[]): Promise<number[]> {
+  /**
+   * Resolves when the subscriptions are active.
+   * @returns a code for each request; one that was already refused keeps its code
+   */
+  async subscribe(requests: readonly (SubscriptionRequest | undefined)[], codes: readonly number[]): Promise<number[]> {
     const answers = [...codes];
-    const pace = new Pace(this.#services.clock, PIECE_MS);
-    for (const [at, wish] of wishes.entries()) {
-      if (wish === undefined) continue;
+    const pace = new Pace(this.#services.clock, TIME_SLICE_MS);
+    for (const [at, request] of requests.entries()) {
+      if (request === undefined) continue;
       const turn = pace.step();
       if (turn !== undefined) await turn;
-      const { filter } = wish.subscription;
-      if (this.count >= this.#maxSubscriptions && !this.#has(wish)) {
+      const { filter } = request.subscription;
+      if (this.count >= this.#maxSubscriptions && !this.#has(request)) {
         answers[at] = REASON.quotaExceeded;
         continue;
       }
       try {
-        await this.#add(wish);
+        await this.#add(request);
       } catch (error) {
         answers[at] = subscribeReason(error);
         this.#services.logger.warn({ err: error, filter }, 'a subscription failed');
@@ -157,8 +169,8 @@ export class Subscriber implements DeliverySink, GroupMember {
     return answers;
   }
 
-  /** The granted subscriptions as a kept session stores them. */
-  stored(granted: readonly SubscribeWish[]): StoredFilter[] {
+  /** The granted subscriptions as a persistent session stores them. */
+  stored(granted: readonly SubscriptionRequest[]): StoredFilter[] {
     const next = this.#positions(this.standing().next);
     return granted.map(({ group, subscription }) => {
       const written = writtenFilter(group, subscription.filter);
@@ -169,7 +181,7 @@ export class Subscriber implements DeliverySink, GroupMember {
     });
   }
 
-  /** @returns false when there was none. */
+  /** @returns false if there was no such subscription. */
   unsubscribe(filter: string): boolean {
     this.#check.unsubscribed(filter);
     this.#starts.delete(filter);
@@ -184,26 +196,26 @@ export class Subscriber implements DeliverySink, GroupMember {
     return this.#services.feed.unsubscribe(this.inbox, filter);
   }
 
-  /** Comes back to what the client left. Resolves when its subscriptions are in force. */
-  async resume(left: LeftSession): Promise<void> {
+  /** Restores the client's previous session. Resolves when its subscriptions are active. */
+  async resume(resumeFrom: ResumedSession): Promise<void> {
     const { feed, storage, sys } = this.#services;
     this.#isResuming = true;
     const own: Subscription[] = [];
-    for (const { filter: written, since, ...options } of left.filters) {
+    for (const { filter: written, since, ...options } of resumeFrom.filters) {
       if (since !== undefined) this.#starts.set(written, this.#positions(since));
       const { name, filter = written } = sharedParts(written);
       const subscription = { noLocal: false, retainAsPublished: false, identifier: undefined, ...options, filter };
       if (subscription.noLocal) this.#session.isNoLocal = true;
       if (name === undefined) this.#check.subscribed(filter);
       if (name !== undefined)
-        await this.#share(written, name, subscription, this.#positions(left.groups?.[written] ?? []));
+        await this.#share(written, name, subscription, this.#positions(resumeFrom.groups?.[written] ?? []));
       else if (SysTopics.isIn(filter)) {
         this.#sys.set(filter, subscription);
         sys.subscribe(this, subscription);
       } else own.push(subscription);
     }
-    const next = this.#positions(left.next);
-    for (const place of left.done) {
+    const next = this.#positions(resumeFrom.next);
+    for (const place of resumeFrom.done) {
       const shard = shardAt(storage, place);
       if (shard !== undefined && (next.get(shard) ?? 0) < place[2]) this.#done.set(shard, place[2]);
     }
@@ -213,12 +225,12 @@ export class Subscriber implements DeliverySink, GroupMember {
       (shard) => next.get(shard),
       ({ filter }) => this.#starts.get(filter),
     );
-    this.#retained.resume(left, this.inbox.subscriptions);
+    this.#retained.resume(resumeFrom, this.inbox.subscriptions);
     this.sendRetained();
-    this.left = undefined;
+    this.resumeFrom = undefined;
     void resend(this.#session, this.#services, {
       inbox: this.inbox,
-      room: () => this.#room(() => this.#session.hasRoom()),
+      room: () => this.#waitForCapacity(() => this.#session.hasRoom()),
       resumed: () => {
         this.#isResuming = false;
         if (!this.inbox.closed) this.pump();
@@ -226,9 +238,12 @@ export class Subscriber implements DeliverySink, GroupMember {
     });
   }
 
-  /** Where the client stands in the log. What it had of shared subscriptions goes to others when it is `isLeaving`. */
-  standing(isLeaving = false): Standing {
-    if (this.left !== undefined) return this.left;
+  /**
+   * The client's positions in the log. With `isLeaving`, its in-flight messages of shared subscriptions are left to
+   * other members.
+   */
+  standing(isLeaving = false): Positions {
+    if (this.resumeFrom !== undefined) return this.resumeFrom;
     const { outbox } = this.#session;
     const { feed } = this.#services;
     const groups = [...this.#shared].map(([written, { group }]) => [
@@ -243,20 +258,23 @@ export class Subscriber implements DeliverySink, GroupMember {
     };
   }
 
-  /** There is room again. */
+  /** Called when the queue has capacity again. */
   pump(): void {
     for (const wake of this.#wake.splice(0)) wake();
-    if (this.#sysOwed.size > 0) this.#sendSys();
+    if (this.#pendingSys.size > 0) this.#sendSys();
     this.inbox.pump();
     for (const { group } of this.#shared.values()) group.pump();
   }
 
-  /** After the SUBACK: retained messages of what was subscribed to. */
+  /** Called after the SUBACK to send the retained messages of the new subscriptions. */
   sendRetained(): void {
     this.#retained.start();
   }
 
-  /** The client is gone, for good or for `awayMs` at most. What it had of shared subscriptions goes to the others. */
+  /**
+   * The client has disconnected, permanently or for at most `awayMs`. Its messages of shared subscriptions go to the
+   * other members.
+   */
   leave(awayMs = 0): void {
     const { feed, shared, sys } = this.#services;
     feed.leave(this.inbox);
@@ -286,9 +304,9 @@ export class Subscriber implements DeliverySink, GroupMember {
   }
 
   #sendSys(): void {
-    for (const [name, outbound] of this.#sysOwed) {
+    for (const [name, outbound] of this.#pendingSys) {
       if (!this.hasRoom()) return;
-      this.#sysOwed.delete(name);
+      this.#pendingSys.delete(name);
       this.#session.take(outbound);
     }
   }
@@ -302,8 +320,8 @@ export class Subscriber implements DeliverySink, GroupMember {
     return found;
   }
 
-  /** Resolves when there is room; to false when the connection has ended. */
-  async #room(hasRoom: () => boolean): Promise<boolean> {
+  /** Resolves to true when there is capacity, or to false when the connection has ended. */
+  async #waitForCapacity(hasRoom: () => boolean): Promise<boolean> {
     while (!hasRoom() && !this.inbox.closed) await new Promise<void>((resolve) => this.#wake.push(resolve));
     return !this.inbox.closed;
   }
@@ -315,17 +333,17 @@ export class Subscriber implements DeliverySink, GroupMember {
     return qos === 2 && offset < done;
   }
 
-  #has({ subscription: { filter }, group }: SubscribeWish): boolean {
+  #has({ subscription: { filter }, group }: SubscriptionRequest): boolean {
     if (group !== undefined) return this.#shared.has(writtenFilter(group, filter));
     return this.inbox.subscriptions.has(filter) || this.#sys.has(filter);
   }
 
-  async #add({ subscription, group: name, retainHandling, from }: SubscribeWish): Promise<void> {
+  async #add({ subscription, group: name, retainHandling, from }: SubscriptionRequest): Promise<void> {
     const { feed, sys } = this.#services;
     const { filter } = subscription;
     if (name !== undefined) {
       await this.#share(writtenFilter(name, filter), name, subscription);
-      return; // nothing retained comes by these (section 4.8.2)
+      return; // shared subscriptions get no retained messages (section 4.8.2)
     }
     this.#check.subscribed(filter);
     const wantsRetained = (isNew: boolean): boolean => retainHandling === 0 || (retainHandling === 1 && isNew);
@@ -333,7 +351,7 @@ export class Subscriber implements DeliverySink, GroupMember {
       const isNew = !this.#sys.has(filter);
       this.#sys.set(filter, subscription);
       const now = sys.subscribe(this, subscription);
-      if (wantsRetained(isNew)) setImmediate(() => void this.#sendSysValues(now, subscription)); // behind the SUBACK
+      if (wantsRetained(isNew)) setImmediate(() => void this.#sendSysValues(now, subscription)); // after the SUBACK
       return;
     }
     const isNew = await feed.subscribe(this.inbox, subscription, from);
@@ -352,7 +370,7 @@ export class Subscriber implements DeliverySink, GroupMember {
     const name = groupName(share, subscription.where);
     const before = this.#shared.get(written);
     const group = await shared.join(name, this, subscription, positions);
-    // the client may have gone meanwhile: what it was given goes to others
+    // the client may have disconnected meanwhile, so its messages go to other members
     if (this.inbox.closed) shared.leave(name, subscription.filter, this, this.#session.open(group));
     else this.#shared.set(written, { name, subscription, group });
     if (before !== undefined && before.name !== name) shared.leave(before.name, subscription.filter, this, []);
@@ -360,7 +378,7 @@ export class Subscriber implements DeliverySink, GroupMember {
 
   async #sendSysValues(messages: readonly Message[], subscription: Subscription): Promise<void> {
     for (const message of messages) {
-      if (!(await this.#room(() => this.#hasRoomForRetained()))) return;
+      if (!(await this.#waitForCapacity(() => this.#hasRoomForRetained()))) return;
       this.#takeIfAllowed({ message, ...Match.alone(subscription, message), retain: true });
     }
   }

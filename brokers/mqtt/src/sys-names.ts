@@ -14,12 +14,12 @@ export interface SysSources {
   clients(): number;
 }
 
-/** What this broker knows of the names under `$SYS/broker` that mosquitto has. */
+/** The subset of mosquitto's `$SYS/broker` names that this broker provides. */
 export function sysTopics({ clock, traffic, feed, retained, clients }: SysSources): SysTopics {
   const since = clock.monotonic();
-  let most = 0;
+  let peak = 0;
   const now = (): number => {
-    most = Math.max(most, clients());
+    peak = Math.max(peak, clients());
     return clients();
   };
   return new SysTopics(clock, {
@@ -27,7 +27,7 @@ export function sysTopics({ clock, traffic, feed, retained, clients }: SysSource
     'broker/uptime': () => `${Math.floor((clock.monotonic() - since) / 1000)} seconds`,
     'broker/clients/connected': now,
     'broker/clients/active': now,
-    'broker/clients/maximum': () => Math.max(most, now()),
+    'broker/clients/maximum': () => Math.max(peak, now()),
     ...flow(clock, 'messages', 'messages', traffic.packets),
     ...flow(clock, 'publish/messages', 'publish', traffic.messages),
     ...flow(clock, 'bytes', 'bytes', traffic.bytes),
@@ -36,14 +36,14 @@ export function sysTopics({ clock, traffic, feed, retained, clients }: SysSource
   });
 }
 
-/** What came and went since the start, and its averages a minute. */
+/** Totals received and sent since startup, and their per-minute averages. */
 function flow(clock: Clock, total: string, load: string, flow: Flow): Record<string, () => string | number> {
   const names: Record<string, () => string | number> = {};
-  for (const way of ['received', 'sent'] as const) {
-    names[`broker/${total}/${way}`] = () => flow[way].value;
+  for (const direction of ['received', 'sent'] as const) {
+    names[`broker/${total}/${direction}`] = () => flow[direction].value;
     for (const minutes of [1, 5, 15]) {
-      const average = new LoadAverage(clock, flow[way], minutes);
-      names[`broker/load/${load}/${way}/${minutes}min`] = () => average.read();
+      const average = new LoadAverage(clock, flow[direction], minutes);
+      names[`broker/load/${load}/${direction}/${minutes}min`] = () => average.read();
     }
   }
   return names;

@@ -2,32 +2,32 @@ import { Match, type Message, NO_PROPERTIES, type Subscription, SubscriptionTrie
 import type { Clock, Timer } from '@robustmq/core';
 import type { Outbound } from './session/outbox.ts';
 
-/** Who gets the state of the broker. */
+/** A subscriber to `$SYS`. */
 export interface SysSubscriber {
   takeSys(outbound: Outbound): void;
 }
 
 const PREFIX = '$SYS/';
-/** As often as mosquitto does. */
+/** The same interval as mosquitto's. */
 const INTERVAL_MS = 10_000;
-/** States that bridges tell of themselves. */
+/** Maximum number of states that bridges report about themselves. */
 const MAX_STATES = 1000;
 
 /**
- * `$SYS`: the state of the broker as topics, with mosquitto's names, since dashboards know them. They are in memory only, and every value is a retained one: it comes with the
- * subscription, and again when it has changed.
+ * `$SYS`: the state of the broker as topics, with mosquitto's names, since dashboards know them. They exist only in
+ * memory, and every value is retained: it is sent on subscription, and again when it changes.
  */
 export class SysTopics {
   readonly #clock: Clock;
   readonly #read: Readonly<Record<string, () => string | number>>;
   readonly #values = new Map<string, string>();
-  /** Names whose value has changed since subscribers were last told. */
+  /** Names whose value has changed since subscribers were last notified. */
   readonly #changed = new Set<string>();
   readonly #states = new Map<string, Message>();
   readonly #trie = new SubscriptionTrie<SysSubscriber, Subscription>();
   #timer: Timer | undefined;
 
-  /** `read`: what each name says, without the `$SYS/` in front. */
+  /** `read` maps each name, without the `$SYS/` prefix, to a function that returns its value. */
   constructor(clock: Clock, read: Readonly<Record<string, () => string | number>>) {
     this.#clock = clock;
     this.#read = read;
@@ -37,12 +37,12 @@ export class SysTopics {
     return name.startsWith(PREFIX);
   }
 
-  /** @returns what there is now, for the client that has subscribed. */
+  /** @returns the current values that match the subscription. */
   subscribe(subscriber: SysSubscriber, subscription: Subscription): Message[] {
     this.#trie.set(subscription.filter, subscriber, subscription);
     this.#update();
     if (this.#timer === undefined) this.#changed.clear(); // the first subscriber gets all values now
-    this.#timer ??= this.#later();
+    this.#timer ??= this.#scheduleUpdate();
     const found: Message[] = [];
     const one = new SubscriptionTrie<true, true>();
     one.set(subscription.filter, true, true);
@@ -55,26 +55,26 @@ export class SysTopics {
     return this.#trie.delete(filter, subscriber) !== undefined;
   }
 
-  /** The state of a bridge. */
+  /** Publishes the state that a bridge reports. */
   publish(message: Message): void {
     if (message.payload.length === 0) this.#states.delete(message.topic);
     else if (message.retain && (this.#states.has(message.topic) || this.#states.size < MAX_STATES))
       this.#states.set(message.topic, { ...message, payload: Uint8Array.from(message.payload) });
-    this.#tell(message);
+    this.#notify(message);
   }
 
   close(): void {
     this.#timer?.cancel();
   }
 
-  #later(): Timer {
+  #scheduleUpdate(): Timer {
     return this.#clock.timer(INTERVAL_MS, () => {
       this.#timer = undefined;
-      if (this.#trie.size === 0) return; // nobody listens
+      if (this.#trie.size === 0) return; // no subscribers
       this.#update();
       for (const [name, value] of this.#values)
-        if (this.#changed.delete(name)) this.#tell(this.#messageOf(name, value));
-      this.#timer = this.#later();
+        if (this.#changed.delete(name)) this.#notify(this.#messageOf(name, value));
+      this.#timer = this.#scheduleUpdate();
     });
   }
 
@@ -103,11 +103,11 @@ export class SysTopics {
     };
   }
 
-  #tell(message: Message): void {
-    const told = new Set<SysSubscriber>();
+  #notify(message: Message): void {
+    const notified = new Set<SysSubscriber>();
     this.#trie.match(message.topic, (subscriber, subscription) => {
-      if (told.has(subscriber)) return;
-      told.add(subscriber);
+      if (notified.has(subscriber)) return;
+      notified.add(subscriber);
       subscriber.takeSys({ message, ...Match.alone(subscription, message) });
     });
   }

@@ -5,7 +5,7 @@ export interface Flow {
   readonly sent: Counter;
 }
 
-/** What goes between clients and a broker. */
+/** Counters of the traffic between clients and a broker. */
 export interface Traffic {
   readonly packets: Flow;
   /** PUBLISH packets among them. */
@@ -17,16 +17,16 @@ export interface Traffic {
 export function countTraffic(metrics: Metrics): Traffic {
   return {
     packets: {
-      received: metrics.counter('robust_mqtt_packets_received_total', 'Packets from clients'),
-      sent: metrics.counter('robust_mqtt_packets_sent_total', 'Packets to clients'),
+      received: metrics.counter('robust_mqtt_packets_received_total', 'Packets received from clients'),
+      sent: metrics.counter('robust_mqtt_packets_sent_total', 'Packets sent to clients'),
     },
     messages: {
-      received: metrics.counter('robust_mqtt_messages_received_total', 'Messages from clients'),
-      sent: metrics.counter('robust_mqtt_messages_sent_total', 'Messages to clients'),
+      received: metrics.counter('robust_mqtt_messages_received_total', 'Messages received from clients'),
+      sent: metrics.counter('robust_mqtt_messages_sent_total', 'Messages sent to clients'),
     },
     bytes: {
-      received: metrics.counter('robust_mqtt_bytes_received_total', 'Bytes of packets from clients'),
-      sent: metrics.counter('robust_mqtt_bytes_sent_total', 'Bytes of packets to clients'),
+      received: metrics.counter('robust_mqtt_bytes_received_total', 'Packet bytes received from clients'),
+      sent: metrics.counter('robust_mqtt_bytes_sent_total', 'Packet bytes sent to clients'),
     },
     denied: metrics.counter(
       'robust_mqtt_messages_denied_total',

@@ -23,12 +23,15 @@ export class Wills {
   async prepare(will: Message, sender: Sender): Promise<Publish | undefined> {
     if (this.#takeReserved(will)) return undefined;
     const publish = await this.#publishing.prepare(will, sender);
-    // it follows what its client published before
+    // the will must be stored after the client's earlier messages
     await this.#publishing.settled([publish.shard]);
     return publish;
   }
 
-  /** A bridge's state goes to the subscribers of `$SYS`; other reserved names are dropped. @returns false for an ordinary name */
+  /**
+   * A bridge's state goes to the subscribers of `$SYS`; other reserved names are dropped.
+   * @returns false for an ordinary name
+   */
   #takeReserved(will: Message): boolean {
     if (isServerOnly(will.topic)) return true;
     if (!SysTopics.isIn(will.topic)) return false;

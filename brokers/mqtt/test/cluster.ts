@@ -38,7 +38,10 @@ export class Cluster {
     return Object.assign(started, { id, kill });
   }
 
-  /** Gives a node what a topic of brokers has of a key: the client id of a session, topic id and shard of what is retained. */
+  /**
+   * Gives a node what a topic of brokers has of a key: the client id of a session, topic id and shard of what is
+   * retained.
+   */
   async own(key, { id, storage }, name = '__sessions') {
     const topic = await storage.internalTopic(name);
     const shard = shardOf(Buffer.from(key), topic.shards);

@@ -19,7 +19,10 @@ async function store(client) {
   while ((await client.next()).cmd === 'publish');
 }
 
-/** Leaves two clients connected: one halfway through its retained messages, one with a subscription made during a backlog. */
+/**
+ * Leaves two clients connected: one halfway through its retained messages, one with a subscription made during a
+ * backlog.
+ */
 async function interrupt(port) {
   const office = await Peer.connect(port, 'office');
   for (const name of NAMES) await office.publish(name, name, { retain: true });

@@ -7,7 +7,10 @@ export const SESSIONS = [
   ['a kept session with a clean start', { properties: { sessionExpiryInterval: 600 } }],
 ];
 
-/** A device loses its link and returns at once, to each port in turn. Each will has to come once, before the next "online". */
+/**
+ * A device loses its link and returns at once, to each port in turn. Each will has to come once, before the next
+ * "online".
+ */
 export async function expectWillsInOrder(ports, session) {
   const watcher = await Peer.connect(ports[0], 'watcher');
   await watcher.subscribe('state', { qos: 0 });

@@ -9,16 +9,16 @@ import {
   watchIsolation,
 } from '@robustmq/broker-common';
 import type { Broker, BrokerContext, ConnectedClients, Counter, Listener } from '@robustmq/core';
-import type { Front, Services } from './front.ts';
+import type { Frontend, Services } from './frontend.ts';
 import { type OpenModel, openModel } from './model/model.ts';
 import type { RocketSettings } from './settings.ts';
 
-/** How long requests may take to be answered, and then the protocols to close, when the node stops. */
-const GOODBYE_MS = 3000;
+/** At shutdown, the time allowed for answering requests, and then again for closing the protocols. */
+const SHUTDOWN_TIMEOUT_MS = 3000;
 
 type Protocol = 'grpc' | 'remoting';
 
-const FRONTS: Record<Protocol, (services: Services) => Promise<Front>> = {
+const FRONTENDS: Record<Protocol, (services: Services) => Promise<Frontend>> = {
   grpc: async (services) => (await import('./grpc/front.ts')).openGrpc(services),
   remoting: async (services) => (await import('./remoting/front.ts')).openRemoting(services),
 };
@@ -27,7 +27,7 @@ const FRONTS: Record<Protocol, (services: Services) => Promise<Front>> = {
 export class RocketBroker implements Broker {
   readonly #ctx: BrokerContext<RocketSettings>;
   readonly #model: OpenModel;
-  readonly #fronts: Front[] = [];
+  readonly #frontends: Frontend[] = [];
   readonly #listeners: OpenListener[] = [];
   readonly #streams = new Set<Duplex>();
   readonly #logLimit: LogLimit;
@@ -41,7 +41,7 @@ export class RocketBroker implements Broker {
     this.#logLimit = new LogLimit(ctx.clock);
     this.#refused = ctx.metrics.counter(
       'robust_rocketmq_connections_refused_total',
-      'Connections closed at once because there were too many',
+      'Connections closed immediately because the connection limit was reached',
     );
     ctx.metrics.gauge('robust_rocketmq_connections', 'Open connections', () => this.#streams.size);
     this.#unwatchIsolation = watchIsolation(ctx, () => {
@@ -67,13 +67,17 @@ export class RocketBroker implements Broker {
   }
 
   readonly clients: ConnectedClients = {
-    list: () => this.#fronts.flatMap((front) => [...front.list()]),
-    disconnect: (clientId) => this.#fronts.reduce((sum, front) => sum + front.disconnect(clientId), 0),
+    list: () => this.#frontends.flatMap((frontend) => [...frontend.list()]),
+    disconnect: (clientId) => this.#frontends.reduce((sum, frontend) => sum + frontend.disconnect(clientId), 0),
   };
 
   async drain(): Promise<void> {
     for (const listener of this.#listeners) listener.stop();
-    await inTime(this.#ctx.clock, GOODBYE_MS, Promise.allSettled(this.#fronts.map((front) => front.drain())));
+    await inTime(
+      this.#ctx.clock,
+      SHUTDOWN_TIMEOUT_MS,
+      Promise.allSettled(this.#frontends.map((frontend) => frontend.drain())),
+    );
   }
 
   close(): Promise<void> {
@@ -84,17 +88,17 @@ export class RocketBroker implements Broker {
   async #close(): Promise<void> {
     this.#unwatchIsolation();
     for (const listener of this.#listeners) listener.stop();
-    const closed = Promise.allSettled(this.#fronts.map((front) => front.close()));
+    const closed = Promise.allSettled(this.#frontends.map((frontend) => frontend.close()));
     for (const stream of this.#streams) stream.destroy();
-    await inTime(this.#ctx.clock, GOODBYE_MS, closed);
+    await inTime(this.#ctx.clock, SHUTDOWN_TIMEOUT_MS, closed);
     await this.#model.close();
   }
 
   async #listen(protocol: Protocol): Promise<void> {
     const ctx = this.#ctx;
     const { config, instance, clock, logger, metrics } = ctx;
-    const front = await FRONTS[protocol]({ ctx, model: this.#model });
-    this.#fronts.push(front);
+    const frontend = await FRONTENDS[protocol]({ ctx, model: this.#model });
+    this.#frontends.push(frontend);
     const setting = `brokers.${instance}`;
     const own =
       protocol === 'grpc'
@@ -104,12 +108,12 @@ export class RocketBroker implements Broker {
             setting: `${setting}.remoting`,
             settings: { host: config.host, ...config.remoting },
           };
-    const connection = (stream: Duplex, peer: Peer): void => this.#accept(front, stream, peer);
+    const connection = (stream: Duplex, peer: Peer): void => this.#accept(frontend, stream, peer);
     this.#listeners.push(...(await openListeners({ ...own, clock, logger, metrics, connection })));
   }
 
-  #accept(front: Front, stream: Duplex, peer: Peer): void {
-    // a node's routes name only itself, and clients change their name server or endpoint only when its connection fails
+  #accept(frontend: Frontend, stream: Duplex, peer: Peer): void {
+    // a node's routes list only itself, and clients switch name server or endpoint only when the connection fails
     if (this.#ctx.storage.isIsolated?.() === true) {
       stream.destroy();
       return;
@@ -121,6 +125,6 @@ export class RocketBroker implements Broker {
     }
     this.#streams.add(stream);
     stream.once('close', () => this.#streams.delete(stream));
-    front.accept(stream, peer, new ClientLog(this.#logLimit, this.#ctx.logger, peer.host));
+    frontend.accept(stream, peer, new ClientLog(this.#logLimit, this.#ctx.logger, peer.host));
   }
 }

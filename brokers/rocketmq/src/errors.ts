@@ -1,6 +1,6 @@
 import { RobustError } from '@robustmq/core';
 
-/** Why a request is refused. Each protocol has its own code for each. */
+/** The reason for rejecting a request. Each protocol maps it to its own code. */
 export type Refusal =
   | 'UNAUTHENTICATED'
   | 'FORBIDDEN'
@@ -17,9 +17,9 @@ export type Refusal =
   | 'INVISIBLE_TIME_INVALID'
   | 'FILTER_INVALID'
   | 'HANDLE_INVALID'
-  /** No room now: the client is to try again. */
+  /** No capacity at the moment. The client should retry. */
   | 'BUSY'
-  /** A node or a disk is away; what was asked may have been done. */
+  /** A node or disk is unavailable. The operation may have been applied. */
   | 'UNAVAILABLE'
   | 'INTERNAL';
 

@@ -1,4 +1,4 @@
-/** RocketMQ's two protocols over the shards of a node. */
+/** The RocketMQ broker plug-in, which serves the gRPC and remoting protocols. */
 import { checkListeners } from '@robustmq/broker-common';
 import { BROKER_API_VERSION, type BrokerDefinition, defineBroker } from '@robustmq/core';
 import { RocketBroker } from './broker.ts';

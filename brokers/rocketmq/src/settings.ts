@@ -4,7 +4,7 @@ import { INSECURE_SCHEMA } from '@robustmq/core/config';
 
 export interface RocketSettings {
   readonly host: string;
-  /** Of gRPC, as are `advertised` and `listeners`. */
+  /** The gRPC port. `advertised` and `listeners` also apply to gRPC. */
   readonly port: number;
   readonly advertised?: string;
   readonly listeners?: readonly ListenerSettings[];
@@ -63,13 +63,13 @@ export const settingsSchema: JsonSchema = {
       type: 'object',
       secret: true,
       additionalProperties: { type: 'string', minLength: 1, secret: true },
-      description: 'The secret key of each user that signs its requests, by its name, which is the access key.',
+      description: 'The secret key of each user that signs requests, keyed by user name, which is the access key.',
     },
     maxConnections: {
       type: 'integer',
       minimum: 1,
       default: 100_000,
-      description: 'Connections of both protocols at once; further ones are closed at once.',
+      description: 'Maximum number of connections across both protocols. Further connections are closed immediately.',
     },
     maxMessageBytes: {
       type: 'integer',
@@ -87,13 +87,13 @@ export const settingsSchema: JsonSchema = {
       type: 'integer',
       minimum: 100,
       default: 30_000,
-      description: 'How long after a half message, and after each check, a producer is asked about its transaction.',
+      description: 'Time from a half message to its first transaction check, and between checks.',
     },
     maxTransactionChecks: {
       type: 'integer',
       minimum: 1,
       default: 15,
-      description: 'A transaction that is still open after producers were asked this often is rolled back.',
+      description: 'A transaction that is still open after this many checks is rolled back.',
     },
   },
 };

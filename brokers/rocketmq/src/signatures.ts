@@ -1,4 +1,7 @@
-/** How RocketMQ's clients sign: HMAC-SHA1 with the secret key, over the time of a gRPC call or over all of a remoting request. */
+/**
+ * RocketMQ clients sign with HMAC-SHA1 and the secret key. The signature covers the timestamp of a gRPC call, or the
+ * whole of a remoting request.
+ */
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import type { RocketSettings } from './settings.ts';
 

@@ -1,6 +1,6 @@
 import { encodeBatch, type Shard, type ShardRead, systemClock } from '@robustmq/core';
 import { expect, test } from 'vitest';
-import { ReadAhead, Reading } from '../src/model/read-ahead.ts';
+import { PullReadCache, ReadCursor } from '../src/model/read-ahead.ts';
 
 const SHARD = { topic: { id: 'id' }, index: 0 } as Shard;
 /** Offsets 0 to 4, 10 to 14, and a gap up to 20. */
@@ -17,10 +17,10 @@ test.each([
   [99, 1],
   [99, 400],
 ])('pulls of %i messages or %i bytes go on in a read without gap or repetition', async (max, maxBytes) => {
-  const ahead = new ReadAhead({ ...systemClock, timer: () => ({ cancel() {} }) });
+  const ahead = new PullReadCache({ ...systemClock, timer: () => ({ cancel() {} }) });
   const got: number[] = [];
   let next = 2;
-  for (let reading: Reading | undefined = new Reading(READ, next); reading; reading = ahead.take(SHARD, next)) {
+  for (let reading: ReadCursor | undefined = new ReadCursor(READ, next); reading; reading = ahead.take(SHARD, next)) {
     const { records } = await reading.take(systemClock, { max, maxBytes, matches: ({ offset }) => offset !== 11 });
     expect(records.length).toBeLessThanOrEqual(Math.min(max, Math.ceil(maxBytes / 100)));
     got.push(...records.map(({ offset }) => offset));

@@ -50,7 +50,8 @@ export const mutant: Mutant = {
     'SHARD-216',
     'SHARD-307',
   ],
-  // the search of these has a time, and finds it unless the machine is too slow; SHARD-306 reads before it crashes, and the write may be done by then
+  // the search of these has a time, and finds it unless the machine is too slow; SHARD-306 reads before it crashes, and
+  // the write may be done by then
   mayFail: ['SHARD-200', 'SHARD-297', 'SHARD-306'],
   definition: oneFile(OneFileEngine, Broken),
 };

@@ -14,7 +14,8 @@ const definition: EngineDefinition = {
     additionalProperties: false,
     properties: { ...own, host: { type: 'string' }, port: { type: 'integer' } },
   },
-  open: async (ctx) => override(await MEMORY.open(ctx), { maintain: () => look(ctx.config as ServiceAddress) }), // among its settings, as above
+  // among its settings, as above
+  open: async (ctx) => override(await MEMORY.open(ctx), { maintain: () => look(ctx.config as ServiceAddress) }),
 };
 
 /** Whatever it may spend: it only wants to know what is there. */

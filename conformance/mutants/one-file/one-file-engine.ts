@@ -31,8 +31,9 @@ export interface Segment {
 }
 
 /**
- * The smallest engine that keeps every promise it makes, as the sound thing to break: everything lies in one append-only file, what is where is
- * in memory, and the same steps that run when a frame is on the disk run again when the file is read. Space is never given back.
+ * The smallest engine that keeps every promise it makes, as the sound thing to break: everything lies in one
+ * append-only file, what is where is in memory, and the same steps that run when a frame is on the disk run again when
+ * the file is read. Space is never given back.
  */
 export class OneFileEngine implements StorageEngine {
   incarnation = '';
@@ -60,7 +61,10 @@ export class OneFileEngine implements StorageEngine {
     await this.syncFile(isNew);
   }
 
-  /** Whoever wrote before may have been killed: what is found is in the kernel, and not on the disk for certain, name and all. */
+  /**
+   * Whoever wrote before may have been killed: what is found is in the kernel, and not on the disk for certain, name
+   * and all.
+   */
   protected async syncFile(isNew: boolean): Promise<void> {
     if (!isNew) await this.log.syncFound();
     await this.#ctx.fs.syncDirectory(this.#ctx.dir);
@@ -218,7 +222,8 @@ function entriesOf(bytes: Uint8Array, position: number): Entry[] {
 }
 
 function rows(flat: readonly number[]): Entry[] {
-  return Array.from({ length: flat.length / 5 }, (_, i) => flat.slice(i * 5, i * 5 + 5) as unknown as Entry); // five a row
+  // five a row
+  return Array.from({ length: flat.length / 5 }, (_, i) => flat.slice(i * 5, i * 5 + 5) as unknown as Entry);
 }
 
 function fenced(message: string, where: string): StorageError {

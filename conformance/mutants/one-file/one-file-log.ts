@@ -35,11 +35,13 @@ const IDLE_MS = 20;
 const GROUP_STEPS = 16;
 
 /**
- * One append-only file of frames, written in groups: one write and one sync for whatever came while the group before was written. A frame names
- * the end of what was synced before its group, so that damage below that is told from the torn tail of a crash.
+ * One append-only file of frames, written in groups: one write and one sync for whatever came while the group before
+ * was written. A frame names the end of what was synced before its group, so that damage below that is told from the
+ * torn tail of a crash.
  *
- *     0  magic     uint32      4  proven    uint64, as float64   (the file below was synced before this group was written)
- *    12  position  float64    20  step, payload: bytes of each, uint32     28  crc32 of all but itself, uint32     32  step (JSON), payload
+ *     0 magic uint32 4 proven uint64, as float64 (the file below was synced before this group was written)
+ *    12 position float64 20 step, payload: bytes of each, uint32 28 crc32 of all but itself, uint32 32 step (JSON),
+ *    payload
  *
  * Each of its steps is a method, so that a mutant can do exactly one of them wrong.
  */
@@ -73,7 +75,10 @@ export class OneFileLog {
     await this.cut();
   }
 
-  /** Resolves with the place of the payload in the file, once it is on the disk. Steps take effect in the order of the calls. */
+  /**
+   * Resolves with the place of the payload in the file, once it is on the disk. Steps take effect in the order of the
+   * calls.
+   */
   write(step: Step, ...payload: readonly Uint8Array[]): Promise<number> {
     if (this.#closed) return Promise.reject(new StorageError('CLOSED', 'The engine is closed'));
     return new Promise((done, failed) => {

@@ -8,8 +8,8 @@ export const acceptedLossChecks: readonly Check[] = [
     level: 'MUST',
     area: 'recovery',
     subject: 'engine',
-    promise: 'give up nothing of a sound segment when it is recovered with `acceptLoss`',
-    why: 'An operator accepts a loss for a whole topic, and a disk that was missing may be back by then. The flag allows the engine to go on without what is gone, not to drop what is there.',
+    promise: 'discard nothing from an intact segment that is recovered with `acceptLoss`',
+    why: 'An operator accepts a loss for a whole topic, and a missing disk may be back by then. The flag lets the engine continue without lost data; it does not let it drop data that exists.',
     claimed: appends,
     async run(trial) {
       const writer = await open(trial.engine);
@@ -19,7 +19,7 @@ export const acceptedLossChecks: readonly Check[] = [
       if (durable(trial.definition.capabilities, trial.harness))
         await trial.harness.reopen({ crash: trial.harness.canCrash });
       const { end } = await trial.engine.recover('s-1', { epoch: 2, acceptLoss: true });
-      assert.equal(end, bodies.length, 'the end of a segment that has lost nothing');
+      assert.equal(end, bodies.length, 'end offset of an intact segment');
       await assertReads(trial.engine, 's-1', bodies);
     },
   },

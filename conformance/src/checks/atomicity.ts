@@ -11,15 +11,15 @@ export const atomicityChecks: readonly Check[] = [
     level: 'MUST',
     area: 'atomicity',
     subject: 'log',
-    promise: 'show all batches of one append or none of them',
-    why: 'A transaction marker or a group of messages that belong together is one append; half of it is a state that never was.',
+    promise: 'make all batches of an append visible, or none of them',
+    why: 'A transaction marker or a group of related messages is one append. Half of it is a state that never existed.',
     claimed: appends,
     async run({ log }) {
       let writing = true;
       const reading = (async () => {
         while (writing) {
           const { committed } = await log.offsets();
-          assert.equal(committed % BATCHES, 0, `committed ${committed} lies inside an append`);
+          assert.equal(committed % BATCHES, 0, `committed offset ${committed} is in the middle of an append`);
           await new Promise((resolve) => setImmediate(resolve));
         }
       })();
@@ -35,18 +35,22 @@ export const atomicityChecks: readonly Check[] = [
     level: 'MUST',
     area: 'atomicity',
     subject: 'log',
-    promise: 'hold whole appends only after a crash in the middle of many',
-    why: 'What was not acknowledged may be there or not, but a part of it is a torn write that somebody took for data.',
+    promise: 'keep only complete appends after a crash with many in flight',
+    why: 'An unacknowledged append may or may not survive, but a partial one is a torn write mistaken for data.',
     claimed: survivesCrashes,
     async run({ log }) {
       const appends = Array.from({ length: 60 }, (_, i) => settled(log.append(group(i))));
       await appends[20];
       await log.reopen({ crash: true });
       const found = await readAll(log);
-      assert.equal(found.length % BATCHES, 0, `${found.length} batches were found, appends have ${BATCHES}`);
-      assert.ok(found.length >= 21 * BATCHES, 'an acknowledged append is gone');
+      assert.equal(
+        found.length % BATCHES,
+        0,
+        `found ${found.length} batches, which is not a multiple of the ${BATCHES} in each append`,
+      );
+      assert.ok(found.length >= 21 * BATCHES, 'an acknowledged append was lost');
       for (const [i, { body }] of found.entries())
-        assert.ok(body.includes(`g${Math.floor(i / BATCHES)}-${i % BATCHES}/`), `batch ${i} is another one`);
+        assert.ok(body.includes(`g${Math.floor(i / BATCHES)}-${i % BATCHES}/`), `batch ${i} has the wrong content`);
     },
   },
   {
@@ -54,8 +58,8 @@ export const atomicityChecks: readonly Check[] = [
     level: 'MUST',
     area: 'atomicity',
     subject: 'log',
-    promise: 'use no offset for an append that was refused',
-    why: 'Outcome none means that the same append may be sent again as it is; a used offset would leave a gap forever.',
+    promise: 'consume no offset for a rejected append',
+    why: 'Outcome none means that the same append may be retried unchanged. A consumed offset would leave a permanent gap.',
     claimed: appends,
     async run({ log }) {
       await log.append([batch({ tag: 'one' })]);

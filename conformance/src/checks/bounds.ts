@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { batchOfBytes } from '../batches.ts';
 import { appendsDurably, type Check } from '../check.ts';
 import { settled } from '../expect.ts';
-import { inTime } from '../faults-io/ledger.ts';
+import { withTimeout } from '../faults-io/ledger.ts';
 import { open } from './segments.ts';
 
 const BYTES = 1024 * 1024;
-/** Far above what any disk needs to be busy. */
-const MOST_BYTES = 128 * BYTES;
-const MOST_BATCHES = 8;
+/** Far more than is needed to saturate any disk. */
+const MAX_BYTES = 128 * BYTES;
+const MAX_BATCHES = 8;
 
 export const boundChecks: readonly Check[] = [
   {
@@ -16,23 +16,23 @@ export const boundChecks: readonly Check[] = [
     level: 'MUST',
     area: 'limits',
     subject: 'engine',
-    promise: 'give no more credit when too much is on its way',
-    why: 'A disk that stands still for a minute, and a queue that takes whatever comes meanwhile: the memory of the node is gone before anybody was told to wait.',
+    promise: 'apply backpressure through `ready` when too many bytes are in flight',
+    why: 'If a disk stalls for a minute and the queue is unbounded, the node runs out of memory before any producer is told to wait.',
     claimed: appendsDurably,
     async run({ engine, definition }) {
       const writer = await open(engine);
-      const most = Math.max(MOST_BYTES, MOST_BATCHES * definition.capabilities.maxBatchBytes);
+      const most = Math.max(MAX_BYTES, MAX_BATCHES * definition.capabilities.maxBatchBytes);
       const calls: Promise<unknown>[] = [];
       let dispatched = 0;
-      // in one turn: nothing can settle before the end of it, and it is as if the disk stood still
+      // Nothing can settle within one tick, so this loop behaves as if the disk had stalled.
       while (dispatched * BYTES < most && writer.ready(BYTES) === undefined) {
         calls.push(settled(writer.append([batchOfBytes(BYTES, dispatched)], { base: dispatched })));
         dispatched++;
       }
       const { committed } = writer.offsets();
-      const onTheirWay = (dispatched - committed) * BYTES;
-      await inTime('an append', Promise.all(calls));
-      assert.ok(onTheirWay < most, `${onTheirWay} bytes are on their way, and there is still credit`);
+      const inFlightBytes = (dispatched - committed) * BYTES;
+      await withTimeout('an append', Promise.all(calls));
+      assert.ok(inFlightBytes < most, `${inFlightBytes} bytes are in flight and ready() still applies no backpressure`);
     },
   },
 ];

@@ -3,7 +3,7 @@ import { ENGINE_API_VERSION, type StorageEngine } from '@robustmq/core';
 import { batch } from '../batches.ts';
 import { type Check, NotClaimed } from '../check.ts';
 import { refused } from '../expect.ts';
-import { inTime } from '../faults-io/ledger.ts';
+import { withTimeout } from '../faults-io/ledger.ts';
 import type { FlakyLink } from '../faults-net/flaky-link.ts';
 import { pause } from '../resources.ts';
 import { chunks, fill, open } from './segments.ts';
@@ -15,8 +15,8 @@ const KNOWN = {
 } as const;
 
 const ATTEMPTS = 5;
-const LOOKS_EVERY_MS = 50;
-const MOST_LOOKS = 100;
+const POLL_INTERVAL_MS = 50;
+const MAX_POLLS = 100;
 
 export const capabilityChecks: readonly Check[] = [
   {
@@ -24,14 +24,14 @@ export const capabilityChecks: readonly Check[] = [
     level: 'MUST',
     area: 'capabilities',
     subject: 'engine',
-    promise: 'declare what it can do in the words of the contract, and nothing else',
-    why: 'Topics are placed by these claims; a word that nobody checks is a promise that nobody keeps.',
+    promise: 'declare exactly the capabilities that the contract defines, with valid values',
+    why: 'Topics are placed according to these capabilities. A capability that is never checked cannot be relied on.',
     async run({ definition }) {
       const { maxBatchBytes, ...claims } = definition.capabilities;
       assert.ok(Number.isSafeInteger(maxBatchBytes) && maxBatchBytes >= 1024 * 1024, `maxBatchBytes ${maxBatchBytes}`);
       assert.deepEqual(Object.keys(claims).sort(), Object.keys(KNOWN).sort());
       for (const [name, values] of Object.entries(KNOWN)) {
-        const value: unknown = claims[name as keyof typeof KNOWN]; // the keys are the same, as was just shown
+        const value: unknown = claims[name as keyof typeof KNOWN]; // the assertion above shows that the keys match
         assert.ok((values as readonly unknown[]).includes(value), `${name} ${String(value)}`);
       }
       assert.deepEqual(structuredClone(definition.capabilities), definition.capabilities);
@@ -42,8 +42,8 @@ export const capabilityChecks: readonly Check[] = [
     level: 'MUST',
     area: 'capabilities',
     subject: 'engine',
-    promise: 'create segments if it declares `append`, and refuse with NOT_SUPPORTED if it does not',
-    why: 'A capability is tested in both directions: one that works undeclared is one that breaks unnoticed.',
+    promise: 'create segments if it declares `append`, and reject with NOT_SUPPORTED if it does not',
+    why: 'Capabilities are tested in both directions, because an undeclared feature that works can break unnoticed.',
     async run({ engine, definition }) {
       if (definition.capabilities.append) assert.equal((await fill(await open(engine), 2)).length, 2);
       else await refused(open(engine), 'NOT_SUPPORTED', 'none');
@@ -54,8 +54,8 @@ export const capabilityChecks: readonly Check[] = [
     level: 'MUST',
     area: 'capabilities',
     subject: 'engine',
-    promise: 'say what it is called, which contract it was written for, and which settings it takes',
-    why: 'A misspelt setting has to be an error when the node starts, not a default that nobody chose.',
+    promise: 'declare its name, its contract version and the settings it accepts',
+    why: 'A misspelt setting must be an error at startup instead of silently falling back to a default.',
     async run({ definition }) {
       assert.match(definition.name, /^[a-z][a-z0-9-]*$/);
       assert.match(definition.version, /^\d+\.\d+\.\d+/);
@@ -69,33 +69,33 @@ export const capabilityChecks: readonly Check[] = [
     level: 'MUST',
     area: 'capabilities',
     subject: 'engine',
-    promise: 'do its maintenance within a budget of no requests at all',
-    why: 'Housekeeping is what makes a bill grow while nothing happens.',
+    promise: 'make no requests during maintenance when the request budget is zero',
+    why: 'Unbounded maintenance runs up a bill on an idle cluster.',
     async run({ engine, definition, harness: { link } }) {
-      // what fails here is for other checks to tell
-      await leaveWork(engine, definition.capabilities.append).catch(() => {});
-      const keepUp = async (): Promise<void> => {
+      // other checks report failures here
+      await createMaintenanceWork(engine, definition.capabilities.append).catch(() => {});
+      const runMaintenance = async (): Promise<void> => {
         const { signal } = new AbortController();
-        await inTime('housekeeping', engine.maintain?.({ requestBudget: 0, signal }) ?? Promise.resolve());
+        await withTimeout('housekeeping', engine.maintain?.({ requestBudget: 0, signal }) ?? Promise.resolve());
       };
-      await keepUp();
-      if (link === undefined) throw new NotClaimed('there is no link at which its requests could be counted');
+      await runMaintenance();
+      if (link === undefined) throw new NotClaimed('there is no link to count its requests on');
       let made = Number.POSITIVE_INFINITY;
-      // what it sends for other reasons may come in between, now and then
+      // unrelated requests may occur at the same time, so take the minimum of several attempts
       for (let i = 0; i < ATTEMPTS && made > 0; i++) {
-        await quiet(link);
+        await waitUntilQuiet(link);
         const before = link.requests;
-        await keepUp();
-        await pause(LOOKS_EVERY_MS);
+        await runMaintenance();
+        await pause(POLL_INTERVAL_MS);
         made = Math.min(made, link.requests - before);
       }
-      assert.equal(made, 0, 'requests made within a budget of none, at the least');
+      assert.equal(made, 0, 'fewest requests made with a budget of zero');
     },
   },
 ];
 
-/** What housekeeping may find to do: a copy that is not needed any more, segments to put together. */
-async function leaveWork(engine: StorageEngine, appends: boolean): Promise<void> {
+/** Creates work for maintenance: a copy that is no longer needed, and segments to merge. */
+async function createMaintenanceWork(engine: StorageEngine, appends: boolean): Promise<void> {
   for (const id of ['kept', 'dropped']) {
     const made = [0, 1, 2].map((base) => batch({ base, tag: id, valueBytes: 3000 }));
     await engine.ingest(id, { base: 0, end: 3, epoch: 1, state: new Uint8Array(0), uid: 'u' }, chunks(...made));
@@ -110,10 +110,10 @@ async function leaveWork(engine: StorageEngine, appends: boolean): Promise<void>
   await engine.delete('deleted');
 }
 
-/** Until nothing was sent for a moment. */
-async function quiet(link: FlakyLink): Promise<void> {
-  for (let looks = 0, before = -1; looks < MOST_LOOKS && before !== link.requests; looks++) {
+/** Waits until no request has been sent for one poll interval. */
+async function waitUntilQuiet(link: FlakyLink): Promise<void> {
+  for (let polls = 0, before = -1; polls < MAX_POLLS && before !== link.requests; polls++) {
     before = link.requests;
-    await pause(LOOKS_EVERY_MS);
+    await pause(POLL_INTERVAL_MS);
   }
 }

@@ -10,14 +10,14 @@ export const chainChecks: readonly Check[] = [
     level: 'MUST',
     area: 'chains',
     subject: 'shard',
-    promise: 'never give an offset twice, restart or not, data lost or not',
-    why: "A consumer's position is a number. If that number comes to mean another record, the consumer skips it and nobody notices.",
+    promise: 'never assign an offset twice, even after a restart or data loss',
+    why: "A consumer's position is an offset. If that offset is reused for another record, the consumer silently skips the record.",
     async run(trial) {
       let next = 0;
       for (let round = 0; round < 4; round++) {
         for (let i = 0; i < 5; i++) {
           const appended = await trial.shard.append([batch({ tag: `r${round}-${i}` })]);
-          assert.ok(appended.base >= next, `offset ${appended.base} was given before, ${next} was next`);
+          assert.ok(appended.base >= next, `offset ${appended.base} was assigned twice; expected at least ${next}`);
           next = appended.next;
         }
         await trial.harness.reopen({ crash: trial.harness.canCrash && round % 2 === 0 });
@@ -29,7 +29,7 @@ export const chainChecks: readonly Check[] = [
     level: 'MUST',
     area: 'chains',
     subject: 'shard',
-    promise: 'tile its offsets with segments, without a gap or an overlap',
+    promise: 'cover its offsets with segments that have no gaps or overlaps',
     why: 'Every read, every copy and every deletion finds its segment by offset.',
     async run(trial) {
       for (let round = 0; round < 3; round++) {
@@ -40,7 +40,7 @@ export const chainChecks: readonly Check[] = [
       let at: number | undefined;
       for (const { base, end, state } of await trial.shard.segments()) {
         if (state === 'DELETING' || state === 'PREPARED') continue;
-        assert.ok(at === undefined || at === base, `a segment begins at ${base}, the one before ends at ${at}`);
+        assert.ok(at === undefined || at === base, `a segment starts at ${base}, but the previous one ends at ${at}`);
         at = end;
       }
     },
@@ -50,8 +50,8 @@ export const chainChecks: readonly Check[] = [
     level: 'MUST',
     area: 'chains',
     subject: 'shard',
-    promise: 'wake a reader that waits as soon as there is something to read',
-    why: 'A reader that is woken too early and finds nothing sleeps through the record that it waited for.',
+    promise: 'wake a waiting reader as soon as there is something to read',
+    why: 'A reader that is woken too early finds nothing and then sleeps through the record it was waiting for.',
     async run({ shard }) {
       for (let i = 0; i < 20; i++) {
         const reading = shard.read(i, { maxBytes: 10_000, maxWaitMs: 10_000 });
@@ -68,8 +68,8 @@ export const chainChecks: readonly Check[] = [
     level: 'MUST',
     area: 'chains',
     subject: 'shard',
-    promise: 'forget what is trimmed at once and for good, and keep its end',
-    why: 'Records that come back after a restart were deleted for a reason; a log that is trimmed empty must not begin at 0 again.',
+    promise: 'drop trimmed records immediately and permanently, and keep its end offset',
+    why: 'Deleted records must not come back after a restart, and a log that is trimmed empty must not start at 0 again.',
     async run(trial) {
       const { shard } = trial;
       for (let i = 0; i < 10; i++) await shard.append([batch({ tag: `m${i}` })]);
@@ -85,11 +85,12 @@ export const chainChecks: readonly Check[] = [
         await trial.harness.reopen({ crash: false });
         assert.equal((await trial.shard.offsets()).logStart, 6);
       }
-      // nothing is left
+      // trim everything
       assert.equal(await trial.shard.trim(10), 10);
       await trial.harness.reopen({ crash: false });
       const { logStart, committed } = await trial.shard.offsets();
-      if (holds) assert.deepEqual([logStart, committed], [10, 10], 'where it begins and ends when nothing is left');
+      if (holds)
+        assert.deepEqual([logStart, committed], [10, 10], 'start and end offsets of a log that was trimmed empty');
       assert.ok((await trial.shard.append([batch()])).base >= 10);
     },
   },
@@ -98,8 +99,8 @@ export const chainChecks: readonly Check[] = [
     level: 'MUST',
     area: 'chains',
     subject: 'shard',
-    promise: 'read on across all segments, in order and without a repeat',
-    why: 'Where two segments meet is where a reader loses or repeats one.',
+    promise: 'read across all segments in order and without duplicates',
+    why: 'Segment boundaries are where readers lose or repeat records.',
     claimed: durable,
     async run(trial) {
       const bodies: Buffer[] = [];

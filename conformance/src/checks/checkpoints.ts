@@ -3,7 +3,7 @@ import { logOf, readAll } from '../batches.ts';
 import { appends, type Check, durable, type EngineTrial, NotClaimed } from '../check.ts';
 import { assertHolds, settled } from '../expect.ts';
 import { assertReads, fill, open } from './segments.ts';
-import { keepUp } from './upkeep.ts';
+import { runMaintenance } from './upkeep.ts';
 
 const LARGE = 200_000;
 
@@ -13,8 +13,8 @@ export const checkpointChecks: readonly Check[] = [
     level: 'MUST',
     area: 'recovery',
     subject: 'engine',
-    promise: 'give the newest checkpoint of an open segment to whoever recovers it, if its writers take any',
-    why: 'A takeover goes on from there instead of reading the segment. A state that belongs to another offset makes a retry a copy, or refuses what is new.',
+    promise: 'return the latest checkpoint of an open segment on recovery, if its writers support checkpoints',
+    why: 'A takeover resumes from the checkpoint instead of reading the segment. State from the wrong offset turns a retry into a duplicate, or rejects a new batch.',
     claimed: appends,
     async run(trial) {
       const ids = ['small', 'large', 'none'] as const;
@@ -22,14 +22,14 @@ export const checkpointChecks: readonly Check[] = [
       const kept = new Map<string, { readonly at: number; readonly state: Buffer }>();
       for (const id of ids) {
         const writer = await open(trial.engine, { id, base: 10 });
-        if (writer.checkpoint === undefined) throw new NotClaimed('its writers take no checkpoints');
+        if (writer.checkpoint === undefined) throw new NotClaimed('its writers do not support checkpoints');
         const held = await fill(writer, 5);
         if (id !== 'none') {
           await writer.checkpoint({ at: 12, state: Buffer.alloc(LARGE, 1) });
           const state = Buffer.alloc(id === 'small' ? 30 : LARGE, id);
           await writer.checkpoint({ at: 15, state });
           kept.set(id, { at: 15, state: Buffer.from(state) });
-          // it was only lent
+          // the engine must not keep a reference to the buffer
           state.fill(0);
         }
         bodies.set(id, [...held, ...(await fill(writer, 3))]);
@@ -42,7 +42,7 @@ export const checkpointChecks: readonly Check[] = [
         const wanted = kept.get(id);
         assert.equal(checkpoint?.at, wanted?.at, `offset of the checkpoint of ${id}`);
         if (checkpoint !== undefined && wanted !== undefined)
-          assert.ok(wanted.state.equals(checkpoint.state), `the state at ${wanted.at} of ${id} is another one`);
+          assert.ok(wanted.state.equals(checkpoint.state), `the checkpoint state at ${wanted.at} of ${id} is wrong`);
         const reader = await trial.engine.openReader(id);
         assertHolds(await readAll(logOf(reader)), 10, bodies.get(id) ?? []);
         await reader.close();
@@ -54,8 +54,9 @@ export const checkpointChecks: readonly Check[] = [
     level: 'MUST',
     area: 'recovery',
     subject: 'engine',
-    promise: 'let no checkpoint undo the appends beside it or the recovery before it, if its writers take any',
-    why: 'Core does not wait for a checkpoint. One that writes back the whole row of its segment, as it was a moment ago, takes the end back or lifts the seal.',
+    promise:
+      'never let a checkpoint undo concurrent appends or an earlier recovery, if its writers support checkpoints',
+    why: "Core does not wait for a checkpoint. A checkpoint that writes back a stale copy of its segment's row moves the end backwards or undoes the seal.",
     claimed: appends,
     async run(trial) {
       await overlap(trial, 'running');
@@ -70,11 +71,11 @@ async function overlap(trial: EngineTrial, recoveredBy: 'running' | 'restarted')
   for (const when of ['before-appends', 'behind-appends', 'behind-recovery'] as const) {
     const id = `${recoveredBy}-${when}`;
     const writer = await open(trial.engine, { id });
-    if (writer.checkpoint === undefined) throw new NotClaimed('its writers take no checkpoints');
+    if (writer.checkpoint === undefined) throw new NotClaimed('its writers do not support checkpoints');
     const bodies = await fill(writer, 3);
     held.push({ id, bodies, isOpen: when !== 'behind-recovery' });
     const append = async (): Promise<unknown> => bodies.push(...(await fill(writer, 3)));
-    if (when === 'before-appends') await Promise.all([writer.checkpoint(checkpoint), someTurns().then(append)]);
+    if (when === 'before-appends') await Promise.all([writer.checkpoint(checkpoint), yieldMicrotasks().then(append)]);
     else if (when === 'behind-appends') await Promise.all([append(), writer.checkpoint(checkpoint)]);
     else {
       await trial.engine.recover(id, { epoch: 2 });
@@ -82,14 +83,16 @@ async function overlap(trial: EngineTrial, recoveredBy: 'running' | 'restarted')
     }
   }
   if (recoveredBy === 'restarted') await trial.harness.reopen({ crash: trial.harness.canCrash });
-  await keepUp(trial.engine);
+  await runMaintenance(trial.engine);
   for (const { id, bodies, isOpen } of held) {
     if (isOpen) assert.equal((await trial.engine.recover(id, { epoch: 2 })).end, bodies.length, `the end of ${id}`);
     await assertReads(trial.engine, id, bodies);
   }
 }
 
-/** A checkpoint waits its turn in core's wrapper, where an append would overtake it. */
-async function someTurns(): Promise<void> {
+/**
+ * Yields for a few microtasks. Checkpoints are queued in core's wrapper, so an immediate append would overtake them.
+ */
+async function yieldMicrotasks(): Promise<void> {
   for (let turn = 0; turn < 10; turn++) await null;
 }

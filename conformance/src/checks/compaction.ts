@@ -6,10 +6,10 @@ import { chunks } from './segments.ts';
 
 const BASE = 10;
 const END = 40;
-/** Offsets of a batch. */
+/** Number of offsets that each batch covers. */
 const SPAN = 6;
 const LAST_OFFSET_DELTA_AT = 23;
-/** Behind length, attributes and time of the first record, which have one byte each in a small one. */
+/** Follows the first record's length, attributes and timestamp, which take one byte each in a small record. */
 const OFFSET_DELTA_AT = BATCH_HEADER_BYTES + 3;
 
 export const compactionChecks: readonly Check[] = [
@@ -19,8 +19,8 @@ export const compactionChecks: readonly Check[] = [
     area: 'ingest',
     subject: 'engine',
     promise:
-      'find every offset of a compacted copy, with gaps inside its batches and around them, also after a restart',
-    why: 'A compacted batch has fewer records than offsets. An index that counts records skips what is left of it, and one that is rebuilt from the batches forgets where the segment begins and ends.',
+      'find every offset of a compacted copy with gaps inside and between its batches, before and after a restart',
+    why: 'A compacted batch has fewer records than offsets. An index that counts records skips the remaining ones, and an index rebuilt from the batches loses the start and end of the segment.',
     async run(trial) {
       const copies = Object.entries({ thinned: [12, 18, 30].map(lastRecordOfBatch), emptied: [] });
       const options = { base: BASE, end: END, epoch: 1, state: new Uint8Array(0), uid: 'u' };
@@ -35,7 +35,7 @@ export const compactionChecks: readonly Check[] = [
   },
 ];
 
-/** What compaction leaves of a batch whose records had one key. */
+/** What compaction leaves of a batch whose records all had the same key. */
 function lastRecordOfBatch(base: number): Uint8Array {
   const bytes = Buffer.from(batch({ base, tag: `kept-${base}` }));
   bytes.writeInt32BE(SPAN - 1, LAST_OFFSET_DELTA_AT);
@@ -51,7 +51,7 @@ async function assertFindsAll(engine: StorageEngine, id: string, made: readonly 
   for (let from = BASE; from < END; from++) {
     const [found] = stored((await reader.read(from, { maxBytes: 1000 })).bytes);
     const wanted = batches.find(({ next }) => next > from);
-    assert.equal(found?.base, wanted?.base, `base of the first batch that a read of ${id} gives from ${from}`);
+    assert.equal(found?.base, wanted?.base, `base offset of the first batch read from ${id} at ${from}`);
     assert.deepEqual(found, wanted);
   }
   await reader.close();

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { batch, bodyOf, logOf, readAll } from '../batches.ts';
 import { appends, type Check, durable } from '../check.ts';
 import { assertHolds, refused, settled } from '../expect.ts';
-import { chunks, fill, hold, ones, open } from './segments.ts';
+import { chunks, fill, open, singleRecordBatches, storeSegment } from './segments.ts';
 
 const GONE = ['SEGMENT_UNKNOWN', 'SEGMENT_LOST'] as const;
 
@@ -12,8 +12,8 @@ export const deletionChecks: readonly Check[] = [
     level: 'MUST',
     area: 'deletion',
     subject: 'engine',
-    promise: 'delete a segment in any state, again and again, and hold nothing of it afterwards',
-    why: 'Retention retries what it does not know to be done; what stays behind is paid for until someone finds it.',
+    promise: 'delete a segment in any state, idempotently, and keep nothing of it',
+    why: 'Retention retries deletions whose outcome is unknown. Leftover data costs money until someone finds it.',
     async run({ engine, definition }) {
       if (definition.capabilities.append) {
         await fill(await open(engine, { id: 'open' }), 3);
@@ -38,8 +38,8 @@ export const deletionChecks: readonly Check[] = [
     level: 'MUST',
     area: 'deletion',
     subject: 'engine',
-    promise: 'fence the writer of a segment that is deleted',
-    why: 'A topic that is deleted and made again under the same name must not receive what was on its way to the old one.',
+    promise: 'fence the writer of a deleted segment',
+    why: 'A topic that is deleted and recreated under the same name must not receive writes that were in flight to the old one.',
     claimed: appends,
     async run({ engine }) {
       const writer = await open(engine);
@@ -60,8 +60,8 @@ export const deletionChecks: readonly Check[] = [
     level: 'MUST',
     area: 'deletion',
     subject: 'engine',
-    promise: 'list ids in order, by pages, and skip or repeat none that was there all along',
-    why: 'Sweepers delete what a listing does not explain; a page that skips or repeats makes them wrong.',
+    promise: 'list ids in order, page by page, without skipping or repeating any that existed throughout',
+    why: 'Sweepers rely on listings to find orphans. A page that skips or repeats ids misleads them.',
     async run({ engine }) {
       const ids = Array.from({ length: 60 }, (_, i) => `${i % 2 === 0 ? 'a' : 'b'}-${String(i).padStart(3, '0')}`);
       for (const id of ids) await ingestOne(engine, id);
@@ -72,7 +72,7 @@ export const deletionChecks: readonly Check[] = [
         seen.push(...page);
         after = page.at(-1);
         if (after === undefined) break;
-        // changes elsewhere, between two pages
+        // change other ids between two pages
         await engine.delete(`b-${String(seen.length).padStart(3, '0')}`);
         await ingestOne(engine, `a${seen.length}`);
       }
@@ -87,7 +87,7 @@ export const deletionChecks: readonly Check[] = [
     area: 'deletion',
     subject: 'engine',
     promise: 'not bring a deleted segment back after a restart',
-    why: 'A log that replays what was deleted serves records that the law may have asked to be gone.',
+    why: 'A log that replays deleted segments serves records that may have been erased for legal reasons.',
     claimed: durable,
     async run(trial) {
       await ingestOne(trial.engine, 'taken-in');
@@ -109,13 +109,13 @@ export const deletionChecks: readonly Check[] = [
     level: 'MUST',
     area: 'deletion',
     subject: 'engine',
-    promise: 'give a read that meets a deletion whole batches or an error',
-    why: 'Retention runs under readers all the time.',
+    promise: 'return complete batches or an error to a read that races with a deletion',
+    why: 'Retention constantly runs while readers are active.',
     async run(trial) {
       const { engine } = trial;
-      const made = ones(100, { valueBytes: 1000 });
+      const made = singleRecordBatches(100, { valueBytes: 1000 });
       const bodies = made.map(bodyOf);
-      await (await hold(trial, made)).seal?.();
+      await (await storeSegment(trial, made)).seal?.();
       const reader = await engine.openReader('s-1');
       const reads = Array.from({ length: 20 }, async () => await settled(readAll(logOf(reader), 3000)));
       await engine.delete('s-1');

@@ -12,8 +12,8 @@ export const durabilityChecks: readonly Check[] = [
     level: 'MUST',
     area: 'durability',
     subject: 'log',
-    promise: 'hold what was acknowledged when it is closed and opened again, several times over',
-    why: 'The plainest promise of all. What is recovered once and lost at the second start was never tested a second time.',
+    promise: 'keep acknowledged data across several clean restarts',
+    why: 'This is the most basic promise. Data that survives one restart can still be lost at the second, which is rarely tested.',
     claimed: appendsDurably,
     async run({ log }) {
       const bodies: Buffer[] = [];
@@ -31,8 +31,8 @@ export const durabilityChecks: readonly Check[] = [
     level: 'MUST',
     area: 'durability',
     subject: 'log',
-    promise: 'hold what was acknowledged when the process is gone without a word',
-    why: 'An acknowledgement that only a clean stop makes true is the most common lie of storage.',
+    promise: 'keep acknowledged data after a process crash',
+    why: 'Acknowledging data that only a clean shutdown makes durable is the most common storage bug.',
     claimed: survivesCrashes,
     async run({ log }) {
       const bodies: Buffer[] = [];
@@ -51,7 +51,7 @@ export const durabilityChecks: readonly Check[] = [
     area: 'durability',
     subject: 'engine',
     promise: 'serve a sealed segment after a crash without any recovery',
-    why: 'Sealed is final: core never asks again about it, and reads it from then on.',
+    why: 'Sealing is final: core reads a sealed segment without ever recovering it.',
     claimed: survivesCrashes,
     async run(trial) {
       const writer = await open(trial.engine, { state: STATE });
@@ -69,8 +69,8 @@ export const durabilityChecks: readonly Check[] = [
     level: 'MUST',
     area: 'durability',
     subject: 'engine',
-    promise: 'hold the state of a segment with the segment',
-    why: 'Core goes on from that state after a restart; deduplication was once lost in the gap between data and state, and a retry became a copy.',
+    promise: "store a segment's state together with the segment",
+    why: 'Core resumes from that state after a restart. Storing data and state separately has lost deduplication state before, which turned a retry into a duplicate.',
     claimed: appends,
     async run(trial) {
       const writer = await open(trial.engine, { state: STATE });
@@ -90,8 +90,8 @@ export const durabilityChecks: readonly Check[] = [
     level: 'MUST',
     area: 'durability',
     subject: 'engine',
-    promise: 'say SEGMENT_LOST of what went with the process, when it promises no more than that',
-    why: 'An empty answer in place of a loss lets offsets begin again, and consumers skip or repeat without a sign.',
+    promise: 'report SEGMENT_LOST for segments lost in a restart, if it declares no durability',
+    why: 'Returning an empty segment instead of reporting the loss restarts the offsets, and consumers silently skip or repeat records.',
     claimed: (capabilities) => capabilities.durability === 'none' && capabilities.append,
     async run(trial) {
       await fill(await open(trial.engine), 5);
@@ -105,8 +105,8 @@ export const durabilityChecks: readonly Check[] = [
     level: 'MUST',
     area: 'durability',
     subject: 'engine',
-    promise: 'name the same storage again after a restart, and never emptied storage by the old name',
-    why: 'A replica with a wiped disk that answered as if nothing had changed has lost acknowledged data more than once.',
+    promise: 'keep its incarnation across a restart, and change it whenever its storage was emptied',
+    why: 'Replicas that came back with a wiped disk as if nothing had changed have lost acknowledged data more than once.',
     async run(trial) {
       const { incarnation } = trial.engine;
       assert.ok(incarnation.length > 0);
@@ -120,8 +120,8 @@ export const durabilityChecks: readonly Check[] = [
     level: 'MUST',
     area: 'durability',
     subject: 'engine',
-    promise: 'hold a segment from the moment `create` has resolved',
-    why: 'Meta has its entry by then. A segment that only its first record makes real is one that recovery cannot find.',
+    promise: 'keep a segment durably as soon as `create` has resolved',
+    why: 'Meta has its entry by then. Recovery cannot find a segment that is only persisted with its first record.',
     claimed: survivesCrashes,
     async run(trial) {
       await open(trial.engine, { base: 42, state: STATE });

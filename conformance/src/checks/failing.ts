@@ -3,13 +3,13 @@ import type { SegmentWriter, StorageEngine } from '@robustmq/core';
 import { batch, bodyOf, logOf, readAll } from '../batches.ts';
 import { appends, type Check, durable, type EngineTrial } from '../check.ts';
 import { assertHolds, refused, settled } from '../expect.ts';
-import { placeOf } from '../faults-io/every-step.ts';
-import { inTime, outcomeOf } from '../faults-io/ledger.ts';
+import { environmentFor } from '../faults-io/every-step.ts';
+import { outcomeOf, withTimeout } from '../faults-io/ledger.ts';
 import { open } from './segments.ts';
 
 const BEFORE = 3;
 const IN_FLIGHT = 40;
-const OVER = ['FENCED', 'WRITER_FAILED', 'SEGMENT_SEALED'] as const;
+const WRITER_ENDED_CODES = ['FENCED', 'WRITER_FAILED', 'SEGMENT_SEALED'] as const;
 
 export const failingChecks: readonly Check[] = [
   {
@@ -17,25 +17,25 @@ export const failingChecks: readonly Check[] = [
     level: 'MUST',
     area: 'order',
     subject: 'engine',
-    promise: 'fail a writer for good with an append that fails after it was taken, and all that is behind it',
-    why: 'What was sent behind a lost append has offsets that count on it. One of them that is acknowledged all the same, or a writer that takes more as if nothing had been, is a gap that no recovery can close.',
+    promise: 'fail the writer permanently, and all later appends, when an accepted append fails',
+    why: 'The offsets of later appends depend on the lost one. Acknowledging one of them, or accepting more appends, leaves a gap that recovery cannot close.',
     claimed: appends,
     async run(trial) {
-      await failsForGood(trial.engine, 'fenced', (_, id) => trial.engine.recover(id, { epoch: 2 }));
+      await assertFailsPermanently(trial.engine, 'fenced', (_, id) => trial.engine.recover(id, { epoch: 2 }));
       const { harness, definition } = trial;
-      const spoilt = harness.link !== undefined || harness.workshop !== undefined;
-      if (spoilt && durable(definition.capabilities, harness)) await failSteps(trial);
+      const canInjectFaults = harness.link !== undefined || harness.workshop !== undefined;
+      if (canInjectFaults && durable(definition.capabilities, harness)) await failSteps(trial);
     },
   },
 ];
 
-/** The same where a write and a sync fail under the appends. */
+/** Repeats the check with a failing write and with a failing sync. */
 async function failSteps(trial: EngineTrial): Promise<void> {
   for (const [run, kind] of (['write', 'sync'] as const).entries()) {
-    const place = placeOf(trial, run);
+    const place = environmentFor(trial, run);
     try {
-      const engine = await inTime('open', place.open());
-      await failsForGood(
+      const engine = await withTimeout('open', place.open());
+      await assertFailsPermanently(
         engine,
         `${place.prefix}${kind}`,
         async () => {
@@ -52,8 +52,11 @@ async function failSteps(trial: EngineTrial): Promise<void> {
 
 type Disturb = (writer: SegmentWriter, id: string) => Promise<unknown>;
 
-/** Appends in flight are disturbed; what came of each agrees with what a recovery finds, and the next segment goes on from there. */
-async function failsForGood(
+/**
+ * Disturbs in-flight appends, then checks that their results agree with recovery and that the next segment continues
+ * from the recovered end.
+ */
+async function assertFailsPermanently(
   engine: StorageEngine,
   id: string,
   disturb: Disturb,
@@ -66,7 +69,7 @@ async function failsForGood(
   const first = append(BEFORE);
   const disturbed = disturb(writer, id);
   const behind = Array.from({ length: IN_FLIGHT - 1 }, (_, i) => append(BEFORE + 1 + i));
-  const results = await inTime('appends', Promise.all([first, ...behind]));
+  const results = await withTimeout('appends', Promise.all([first, ...behind]));
   await disturbed;
   heal();
   const acknowledged = results.filter((result) => 'value' in result).length;
@@ -75,14 +78,18 @@ async function failsForGood(
     assert.equal('value' in result, i < acknowledged, `append ${i}, with ${acknowledged} acknowledged`);
   if (failure !== undefined || id === 'fenced') {
     const base = BEFORE + acknowledged;
-    await refused(writer.append([batch({ base, tag: 'late' })], { base }), OVER, 'none');
-    await refused(writer.ready(10) ?? Promise.resolve(), OVER);
+    await refused(writer.append([batch({ base, tag: 'late' })], { base }), WRITER_ENDED_CODES, 'none');
+    await refused(writer.ready(10) ?? Promise.resolve(), WRITER_ENDED_CODES);
   }
 
   const { end } = await engine.recover(id, { epoch: 3 });
-  assert.ok(end >= BEFORE + acknowledged && end <= made.length, `the end ${end}, ${acknowledged} were acknowledged`);
+  assert.ok(
+    end >= BEFORE + acknowledged && end <= made.length,
+    `the recovered end is ${end}, but ${acknowledged} in-flight appends were acknowledged`,
+  );
   const untouched = results.findIndex((result) => 'error' in result && result.error.outcome === 'none');
-  if (untouched !== -1) assert.ok(end <= BEFORE + untouched, `append ${untouched} was certainly not applied`);
+  if (untouched !== -1)
+    assert.ok(end <= BEFORE + untouched, `append ${untouched} failed with outcome none, but recovery found it`);
   const next = await open(engine, { id: `${id}-next`, base: end, epoch: 3 });
   for (let base = end; base < made.length; base++) await next.append(made.slice(base, base + 1), { base });
   await next.seal();

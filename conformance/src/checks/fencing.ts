@@ -11,8 +11,8 @@ export const fencingChecks: readonly Check[] = [
     level: 'MUST',
     area: 'fencing',
     subject: 'engine',
-    promise: 'acknowledge nothing of an older writer once recovery has resolved',
-    why: 'Two owners that both acknowledge is a split log: the paused process that wakes up after a takeover is the ordinary case.',
+    promise: 'acknowledge nothing from an older writer once recovery has resolved',
+    why: 'Two owners that both acknowledge split the log. The typical case is a paused process that wakes up after a takeover.',
     claimed: appends,
     async run({ engine }) {
       const writer = await open(engine);
@@ -32,8 +32,8 @@ export const fencingChecks: readonly Check[] = [
     area: 'fencing',
     subject: 'engine',
     promise:
-      'find one end that covers every append it acknowledged, when recoveries run into appends in flight, one or several at once',
-    why: 'What lies past the end is sent again into the next segment: acknowledged and past the end is twice or never. Two nodes may both believe that they took over; Meta settles who did, as long as both saw the same log.',
+      'recover a single end that covers every acknowledged append when one or more recoveries race with appends in flight',
+    why: 'Appends past the end are resent to the next segment, so an acknowledged one past the end is duplicated or lost. Two nodes may both believe they took over; Meta picks the winner, which is safe only if both saw the same log.',
     claimed: appends,
     run: recoverIntoFlight,
   },
@@ -42,8 +42,8 @@ export const fencingChecks: readonly Check[] = [
     level: 'MUST',
     area: 'fencing',
     subject: 'engine',
-    promise: 'refuse recovery by an epoch below one that has recovered the segment, and change nothing',
-    why: 'A late request of a former owner must not undo what the present one has settled.',
+    promise: 'reject a recovery with a lower epoch than an earlier one, and change nothing',
+    why: 'A late request from a former owner must not undo what the current owner has decided.',
     claimed: appends,
     async run({ engine }) {
       const writer = await open(engine, { epoch: 5 });
@@ -60,7 +60,7 @@ export const fencingChecks: readonly Check[] = [
     area: 'fencing',
     subject: 'engine',
     promise: 'remember the fence across a restart',
-    why: 'A fence kept in memory only is gone when it matters: after the crash that made the takeover necessary.',
+    why: 'A fence kept only in memory is gone when it matters: after the crash that made the takeover necessary.',
     claimed: appendsDurably,
     async run(trial) {
       await fill(await open(trial.engine, { epoch: 5 }), 3);
@@ -76,7 +76,7 @@ export const fencingChecks: readonly Check[] = [
     area: 'fencing',
     subject: 'engine',
     promise: 'not let a fenced writer seal or otherwise move the end',
-    why: 'The end that recovery gave is in Meta by now, as the base of the next segment.',
+    why: 'The recovered end is already in Meta as the base of the next segment.',
     claimed: appends,
     async run({ engine }) {
       const writer = await open(engine);

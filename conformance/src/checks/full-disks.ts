@@ -12,20 +12,20 @@ import { batchOfBytes, bodyOf, logOf, readAll } from '../batches.ts';
 import { appendsDurably, type Check, NotClaimed } from '../check.ts';
 import { assertHolds, settled } from '../expect.ts';
 import { withScratch } from '../faults/scratch.ts';
-import { inTime } from '../faults-io/ledger.ts';
+import { withTimeout } from '../faults-io/ledger.ts';
 import { pause } from '../resources.ts';
 import { open } from './segments.ts';
 
 const BYTES = 256 * 1024;
-/** More than an engine sets aside. */
-const MOST_APPENDS = 1200;
-/** None of which has made a step of I/O in `ctx.fs`: none will. */
+/** Enough to use up any space that an engine preallocates. */
+const MAX_APPENDS = 1200;
+/** If this many appends cause no I/O through `ctx.fs`, assume that none will. */
 const UNSEEN_APPENDS = 32;
-/** How long it may take to notice that there is room: it may look from time to time only. */
+/** How long the engine may take to notice free space, since it may only poll for it. */
 const NOTICES_WITHIN_MS = 10_000;
-const LOOKS_EVERY_MS = 20;
-/** An append without an answer by then waits for room; if it was only slow, nothing is lost by that. */
-const WAITS_FOR_MS = 500;
+const POLL_INTERVAL_MS = 20;
+/** An append still pending after this long is assumed to be waiting for space. A wrong guess does no harm. */
+const BLOCKED_AFTER_MS = 500;
 
 export const fullDiskChecks: readonly Check[] = [
   {
@@ -33,8 +33,8 @@ export const fullDiskChecks: readonly Check[] = [
     level: 'MUST',
     area: 'faults',
     subject: 'engine',
-    promise: 'refuse what does not fit on a full disk with outcome none, and go on by itself when there is space again',
-    why: 'Somebody frees space at three in the morning and expects that to be all. Stores that stayed read-only until each was told otherwise, or started again, made a second outage of it.',
+    promise: 'reject writes to a full disk with outcome none, and resume automatically when space is freed',
+    why: 'An operator who frees space at 3 a.m. expects that to be enough. Stores that stayed read-only until they were reset or restarted turned it into a second outage.',
     timeoutMs: 60_000,
     claimed: appendsDurably,
     async run({ harness }) {
@@ -48,7 +48,7 @@ export const fullDiskChecks: readonly Check[] = [
           await fillTheDisk(instance.engine, plan);
         } finally {
           plan.budget(undefined);
-          await inTime('close', instance.close());
+          await withTimeout('close', instance.close());
           await unlock();
         }
       });
@@ -57,19 +57,19 @@ export const fullDiskChecks: readonly Check[] = [
 ];
 
 async function fillTheDisk(engine: StorageEngine, plan: FaultPlan): Promise<void> {
-  const log = new Growing(await open(engine, { id: 'before' }));
+  const log = new TrackedLog(await open(engine, { id: 'before' }));
   await log.append();
   plan.budget(0);
   const steps = plan.steps();
   const isSeen = (appends: number): boolean => appends < UNSEEN_APPENDS || plan.steps() > steps;
-  let came: 'done' | 'waits' | StorageError = 'done';
-  for (let i = 0; came === 'done' && i < MOST_APPENDS && isSeen(i); i++)
-    came = await Promise.race([log.append(), waits()]);
-  if (came === 'done' || isStorageError(came, 'SEGMENT_MUST_ROLL'))
-    throw new NotClaimed('what it appends needs no room that ctx.fs would know of');
-  // one that was taken before anybody knew may wait for room
-  if (came !== 'waits') {
-    assertFull(came);
+  let outcome: 'done' | 'waits' | StorageError = 'done';
+  for (let i = 0; outcome === 'done' && i < MAX_APPENDS && isSeen(i); i++)
+    outcome = await Promise.race([log.append(), waits()]);
+  if (outcome === 'done' || isStorageError(outcome, 'SEGMENT_MUST_ROLL'))
+    throw new NotClaimed('its appends use no disk space through ctx.fs');
+  // an append accepted before the engine noticed the full disk may wait for space
+  if (outcome !== 'waits') {
+    assertFull(outcome);
     assertFull(await log.append());
   }
 
@@ -79,8 +79,8 @@ async function fillTheDisk(engine: StorageEngine, plan: FaultPlan): Promise<void
   const again = async (what: () => Promise<unknown>): Promise<void> => {
     for (let result = await what(); result instanceof StorageError; result = await what()) {
       assertFull(result);
-      assert.ok(systemClock.monotonic() < until, 'there has been room for long, and it says DISK_FULL');
-      await pause(LOOKS_EVERY_MS);
+      assert.ok(systemClock.monotonic() < until, 'the engine still reports DISK_FULL long after space was freed');
+      await pause(POLL_INTERVAL_MS);
     }
   };
   await again(() => log.append());
@@ -89,13 +89,13 @@ async function fillTheDisk(engine: StorageEngine, plan: FaultPlan): Promise<void
   assertHolds(await readAll(logOf(reader)), 0, log.bodies);
   await reader.close();
   await again(async () => {
-    const created = await settled(inTime('create', open(engine, { id: 'after' })));
-    return 'value' in created ? await new Growing(created.value).append() : created.error;
+    const created = await settled(withTimeout('create', open(engine, { id: 'after' })));
+    return 'value' in created ? await new TrackedLog(created.value).append() : created.error;
   });
 }
 
-/** A log with what was acknowledged of it. */
-class Growing {
+/** A writer that records which batches were acknowledged. */
+class TrackedLog {
   readonly bodies: Buffer[] = [];
   readonly #writer: SegmentWriter;
   #last: Promise<unknown> = Promise.resolve();
@@ -110,13 +110,13 @@ class Growing {
     return appended;
   }
 
-  /** What was called is answered. */
+  /** Waits for the last append to settle. */
   async settled(): Promise<void> {
-    await inTime('an append that waits for room that there is', this.#last);
+    await withTimeout('an append waiting for space that has been freed', this.#last);
   }
 
   async seal(): Promise<StorageError | undefined> {
-    const sealed = await settled(inTime('seal', this.#writer.seal()));
+    const sealed = await settled(withTimeout('seal', this.#writer.seal()));
     if ('error' in sealed) return sealed.error;
     assert.deepEqual(sealed.value, { end: this.bodies.length });
     return undefined;
@@ -132,13 +132,13 @@ class Growing {
   }
 }
 
-function assertFull(came: 'done' | StorageError): void {
-  assert.ok(came !== 'done', 'an append was taken behind one for which there was no room');
-  assert.equal(came.code, 'DISK_FULL', came.message);
-  assert.deepEqual([came.outcome, came.retryable], ['none', true], 'outcome and retryable of DISK_FULL');
+function assertFull(outcome: 'done' | StorageError): void {
+  assert.ok(outcome !== 'done', 'an append was accepted after an earlier one failed for lack of space');
+  assert.equal(outcome.code, 'DISK_FULL', outcome.message);
+  assert.deepEqual([outcome.outcome, outcome.retryable], ['none', true], 'outcome and retryable of DISK_FULL');
 }
 
 async function waits(): Promise<'waits'> {
-  await pause(WAITS_FOR_MS);
+  await pause(BLOCKED_AFTER_MS);
   return 'waits';
 }

@@ -13,8 +13,8 @@ export const ingestChecks: readonly Check[] = [
     level: 'MUST',
     area: 'ingest',
     subject: 'engine',
-    promise: 'publish a whole sealed segment, and answer with its bytes and digest',
-    why: 'Core compares both before it drops the hot copy; an upload that was counted before it was checked has cost whole archives.',
+    promise: 'publish a complete sealed segment, and return its size and digest',
+    why: 'Core compares both before it drops the hot copy. Trusting an unverified upload has cost whole archives.',
     async run({ engine }) {
       const made = Array.from({ length: 40 }, (_, i) =>
         batch({ base: i * 2, records: 2, tag: `i${i}`, valueBytes: 300 }),
@@ -45,8 +45,8 @@ export const ingestChecks: readonly Check[] = [
     level: 'MUST',
     area: 'ingest',
     subject: 'engine',
-    promise: 'show nothing of a segment before it is complete',
-    why: 'Data first, pointer second: a reader that finds a half-written copy takes its end for the end.',
+    promise: 'expose nothing of an ingested segment before it is complete',
+    why: 'Write the data first and the pointer second, or a reader mistakes the end of a half-written copy for the end of the segment.',
     async run({ engine }) {
       let half: () => void = () => {};
       const reached = new Promise<void>((resolve) => {
@@ -63,7 +63,7 @@ export const ingestChecks: readonly Check[] = [
         yield batch({ base: 1 });
       }
       const ingesting = engine.ingest('in-1', options({ end: 2 }), slow());
-      // one that fails before it asks for the second half says why
+      // if ingest fails before it asks for the second half, surface its error
       await Promise.race([reached, ingesting]);
       await refused(engine.openReader('in-1'), [...GONE, 'SEGMENT_NOT_SEALED']);
       goOn();
@@ -78,8 +78,8 @@ export const ingestChecks: readonly Check[] = [
     level: 'MUST',
     area: 'ingest',
     subject: 'engine',
-    promise: 'leave nothing visible of an attempt that failed, nor stand in the way of the next one',
-    why: 'Copies fail halfway all the time; what stays behind is either served as data or paid for until someone finds it.',
+    promise: 'leave nothing visible after a failed ingest, and allow a retry',
+    why: 'Copies often fail halfway. Leftovers are either served as data or cost money until someone finds them.',
     async run({ engine }) {
       async function* broken(): AsyncGenerator<Uint8Array> {
         yield batch({ base: 0 });
@@ -99,8 +99,8 @@ export const ingestChecks: readonly Check[] = [
     level: 'MUST',
     area: 'ingest',
     subject: 'engine',
-    promise: 'give the same result for the same uid, and refuse another one',
-    why: "A lost reply is sent again. Taken for a stranger's, one's own success looks like being fenced.",
+    promise: 'return the same result for an ingest with the same uid, and reject a different uid',
+    why: "A request is retried when its reply is lost. If the engine mistakes the earlier attempt for another writer's, a success looks like being fenced.",
     async run({ engine }) {
       const bytes = batch({ records: 3 });
       const first = await engine.ingest('in-1', options({ end: 3 }), chunks(bytes));
@@ -117,7 +117,7 @@ export const ingestChecks: readonly Check[] = [
     level: 'MUST',
     area: 'ingest',
     subject: 'engine',
-    promise: 'keep offset gaps: a read in one gives the next batch, and one that reaches the end gives the end',
+    promise: 'preserve offset gaps: a read inside a gap returns the next batch, or the end if there is none',
     why: 'Compaction leaves offset gaps of any size; a 32-bit distance between two offsets once made live data look expired.',
     async run({ engine }) {
       const far = 2 ** 33;
@@ -154,7 +154,7 @@ export const ingestChecks: readonly Check[] = [
     level: 'MUST',
     area: 'ingest',
     subject: 'engine',
-    promise: 'take a segment in which nothing is left',
+    promise: 'ingest an empty segment',
     why: 'Compaction may remove every record of a segment; its offsets still have to be covered.',
     async run({ engine }) {
       const result = await engine.ingest('in-1', options({ base: 50, end: 90 }), chunks());
@@ -172,14 +172,14 @@ export const ingestChecks: readonly Check[] = [
     level: 'MUST',
     area: 'ingest',
     subject: 'engine',
-    promise: 'hold an ingested segment from the moment it was acknowledged, crash or not',
-    why: 'The other copy is dropped on the strength of that answer.',
+    promise: 'keep an ingested segment once it is acknowledged, even after a crash',
+    why: 'Core drops the other copy based on that acknowledgement.',
     claimed: durable,
     async run(trial) {
       const bytes = batch({ records: 4 });
       const first = await trial.engine.ingest('in-1', options({ end: 4 }), chunks(bytes));
       await trial.harness.reopen({ crash: trial.harness.canCrash });
-      // before anything is sent again: a copy that was lost would be taken once more, and look as if it had been held
+      // read before retrying: a retry would ingest a lost copy again and hide the loss
       const reader = await trial.engine.openReader('in-1');
       assertHolds(await readAll(logOf(reader)), 0, [bodyOf(bytes)]);
       await reader.close();
@@ -191,7 +191,7 @@ export const ingestChecks: readonly Check[] = [
     level: 'MUST',
     area: 'ingest',
     subject: 'engine',
-    promise: 'refuse batches that lie outside of the segment, go back, or are damaged, and publish nothing',
+    promise: 'reject batches that are outside the segment, out of order or corrupt, and publish nothing',
     why: 'A copy is the last chance to notice that the source is damaged: afterwards the original is gone.',
     async run({ engine }) {
       const damaged = batch({ base: 0 });
@@ -212,8 +212,8 @@ export const ingestChecks: readonly Check[] = [
     level: 'MUST',
     area: 'ingest',
     subject: 'engine',
-    promise: 'refuse to ingest over a segment that was written here',
-    why: "An open or sealed segment is somebody's data; ids are never reused, so this is a mistake to be told, not to be obeyed.",
+    promise: 'refuse to ingest over a segment that was created by appending',
+    why: 'An open or sealed segment holds live data. Ids are never reused, so such a request is a bug and must be reported.',
     claimed: appends,
     async run({ engine }) {
       const writer = await open(engine);
@@ -231,8 +231,8 @@ export const ingestChecks: readonly Check[] = [
     level: 'MUST',
     area: 'ingest',
     subject: 'engine',
-    promise: 'take a batch of exactly maxBatchBytes',
-    why: 'What was appended to one engine must fit through `ingest` of another with the same limit.',
+    promise: 'ingest a batch of exactly maxBatchBytes',
+    why: 'A batch appended to one engine must be accepted by `ingest` on another engine with the same limit.',
     async run({ engine, definition }) {
       const large = batchOfBytes(definition.capabilities.maxBatchBytes);
       const body = bodyOf(large);

@@ -9,8 +9,8 @@ export const isolationChecks: readonly Check[] = [
     area: 'multiplexing',
     subject: 'engine',
     promise:
-      'go on with 195 segments as if nothing were, while of five others one is fenced, one fails, one is sealed, one deleted and one read slowly',
-    why: 'A node carries hundreds of shards over one log and one thread: whatever happens to one of them happens beside all others, every day.',
+      'keep 195 segments unaffected while five others are fenced, fail, are sealed, are deleted and are read slowly, one each',
+    why: 'A node runs hundreds of shards on one log and one thread, so a problem in one shard must not affect the others.',
     timeoutMs: 60_000,
     claimed: appends,
     run: oneOfMany,
@@ -21,8 +21,8 @@ export const isolationChecks: readonly Check[] = [
     area: 'multiplexing',
     subject: 'engine',
     promise:
-      'carry ten thousand idle segments without a timer, a descriptor or much memory for each, close, and know them all again',
-    why: 'Most topics are quiet most of the time. What each of them costs is what a cluster with many topics dies of, and it shows at once at a restart.',
+      'hold ten thousand idle segments without a timer, a file descriptor or much memory for each, and find them all after a restart',
+    why: 'Most topics are idle most of the time. Per-topic overhead is what brings down clusters with many topics, and it shows most at a restart.',
     timeoutMs: 180_000,
     claimed: appends,
     run: idleSegments,

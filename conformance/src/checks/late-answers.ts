@@ -1,5 +1,5 @@
 import { type Check, durable } from '../check.ts';
-import { comeLate } from '../faults-io/late-answers.ts';
+import { deliverLate } from '../faults-io/late-answers.ts';
 
 export const lateAnswerChecks: readonly Check[] = [
   {
@@ -8,10 +8,10 @@ export const lateAnswerChecks: readonly Check[] = [
     area: 'faults',
     subject: 'engine',
     promise:
-      'neither lose, nor change, nor bring back anything when a request arrives after it has given it up, or the answer does',
-    why: 'A network may hold a packet for minutes, and who sent it has gone on, or is gone. What arrives then is carried out behind what took its place: Kafka had transactions that hung for ever when a produce request came after its transaction had ended (KIP-890).',
+      'not lose, change or resurrect data when a request or its response arrives after the engine has abandoned it',
+    why: 'A network may delay a packet for minutes, by which time the sender has moved on or died. The late request then runs after the one that replaced it. In Kafka, transactions hung forever when a produce request arrived after its transaction had ended (KIP-890).',
     timeoutMs: 60_000,
     claimed: durable,
-    run: comeLate,
+    run: deliverLate,
   },
 ];

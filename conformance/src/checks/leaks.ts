@@ -8,7 +8,7 @@ import { batch } from '../batches.ts';
 import { appends, type Check, type EngineTrial, NotClaimed, type Workshop } from '../check.ts';
 import { refused, settled } from '../expect.ts';
 import { activeResources, CountedClock, eventually, heldBytes, openFileNames, openFiles, pause } from '../resources.ts';
-import { chunks, fill, hold, ones, open } from './segments.ts';
+import { chunks, fill, open, singleRecordBatches, storeSegment } from './segments.ts';
 
 export const leakChecks: readonly Check[] = [
   {
@@ -17,7 +17,7 @@ export const leakChecks: readonly Check[] = [
     area: 'leaks',
     subject: 'engine',
     promise: 'settle every append that is in flight when it is closed',
-    why: 'A promise that nobody settles is a client that waits for ever and a shutdown that hangs.',
+    why: 'A promise that never settles leaves a client waiting forever and makes shutdown hang.',
     claimed: appends,
     async run({ engine }) {
       const writers = await Promise.all([1, 2, 3].map(async (i) => await open(engine, { id: `s-${i}` })));
@@ -34,8 +34,8 @@ export const leakChecks: readonly Check[] = [
     level: 'MUST',
     area: 'leaks',
     subject: 'engine',
-    promise: 'close twice without harm, and refuse everything afterwards',
-    why: 'Whatever stops a node stops parts of it twice.',
+    promise: 'allow being closed twice, and reject every call afterwards',
+    why: 'Shutting down a node often closes a component twice.',
     async run({ engine, definition }) {
       const writer = definition.capabilities.append ? await open(engine) : undefined;
       await Promise.all([engine.close(), engine.close()]);
@@ -54,14 +54,14 @@ export const leakChecks: readonly Check[] = [
     level: 'MUST',
     area: 'leaks',
     subject: 'engine',
-    promise: 'hold no open file for segments that are gone',
-    why: 'A descriptor a segment is enough for a week, and then nothing can be opened any more.',
+    promise: 'keep no files open for deleted segments',
+    why: 'Leaking one file descriptor per segment works for a week, and then nothing can be opened any more.',
     claimed: () => openFiles() !== undefined,
     async run(trial) {
       const { engine } = trial;
       const round = async (from: number): Promise<void> => {
         for (let i = from; i < from + 20; i++) {
-          const first = await hold(trial, ones(3), { id: `s-${i}` });
+          const first = await storeSegment(trial, singleRecordBatches(3), { id: `s-${i}` });
           await first.seal?.();
           const reader = await engine.openReader(`s-${i}`);
           await reader.read(0, { maxBytes: 1 });
@@ -73,7 +73,7 @@ export const leakChecks: readonly Check[] = [
       await round(0);
       const before = openFiles() ?? 0;
       for (let i = 1; i <= 3; i++) await round(i * 20);
-      // what was let go of is gone a moment later
+      // released files may take a moment to close
       const after = (await eventually(openFiles, (now = 0) => now <= before + 10)) ?? 0;
       assert.ok(after <= before + 10, `${before} files were open after 20 segments, ${after} after 80`);
     },
@@ -83,8 +83,8 @@ export const leakChecks: readonly Check[] = [
     level: 'MUST',
     area: 'leaks',
     subject: 'engine',
-    promise: 'keep no file, thread or socket when it is closed',
-    why: 'A process that cannot end is killed, and killing is what the next start has to repair.',
+    promise: 'release all files, threads and sockets when it is closed',
+    why: 'A process that cannot exit gets killed, and the next start has to recover from that.',
     claimed: () => openFiles() !== undefined,
     async run(trial) {
       await trial.harness.reopen({ crash: false });
@@ -93,11 +93,11 @@ export const leakChecks: readonly Check[] = [
         if (trial.definition.capabilities.append && i < 5) await fill(await open(trial.engine, { id: `s-${i}` }), 3);
         await trial.harness.reopen({ crash: false });
       }
-      const after = await eventually(openFileNames, ({ length }) => length <= before.length + OF_A_THREAD);
+      const after = await eventually(openFileNames, ({ length }) => length <= before.length + DESCRIPTORS_PER_THREAD);
       const more = after.filter((name) => !before.includes(name)).slice(0, 10);
       assert.ok(
-        after.length <= before.length + OF_A_THREAD,
-        `${before.length} files were open, ${after.length} are after ${RESTARTS} restarts: ${more.join(', ')}`,
+        after.length <= before.length + DESCRIPTORS_PER_THREAD,
+        `${before.length} files were open before ${RESTARTS} restarts and ${after.length} after: ${more.join(', ')}`,
       );
     },
   },
@@ -106,28 +106,29 @@ export const leakChecks: readonly Check[] = [
     level: 'MUST',
     area: 'leaks',
     subject: 'engine',
-    promise: 'leave no timer waiting and nothing that keeps the process alive when it is closed',
-    why: 'A timer that fires after close works on what is gone; one that does not let the process end turns every stop into a kill.',
+    promise: 'leave no pending timer and nothing that keeps the process alive when it is closed',
+    why: 'A timer that fires after close uses released resources. One that keeps the process alive turns every stop into a kill.',
     async run(trial) {
-      await within(trial, async (dir, workshop) => {
+      await withTempDir(trial, async (dir, workshop) => {
         const before = activeResources();
         const meta = new MemoryMeta();
-        for (let i = 0; i < LIVES; i++) {
+        for (let i = 0; i < OPEN_CLOSE_CYCLES; i++) {
           const clock = new CountedClock();
           const { instance } = await workshop.open({ dir, meta, clock });
           await useAll(trial, instance.engine, `r${i}-`);
           await instance.close();
-          assert.equal(clock.timers, 0, 'timers that wait after close');
+          assert.equal(clock.timers, 0, 'timers still pending after close');
         }
-        // the process has a few things of its own that come and go: what stays of each life comes to more
+        // the process has a few transient resources of its own; a leak per restart adds up to more than those
         const more = await eventually(
           () =>
             [...activeResources()].filter(
-              ([kind, now]) => KEEPS_ALIVE.test(kind) && now >= (before.get(kind) ?? 0) + LIVES - OF_OTHERS,
+              ([kind, now]) =>
+                KEEPS_ALIVE.test(kind) && now >= (before.get(kind) ?? 0) + OPEN_CLOSE_CYCLES - UNRELATED_RESOURCES,
             ),
           ({ length }) => length === 0,
         );
-        assert.deepEqual(more, [], 'what keeps the process alive after close, beside what did before');
+        assert.deepEqual(more, [], 'new resources that keep the process alive after close');
       });
     },
   },
@@ -136,11 +137,11 @@ export const leakChecks: readonly Check[] = [
     level: 'MUST',
     area: 'leaks',
     subject: 'engine',
-    promise: 'hold no memory when it is closed',
-    why: 'A buffer that outlives its instance is found weeks later, by the kernel.',
+    promise: 'release its memory when it is closed',
+    why: 'A buffer that outlives its instance is found weeks later by the OOM killer.',
     timeoutMs: 60_000,
     async run(trial) {
-      await within(trial, async (dir, workshop) => {
+      await withTempDir(trial, async (dir, workshop) => {
         const meta = new MemoryMeta();
         const round = async (i: number): Promise<void> => {
           const { instance } = await workshop.open({ dir, meta });
@@ -150,9 +151,9 @@ export const leakChecks: readonly Check[] = [
         for (let i = 0; i < WARM_ROUNDS; i++) await round(i);
         const before = heldBytes();
         for (let i = WARM_ROUNDS; i < WARM_ROUNDS + ROUNDS; i++) await round(i);
-        const limit = before + ROUNDS * BYTES_A_ROUND;
+        const limit = before + ROUNDS * BYTES_PER_ROUND;
         const after = await eventually(heldBytes, (now) => now <= limit);
-        assert.ok(after <= limit, `${before} bytes were held, ${after} are after ${ROUNDS} more restarts`);
+        assert.ok(after <= limit, `memory in use grew from ${before} to ${after} bytes over ${ROUNDS} more restarts`);
       });
     },
   },
@@ -161,42 +162,47 @@ export const leakChecks: readonly Check[] = [
     level: 'MUST',
     area: 'leaks',
     subject: 'engine',
-    promise: 'leave no rejected promise to nobody, whatever fails and whoever has stopped waiting',
-    why: 'Node ends the process at the first one: a failed write of one segment has taken down whole nodes that way.',
+    promise: 'cause no unhandled rejection, whatever fails and whichever calls are aborted',
+    why: 'Node.js exits on the first unhandled rejection. A failed write to one segment has taken down whole nodes that way.',
     claimed: appends,
     async run(trial) {
-      await within(trial, async (dir, workshop) => {
+      await withTempDir(trial, async (dir, workshop) => {
         const seen: unknown[] = [];
         const see = (reason: unknown): void => void seen.push(reason);
         process.on('unhandledRejection', see);
         try {
-          await failAndLeave(dir, workshop);
-          // rejections are reported when the turn is over
+          await failAbortAndClose(dir, workshop);
+          // unhandled rejections are reported at the end of the tick
           for (let i = 0; i < 3; i++) await pause(5);
         } finally {
           process.off('unhandledRejection', see);
         }
-        assert.deepEqual(seen.map(String), [], 'promises that were rejected with nobody to hear of it');
+        assert.deepEqual(seen.map(String), [], 'unhandled rejections');
       });
     },
   },
 ];
 
-/** So many that one descriptor for each is more than what comes and goes by itself, also where a thread was counted before and not after. */
+/**
+ * Enough that one leaked descriptor per restart exceeds the normal fluctuation, even if a thread was counted before and
+ * not after.
+ */
 const RESTARTS = 14;
-/** A thread's event loop has five, from the moment it begins; it may read or write its cache of compiled code, too. */
-const OF_A_THREAD = 8;
-const LIVES = 6;
-const OF_OTHERS = 2;
+/**
+ * A thread's event loop holds five descriptors from the start, and the thread may also read or write its compile cache.
+ */
+const DESCRIPTORS_PER_THREAD = 8;
+const OPEN_CLOSE_CYCLES = 6;
+const UNRELATED_RESOURCES = 2;
 const WARM_ROUNDS = 2;
 const ROUNDS = 4;
-/** Compiled code and what a garbage collection leaves: far below any buffer an engine works with. */
-const BYTES_A_ROUND = 1024 * 1024;
+/** Allows for compiled code and what garbage collection leaves behind. Far smaller than any engine's buffers. */
+const BYTES_PER_ROUND = 1024 * 1024;
 
-/** Sockets, pipes, threads, watchers and timers; what else there is ends by itself. */
+/** Sockets, pipes, threads, watchers and timers. Other resources end by themselves. */
 const KEEPS_ALIVE = /Wrap$|^MessagePort$|^Worker$|^Timeout$|^Immediate$/;
 
-async function within(
+async function withTempDir(
   { harness }: EngineTrial,
   run: (dir: string, workshop: Workshop) => Promise<void>,
 ): Promise<void> {
@@ -209,7 +215,7 @@ async function within(
   }
 }
 
-/** A little of everything that could hold on to something. */
+/** Exercises every operation that could leak a resource. */
 async function useAll({ definition }: EngineTrial, engine: StorageEngine, prefix = ''): Promise<void> {
   const taken = { base: 0, end: 1, epoch: 1, state: new Uint8Array(0), uid: 'u' };
   await engine.ingest(`${prefix}in`, taken, chunks(batch()));
@@ -227,8 +233,11 @@ async function useAll({ definition }: EngineTrial, engine: StorageEngine, prefix
   }
 }
 
-/** Writers whose disk fails under them, calls that are given up, a close in the middle of it: what comes of each is heard, and nothing else is left. */
-async function failAndLeave(dir: string, workshop: Workshop): Promise<void> {
+/**
+ * Fails the disk under writers, aborts calls and closes the engine in the middle of it. Every call's rejection is
+ * handled here, so any unhandled one is the engine's.
+ */
+async function failAbortAndClose(dir: string, workshop: Workshop): Promise<void> {
   const plan = new FaultPlan();
   const { instance } = await workshop.open({
     dir,
@@ -240,21 +249,21 @@ async function failAndLeave(dir: string, workshop: Workshop): Promise<void> {
   await Promise.all(writers.map((writer) => fill(writer, 3)));
   plan.failStep(2, { how: 'error', every: 1 });
   const calls: Promise<unknown>[] = [];
-  const ask = (...more: readonly (Promise<unknown> | undefined)[]): void => {
+  const track = (...more: readonly (Promise<unknown> | undefined)[]): void => {
     for (const call of more) if (call !== undefined) calls.push(call.catch(() => {}));
   };
   for (const [i, writer] of writers.entries()) {
     const giveUp = new AbortController();
     for (let base = 3; base < 8; base++)
-      ask(writer.append([batch({ base })], base === 5 ? { base, signal: giveUp.signal } : { base }));
+      track(writer.append([batch({ base })], base === 5 ? { base, signal: giveUp.signal } : { base }));
     giveUp.abort();
-    ask(writer.ready(1024), writer.flush());
-    if (i === 1) ask(writer.seal(), engine.recover('s-1', { epoch: 2 }));
+    track(writer.ready(1024), writer.flush());
+    if (i === 1) track(writer.seal(), engine.recover('s-1', { epoch: 2 }));
   }
-  ask(open(engine, { id: 's-9' }), engine.delete('s-2'), engine.recover('nobody', { epoch: 1 }));
+  track(open(engine, { id: 's-9' }), engine.delete('s-2'), engine.recover('nobody', { epoch: 1 }));
   const options = { base: 0, end: 1, epoch: 1, state: new Uint8Array(0), uid: 'u' };
-  ask(engine.ingest('in', options, chunks(batch())));
-  ask(
+  track(engine.ingest('in', options, chunks(batch())));
+  track(
     engine.ingest(
       'in-2',
       options,
@@ -265,7 +274,7 @@ async function failAndLeave(dir: string, workshop: Workshop): Promise<void> {
     ),
   );
   await Promise.all(calls.slice(0, calls.length >> 1));
-  ask(instance.close());
+  track(instance.close());
   await Promise.all(calls);
   plan.release();
   await instance.close().catch(() => {});

@@ -3,7 +3,7 @@ import { MAX_STATE_BYTES, type SegmentReader } from '@robustmq/core';
 import { batch, batchOfBytes, bodyOf, logOf, readAll } from '../batches.ts';
 import { appends, appendsDurably, type Check } from '../check.ts';
 import { assertEnd, assertHolds, refused, settled } from '../expect.ts';
-import { askOf, hold, ones, open } from './segments.ts';
+import { open, singleRecordBatches, storeSegment, verifyWriterAndReader } from './segments.ts';
 
 export const limitChecks: readonly Check[] = [
   {
@@ -11,8 +11,8 @@ export const limitChecks: readonly Check[] = [
     level: 'MUST',
     area: 'limits',
     subject: 'engine',
-    promise: 'take a batch of exactly maxBatchBytes, and refuse one byte more',
-    why: 'Topics are checked against that number when they are made; a limit that is nearly true fails in the middle of the night.',
+    promise: 'accept a batch of exactly maxBatchBytes, and reject one that is a byte larger',
+    why: 'Topics are validated against that limit when they are created. A limit that is slightly off fails later, in production.',
     claimed: appends,
     async run({ engine, definition }) {
       const { maxBatchBytes } = definition.capabilities;
@@ -30,8 +30,8 @@ export const limitChecks: readonly Check[] = [
     level: 'MUST',
     area: 'limits',
     subject: 'engine',
-    promise: 'have a window of at least two of its largest batches',
-    why: 'With less, one large message stops the pipeline behind it, or never gets in at all.',
+    promise: 'have an in-flight window of at least two maximum-size batches',
+    why: 'With a smaller window, one large message stalls the pipeline or is never accepted.',
     claimed: appends,
     async run({ engine, definition }) {
       const { maxBatchBytes } = definition.capabilities;
@@ -46,8 +46,8 @@ export const limitChecks: readonly Check[] = [
     level: 'MUST',
     area: 'limits',
     subject: 'engine',
-    promise: 'refuse an append without credit, and keep its word when it gives credit',
-    why: 'A queue without a bound is an outage with a delay; credit that does not hold makes every caller spin.',
+    promise: 'reject an append while `ready` applies backpressure, and accept it once `ready` allows it',
+    why: 'An unbounded queue only postpones an outage. Rejecting an append that `ready` allowed makes every caller spin.',
     claimed: appends,
     async run({ engine }) {
       const writer = await open(engine);
@@ -66,7 +66,7 @@ export const limitChecks: readonly Check[] = [
       const results = await Promise.all(appends);
       const taken = results.findIndex((result) => 'error' in result);
       const first = results[taken];
-      // with credit, only the wish for a new segment is a reason to refuse
+      // once `ready` allows an append, the only valid rejection is a request to roll
       if (first !== undefined && 'error' in first) assert.equal(first.error.code, 'SEGMENT_MUST_ROLL');
       assert.equal(writer.offsets().committed, first === undefined ? results.length : taken);
     },
@@ -76,8 +76,8 @@ export const limitChecks: readonly Check[] = [
     level: 'MUST',
     area: 'limits',
     subject: 'log',
-    promise: 'never apply an append whose signal was aborted before',
-    why: 'The caller has given up and told its client so; a record that shows up all the same is a duplicate in the making.',
+    promise: 'never apply an append whose signal was already aborted',
+    why: 'The caller has already reported a failure to its client. If the record is stored anyway, a retry duplicates it.',
     claimed: appends,
     async run({ log }) {
       await log.append([batch({ tag: 'one' })]);
@@ -97,8 +97,8 @@ export const limitChecks: readonly Check[] = [
     level: 'MUST',
     area: 'limits',
     subject: 'log',
-    promise: 'only stop the wait when an append is aborted after it was called',
-    why: 'Taking it back would leave a gap in front of what was dispatched behind it.',
+    promise: 'only stop waiting, without undoing the append, when it is aborted after the call',
+    why: 'Undoing the append would leave a gap before the appends dispatched after it.',
     claimed: appends,
     async run({ log }) {
       const aborts = Array.from({ length: 40 }, () => new AbortController());
@@ -110,10 +110,10 @@ export const limitChecks: readonly Check[] = [
       const found = await readAll(log);
       for (const [i, result] of results.entries()) {
         const there = found.some(({ body }) => body.includes(`m${i}/`));
-        if ('value' in result) assert.ok(there, `append ${i} was acknowledged and is not there`);
+        if ('value' in result) assert.ok(there, `append ${i} was acknowledged but is missing`);
         else {
           assert.equal(result.error.code, 'ABORTED');
-          if (result.error.outcome === 'none') assert.ok(!there, `append ${i} was never applied, and is there`);
+          if (result.error.outcome === 'none') assert.ok(!there, `append ${i} failed with outcome none but was stored`);
         }
       }
     },
@@ -123,15 +123,15 @@ export const limitChecks: readonly Check[] = [
     level: 'MUST',
     area: 'limits',
     subject: 'engine',
-    promise: 'hold a state of the largest size, and refuse a larger one',
-    why: 'With many producers the fold is large, and a topic that cannot roll any more cannot be written any more.',
+    promise: 'store a segment state of the maximum size, and reject a larger one',
+    why: 'With many producers the producer state is large, and a topic that cannot roll can no longer be written to.',
     async run(trial) {
       const state = new Uint8Array(MAX_STATE_BYTES).map((_, i) => i * 31);
       const holdsState = async (reader: SegmentReader): Promise<void> =>
         assert.ok(Buffer.from(await reader.state()).equals(state), 'the state came back changed');
-      await askOf(trial, ones(2), holdsState, { state });
+      await verifyWriterAndReader(trial, singleRecordBatches(2), holdsState, { state });
       const larger = { id: 's-2', state: new Uint8Array(MAX_STATE_BYTES + 1) };
-      await refused(hold(trial, ones(1), larger), 'INVALID_ARGUMENT', 'none');
+      await refused(storeSegment(trial, singleRecordBatches(1), larger), 'INVALID_ARGUMENT', 'none');
     },
   },
   {
@@ -139,8 +139,8 @@ export const limitChecks: readonly Check[] = [
     level: 'MUST',
     area: 'limits',
     subject: 'engine',
-    promise: 'refuse arguments that are none, and stay as it was',
-    why: "A half-checked argument ends up in a file name, an index or an object's key, and is found months later.",
+    promise: 'reject invalid arguments and change nothing',
+    why: 'A poorly validated argument ends up in a file name, an index or an object key, and is found months later.',
     claimed: appends,
     async run({ engine }) {
       const state = new Uint8Array(0);
@@ -175,8 +175,8 @@ export const limitChecks: readonly Check[] = [
     level: 'MUST',
     area: 'limits',
     subject: 'engine',
-    promise: 'hold its largest append and its largest state after a restart, and what was appended behind them',
-    why: 'What is written by one limit and read back by a smaller one looks like a torn tail: it is cut off, and all that lies behind it goes with it.',
+    promise: 'keep a maximum-size append and state, and later appends, across a restart',
+    why: 'If the read limit is smaller than the write limit, a valid append looks like a torn tail and is truncated along with everything after it.',
     claimed: appendsDurably,
     async run(trial) {
       const { maxBatchBytes } = trial.definition.capabilities;

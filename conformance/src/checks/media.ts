@@ -7,15 +7,15 @@ import { batch, bodyOf, logOf, readAll } from '../batches.ts';
 import { type Check, durable, type EngineTrial, NotClaimed, type Workshop } from '../check.ts';
 import { assertHolds, refused } from '../expect.ts';
 import { withScratch } from '../faults/scratch.ts';
-import { inTime } from '../faults-io/ledger.ts';
+import { withTimeout } from '../faults-io/ledger.ts';
 import { CountedClock, eventually, openFileNames, openFiles } from '../resources.ts';
 import { chunks } from './segments.ts';
 
-/** More than what comes and goes by itself: a thread's event loop has some descriptors for a while. */
+/** Exceeds the normal fluctuation in descriptors: a thread's event loop holds a few for a while. */
 const FAILED_OPENS = 15;
-const OF_OTHERS = 10;
-/** After so many of them the same directory is opened again: it is not locked any more. */
-const OPENED_AGAIN = 3;
+const UNRELATED_DESCRIPTORS = 10;
+/** After each of the first this many failed opens, the directory is reopened to check that it is no longer locked. */
+const REOPEN_ATTEMPTS = 3;
 
 export const mediaChecks: readonly Check[] = [
   {
@@ -23,32 +23,32 @@ export const mediaChecks: readonly Check[] = [
     level: 'MUST',
     area: 'durability',
     subject: 'engine',
-    promise: 'never go by the old name when its directory was emptied',
-    why: 'A disk that was not mounted, or was replaced, is an empty directory. A replica that came back with one under its old name was believed when it said that it had never had the data.',
+    promise: 'never keep its incarnation after its directory was emptied',
+    why: 'An unmounted or replaced disk looks like an empty directory. A replica that came back that way under its old identity was trusted when it claimed never to have had the data.',
     claimed: ownsItsDirectory,
     run: (trial) =>
       inDirectory(trial, async (dir, workshop) => {
         const meta = new MemoryMeta();
         const before = await workshop.open({ dir, meta });
         const kept = await ingestOne(before.instance.engine, 'kept');
-        await inTime('close', before.instance.close());
+        await withTimeout('close', before.instance.close());
         await before.unlock();
-        await refuseNothingThere(dir);
+        await skipIfDirectoryUnused(dir);
         for (const name of await readdir(dir)) await rm(join(dir, name), { recursive: true, force: true });
         let opened: Awaited<ReturnType<Workshop['open']>>;
         try {
-          opened = await inTime('open', workshop.open({ dir, meta }));
+          opened = await withTimeout('open', workshop.open({ dir, meta }));
         } catch (error) {
-          assert.ok(isStorageError(error, 'INSTANCE_CHANGED'), `INSTANCE_CHANGED was wanted, it was ${String(error)}`);
+          assert.ok(isStorageError(error, 'INSTANCE_CHANGED'), `expected INSTANCE_CHANGED, got ${String(error)}`);
           return;
         }
-        // so it has its data elsewhere
+        // it opened, so its data must be stored elsewhere
         try {
           const reader = await opened.instance.engine.openReader('kept');
           assertHolds(await readAll(logOf(reader)), 0, [kept]);
           await reader.close();
         } finally {
-          await inTime('close', opened.instance.close());
+          await withTimeout('close', opened.instance.close());
         }
       }),
   },
@@ -57,8 +57,8 @@ export const mediaChecks: readonly Check[] = [
     level: 'MUST',
     area: 'durability',
     subject: 'engine',
-    promise: 'refuse a directory that another instance has open, and take it once that one is closed',
-    why: 'A service that is started twice, or again before it has ended, is an ordinary mistake. Two that both append to one file leave a log of which neither half is right.',
+    promise: 'refuse a directory that another instance has open, and accept it once that instance is closed',
+    why: 'Starting a service twice, or before it has stopped, is a common mistake. Two processes appending to one file corrupt the log.',
     claimed: ownsItsDirectory,
     run: (trial) =>
       inDirectory(trial, async (dir, workshop) => {
@@ -66,19 +66,19 @@ export const mediaChecks: readonly Check[] = [
         const first = await workshop.open({ dir, meta });
         try {
           await ingestOne(first.instance.engine, 'one');
-          await refuseNothingThere(dir);
+          await skipIfDirectoryUnused(dir);
           const second = workshop.open({ dir, meta });
-          // one that gets in is not to stay
+          // close the second instance if it did open
           const closed = second.then(({ instance }) => instance.close()).catch(() => {});
-          await refused(inTime('open', second), 'DIRECTORY_LOCKED', 'none');
+          await refused(withTimeout('open', second), 'DIRECTORY_LOCKED', 'none');
           await closed;
           await ingestOne(first.instance.engine, 'two');
         } finally {
-          await inTime('close', first.instance.close());
+          await withTimeout('close', first.instance.close());
         }
-        const again = await inTime('open', workshop.open({ dir, meta }));
+        const again = await withTimeout('open', workshop.open({ dir, meta }));
         assert.deepEqual(await again.instance.engine.list({ prefix: '', limit: 10 }), ['one', 'two']);
-        await inTime('close', again.instance.close());
+        await withTimeout('close', again.instance.close());
       }),
   },
   {
@@ -86,8 +86,8 @@ export const mediaChecks: readonly Check[] = [
     level: 'MUST',
     area: 'leaks',
     subject: 'engine',
-    promise: 'hold no file, timer or directory when it could not be opened',
-    why: 'A start that fails is tried again, by a person or a supervisor. What each attempt keeps is in the way of the one that would succeed.',
+    promise: 'release its files, timers and directory lock when opening fails',
+    why: 'A person or a supervisor retries a failed start. Whatever an attempt leaks can block the next one.',
     timeoutMs: 60_000,
     claimed: (capabilities, harness) => durable(capabilities, harness) && openFiles() !== undefined,
     run: (trial) =>
@@ -97,24 +97,24 @@ export const mediaChecks: readonly Check[] = [
         let failed = 0;
         for (let nth = 1, run = 0; failed < FAILED_OPENS; run++) {
           const dir = join(parent, `${run}`);
-          if (await failsToOpen(workshop, { dir, nth, clock, again: failed < OPENED_AGAIN })) {
+          if (await failsToOpen(workshop, { dir, nth, clock, again: failed < REOPEN_ATTEMPTS })) {
             failed++;
             nth++;
           } else if (nth > 1) nth = 1;
-          else throw new NotClaimed('it does no I/O when it is opened that could be failed');
-          assert.equal(clock.timers, 0, `timers that wait after step ${nth - 1} of a start has failed`);
+          else throw new NotClaimed('it does no I/O on open that could be made to fail');
+          assert.equal(clock.timers, 0, `timers still pending after step ${nth - 1} of open failed`);
         }
-        const after = await eventually(openFileNames, ({ length }) => length <= before.length + OF_OTHERS);
+        const after = await eventually(openFileNames, ({ length }) => length <= before.length + UNRELATED_DESCRIPTORS);
         const more = after.filter((name) => !before.includes(name)).slice(0, 10);
         assert.ok(
-          after.length <= before.length + OF_OTHERS,
-          `${before.length} files were open, ${after.length} are after ${failed} starts that failed: ${more.join(', ')}`,
+          after.length <= before.length + UNRELATED_DESCRIPTORS,
+          `${before.length} files were open before ${failed} failed starts and ${after.length} after: ${more.join(', ')}`,
         );
       }),
   },
 ];
 
-/** @returns false when it opened all the same */
+/** @returns false if the engine opened despite the fault */
 async function failsToOpen(
   workshop: Workshop,
   { dir, nth, clock, again }: { dir: string; nth: number; clock: CountedClock; again: boolean },
@@ -124,20 +124,20 @@ async function failsToOpen(
   let opened: Awaited<ReturnType<Workshop['open']>>;
   try {
     const fs = faultyFileSystem(nodeFileSystem, plan);
-    opened = await inTime('open', workshop.open({ dir, meta: new MemoryMeta(), fs, clock }));
+    opened = await withTimeout('open', workshop.open({ dir, meta: new MemoryMeta(), fs, clock }));
   } catch (error) {
-    assert.ok(isStorageError(error), `a StorageError was wanted, it was ${String(error)}`);
+    assert.ok(isStorageError(error), `expected a StorageError, got ${String(error)}`);
     if (!again) return true;
-    const { instance } = await inTime('open', workshop.open({ dir, meta: new MemoryMeta(), clock }));
-    await inTime('close', instance.close());
+    const { instance } = await withTimeout('open', workshop.open({ dir, meta: new MemoryMeta(), clock }));
+    await withTimeout('close', instance.close());
     return true;
   }
   plan.release();
-  await inTime('close', opened.instance.close());
+  await withTimeout('close', opened.instance.close());
   return false;
 }
 
-/** What a node of a cluster keeps in its directory is not what it stores. */
+/** An engine with cluster placement does not store its data in the node's directory. */
 function ownsItsDirectory({ durability, placement }: EngineCapabilities): boolean {
   return placement === 'node' && durability !== 'none';
 }
@@ -148,10 +148,10 @@ function inDirectory({ harness }: EngineTrial, run: (dir: string, workshop: Work
   return withScratch((dir) => run(dir, workshop));
 }
 
-/** @throws NotClaimed when all that lies in the directory is its lock */
-async function refuseNothingThere(dir: string): Promise<void> {
+/** @throws NotClaimed if the directory contains only the lock */
+async function skipIfDirectoryUnused(dir: string): Promise<void> {
   const found = await readdir(dir);
-  if (found.every((name) => name.startsWith('LOCK'))) throw new NotClaimed('it keeps nothing in its directory');
+  if (found.every((name) => name.startsWith('LOCK'))) throw new NotClaimed('it stores nothing in its directory');
 }
 
 async function ingestOne(engine: StorageEngine, id: string): Promise<Buffer> {

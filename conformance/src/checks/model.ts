@@ -4,7 +4,7 @@ import { EngineModel } from '../model/engine-model.ts';
 import { runModel } from '../model/run-model.ts';
 import { ShardModel } from '../model/shard-model.ts';
 
-const BOX_MS = 3000;
+const TIME_BUDGET_MS = 3000;
 
 export const modelChecks: readonly Check[] = [
   {
@@ -12,8 +12,8 @@ export const modelChecks: readonly Check[] = [
     level: 'MUST',
     area: 'model',
     subject: 'engine',
-    promise: 'answer random calls in random orders as an oracle of what was acknowledged allows',
-    why: 'The orders in which logs were caught losing data were ones that nobody had thought of: a seal, an abort and a crash, say.',
+    promise: 'behave like the reference model under random sequences of calls',
+    why: 'Logs have lost data in sequences that nobody had thought of, such as a seal, an abort and a crash.',
     timeoutMs: 60_000,
     claimed: appends,
     async run(trial) {
@@ -21,7 +21,7 @@ export const modelChecks: readonly Check[] = [
       let runs = 0;
       const modelCommands = await runModel({
         seed,
-        boxMs: BOX_MS * effort,
+        boxMs: TIME_BUDGET_MS * effort,
         commands: engineCommands(harness.canCrash),
         begin: () => new EngineModel(trial, `m${runs++}.`),
         restore: () => harness.reopen({ crash: harness.canCrash }),
@@ -34,8 +34,8 @@ export const modelChecks: readonly Check[] = [
     level: 'MUST',
     area: 'model',
     subject: 'shard',
-    promise: 'answer random calls of a shard as an oracle of what was acknowledged allows',
-    why: 'Between the engine and its clients lie rolling, recovery and sending again, each right alone; this asks for all of them at once.',
+    promise: 'behave like the reference model under random sequences of shard calls',
+    why: 'Rolling, recovery and retries sit between the engine and its clients. Each may be correct alone; this tests them together.',
     timeoutMs: 60_000,
     claimed: appends,
     async run(trial) {
@@ -43,7 +43,7 @@ export const modelChecks: readonly Check[] = [
       let runs = 0;
       const modelCommands = await runModel({
         seed,
-        boxMs: BOX_MS * effort,
+        boxMs: TIME_BUDGET_MS * effort,
         commands: shardCommands(harness.canCrash),
         begin: () => new ShardModel(trial, `m${runs++}.`),
         restore: () => harness.reopen({ crash: harness.canCrash }),

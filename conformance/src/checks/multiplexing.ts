@@ -10,8 +10,8 @@ export const multiplexingChecks: readonly Check[] = [
     level: 'MUST',
     area: 'multiplexing',
     subject: 'engine',
-    promise: 'keep the batches of segments that are written at once apart',
-    why: "Engines put many segments into one file or object; one wrong position and a topic reads another's messages.",
+    promise: 'never mix up batches of segments that are written concurrently',
+    why: "Engines put many segments into one file or object. With one wrong position, a topic reads another topic's messages.",
     claimed: appends,
     async run({ engine }) {
       const bodies = new Map<string, Buffer[]>();
@@ -44,8 +44,8 @@ export const multiplexingChecks: readonly Check[] = [
     level: 'MUST',
     area: 'multiplexing',
     subject: 'engine',
-    promise: 'fence and delete one segment without disturbing those beside it',
-    why: 'Shards move one at a time; the others on the node go on.',
+    promise: 'fence or delete one segment without affecting the others',
+    why: 'Shards move one at a time while the others on the node keep running.',
     claimed: appends,
     async run({ engine }) {
       const [one, two, three] = [
@@ -71,7 +71,7 @@ export const multiplexingChecks: readonly Check[] = [
     area: 'multiplexing',
     subject: 'engine',
     promise: 'hold hundreds of open segments, and find each of them after a restart',
-    why: 'A thousand shards on a node are ordinary; a handle or a timer each is what breaks first.',
+    why: 'A thousand shards per node is normal. A handle or timer per shard is the first thing to break.',
     claimed: appendsDurably,
     async run(trial) {
       const ids = Array.from({ length: 300 }, (_, i) => `s-${String(i).padStart(3, '0')}`);
@@ -90,8 +90,8 @@ export const multiplexingChecks: readonly Check[] = [
     level: 'MUST',
     area: 'multiplexing',
     subject: 'engine',
-    promise: 'take a next segment of a log while the one before is still being sealed',
-    why: 'Rolling happens under load: the next segment is open before the last word about this one.',
+    promise: 'create the next segment of a log while the previous one is still being sealed',
+    why: 'Segments roll under load, so the next one opens before the seal of the previous one completes.',
     claimed: appends,
     async run({ engine }) {
       let base = 0;

@@ -7,7 +7,7 @@ import { batch, bodyOf } from '../batches.ts';
 import { appendsDurably, type Check, type EngineTrial, NotClaimed } from '../check.ts';
 import { refused, settled } from '../expect.ts';
 import { withScratch } from '../faults/scratch.ts';
-import { inTime } from '../faults-io/ledger.ts';
+import { withTimeout } from '../faults-io/ledger.ts';
 import { assertReads, fill, open } from './segments.ts';
 import { assertCovers } from './takeovers.ts';
 
@@ -20,14 +20,16 @@ export const nodeChecks: readonly Check[] = [
     level: 'MUST',
     area: 'capabilities',
     subject: 'engine',
-    promise: 'read, fence and recover from another node what one has written, if it declares `placement` cluster',
-    why: 'A shard moves on the strength of this word, while its former owner may still be writing. A store that was only mounted on one machine, or a fence that only one process knows of, is found out by the failover.',
+    promise: "let one node read, fence and recover another node's segments, if it declares `placement` cluster",
+    why: 'Shards move based on this declaration, while the former owner may still be writing. A store mounted on only one machine, or a fence known to only one process, otherwise goes unnoticed until a failover.',
     claimed: (capabilities, harness) => capabilities.placement === 'cluster' && appendsDurably(capabilities, harness),
     run: (trial) => withNodes(trial, async (start) => takeOver((await start(1)).engine, (await start(2)).engine)),
   },
 ];
 
-/** `start` opens the instance on a node with a directory of its own. All share one Meta, and are closed afterwards. */
+/**
+ * `start` opens an instance for a node, in its own directory. All instances share one Meta and are closed afterwards.
+ */
 export function withNodes(
   { harness: { workshop } }: EngineTrial,
   use: (start: (node: number) => Promise<OpenEngineInstance>) => Promise<void>,
@@ -40,12 +42,12 @@ export function withNodes(
       await use(async (node) => {
         const own = join(dir, String(node));
         await mkdir(own);
-        const { instance } = await inTime('open', workshop.open({ dir: own, meta, node }));
+        const { instance } = await withTimeout('open', workshop.open({ dir: own, meta, node }));
         opened.push(instance);
         return instance;
       });
     } finally {
-      for (const instance of opened.toReversed()) await inTime('close', instance.close());
+      for (const instance of opened.toReversed()) await withTimeout('close', instance.close());
     }
   });
 }
@@ -66,12 +68,12 @@ async function takeOver(from: StorageEngine, to: StorageEngine): Promise<void> {
   };
   const calls = Array.from({ length: IN_FLIGHT / 2 }, append);
   await calls[0];
-  // whatever has become of the first, these are in flight
+  // these are in flight even if the first group has settled
   for (let i = 0; i < IN_FLIGHT / 2; i++) calls.push(append());
-  const { end } = await inTime('recover', to.recover('moved', { epoch: 2 }));
-  assertCovers(await inTime('an append', Promise.all(calls)), end - BEFORE, 'another node found');
+  const { end } = await withTimeout('recover', to.recover('moved', { epoch: 2 }));
+  assertCovers(await withTimeout('an append', Promise.all(calls)), end - BEFORE, 'another node found');
   const base = BEFORE + IN_FLIGHT;
-  await refused(inTime('append', writer.append([batch({ base })], { base })), [
+  await refused(withTimeout('append', writer.append([batch({ base })], { base })), [
     'FENCED',
     'WRITER_FAILED',
     'SEGMENT_SEALED',

@@ -2,16 +2,16 @@ import assert from 'node:assert/strict';
 import { isStorageError, type StorageEngine } from '@robustmq/core';
 import { type BatchOptions, batch, logOf, NOON, readAll } from '../batches.ts';
 import type { EngineTrial } from '../check.ts';
-import { inTime } from '../faults-io/ledger.ts';
+import { withTimeout } from '../faults-io/ledger.ts';
 import { chunks, open } from './segments.ts';
 
 const BATCHES = 5;
-/** Of what core recovers after a restart. */
+/** Id of the open segment, which core would recover after a restart. */
 const OPEN = 'open';
 
 /**
- * A segment in each of the states that segments have: ingested; and, where the engine appends, sealed and open. All is acknowledged. What is in them has `tag` in it, their ids
- * have not. A tag is of small letters.
+ * Writes one segment in each state and waits for the acknowledgements: ingested, plus sealed and open if the engine
+ * supports appends. Their contents include `tag`, but their ids do not. `tag` must be lowercase letters.
  */
 export async function writeOneOfEach(
   { definition }: Pick<EngineTrial, 'definition'>,
@@ -24,27 +24,31 @@ export async function writeOneOfEach(
   };
   const state = (kind: string): Uint8Array => Buffer.from(`${tag}-${kind}`);
   const options = { base: 0, end: BATCHES, epoch: 1, state: state('copied'), uid: tag };
-  await inTime('an ingest', engine.ingest('copied', options, chunks(...made('copied'))));
+  await withTimeout('an ingest', engine.ingest('copied', options, chunks(...made('copied'))));
   if (!definition.capabilities.append) return;
   for (const kind of ['sealed', OPEN]) {
-    const writer = await inTime('create', open(engine, { id: kind, state: state(kind) }));
-    await inTime('appends', Promise.all(made(kind).map((bytes, base) => writer.append([bytes], { base }))));
-    if (kind !== OPEN) await inTime('seal', writer.seal());
+    const writer = await withTimeout('create', open(engine, { id: kind, state: state(kind) }));
+    await withTimeout('appends', Promise.all(made(kind).map((bytes, base) => writer.append([bytes], { base }))));
+    if (kind !== OPEN) await withTimeout('seal', writer.seal());
   }
 }
 
-/** What an engine says of its segments, as text that can be compared: by id its state, its batches, and the one for a time; or the code of an error. */
-export type Answers = Readonly<Record<string, string>>;
+/**
+ * A comparable summary of an engine's segments. For each id it holds the state, the batches and the result of a
+ * timestamp lookup, or an error code.
+ */
+export type SegmentSummaries = Readonly<Record<string, string>>;
 
 /**
- * Asks for all that {@link writeOneOfEach} has written. Whoever wants to know what something does to an engine asks before and after: what is wrong both times is for other checks
- * to tell. With an `epoch` the open one is recovered first.
+ * Reads back everything that {@link writeOneOfEach} wrote. To see the effect of an event, compare the summaries from
+ * before and after it; other checks report what is wrong in both. If `epoch` is given, the open segment is recovered
+ * first.
  */
-export async function answersOf(engine: StorageEngine, epoch?: number): Promise<Answers> {
-  const ids = await answerOf(async () => (await engine.list({ prefix: '', limit: 100 })).join(' '));
+export async function summarizeSegments(engine: StorageEngine, epoch?: number): Promise<SegmentSummaries> {
+  const ids = await resultOrErrorCode(async () => (await engine.list({ prefix: '', limit: 100 })).join(' '));
   const answers: Record<string, string> = { ids };
   for (const id of ['copied', 'sealed', OPEN])
-    answers[id] = await answerOf(async () => {
+    answers[id] = await resultOrErrorCode(async () => {
       const end = id === OPEN && epoch !== undefined ? (await engine.recover(id, { epoch })).end : undefined;
       const reader = await engine.openReader(id);
       const batches = (await readAll(logOf(reader))).map(({ base, body }) => `${base}: ${textIn(body)}`);
@@ -55,8 +59,12 @@ export async function answersOf(engine: StorageEngine, epoch?: number): Promise<
   return answers;
 }
 
-/** Of an engine in which all that {@link writeOneOfEach} has written with this tag is to be. */
-export function assertWhole({ definition }: Pick<EngineTrial, 'definition'>, answers: Answers, tag: string): void {
+/** Asserts that the engine holds everything that {@link writeOneOfEach} wrote with this tag. */
+export function assertAllPresent(
+  { definition }: Pick<EngineTrial, 'definition'>,
+  answers: SegmentSummaries,
+  tag: string,
+): void {
   for (const id of definition.capabilities.append ? ['copied', 'sealed', OPEN] : ['copied']) {
     const batches = Array.from({ length: BATCHES }, (_, base) => `${base}: ${tag}-${id}`).join(', ');
     assert.equal(
@@ -67,15 +75,15 @@ export function assertWhole({ definition }: Pick<EngineTrial, 'definition'>, ans
   }
 }
 
-async function answerOf(ask: () => Promise<string>): Promise<string> {
+async function resultOrErrorCode(ask: () => Promise<string>): Promise<string> {
   try {
-    return await inTime('the answer', ask());
+    return await withTimeout('the answer', ask());
   } catch (error) {
     return isStorageError(error) ? error.code : String(error);
   }
 }
 
-/** What {@link writeOneOfEach} has put there, and a note of all the rest. */
+/** Extracts the marker that {@link writeOneOfEach} wrote, or reports the length if there is none. */
 function textIn(bytes: Uint8Array): string {
   const text = Buffer.from(bytes).toString('latin1');
   return /[a-z]+-(copied|sealed|open)/.exec(text)?.[0] ?? `${bytes.length} bytes`;

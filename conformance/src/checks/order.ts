@@ -10,8 +10,8 @@ export const orderChecks: readonly Check[] = [
     level: 'MUST',
     area: 'order',
     subject: 'log',
-    promise: 'store pipelined appends densely, in the order of the calls',
-    why: 'Every protocol above numbers its messages by these offsets; a swap or a gap is a lost or invented message to each of them.',
+    promise: 'store pipelined appends without gaps, in call order',
+    why: 'Every protocol numbers its messages by these offsets, so a swap or a gap appears as a lost or phantom message.',
     claimed: appends,
     async run({ log, random }) {
       const bodies: Buffer[] = [];
@@ -27,7 +27,7 @@ export const orderChecks: readonly Check[] = [
       }
       let next = 0;
       for (const result of await Promise.all(results)) {
-        assert.equal(result.base, next, 'each append begins where the one before ended');
+        assert.equal(result.base, next, 'each append must start where the previous one ended');
         next = result.next;
       }
       assertHolds(await readAll(log), 0, bodies);
@@ -38,8 +38,8 @@ export const orderChecks: readonly Check[] = [
     level: 'MUST',
     area: 'order',
     subject: 'log',
-    promise: 'settle appends in the order of the calls',
-    why: 'A broker answers a connection in order and counts on the last acknowledgement covering all before it.',
+    promise: 'settle appends in call order',
+    why: 'A broker answers a connection in order and relies on each acknowledgement covering all earlier ones.',
     claimed: appends,
     async run({ log }) {
       const order: number[] = [];
@@ -59,8 +59,8 @@ export const orderChecks: readonly Check[] = [
     level: 'MUST',
     area: 'order',
     subject: 'log',
-    promise: 'keep the batches of 64 concurrent appenders once each, every appender in its own order',
-    why: 'Under contention is where logs were caught losing or repeating: the checks that found it count every single one.',
+    promise: "store each batch of 64 concurrent appenders exactly once, in each appender's order",
+    why: 'Logs have been caught losing or duplicating records under contention, by tests that count every record.',
     claimed: appends,
     async run({ log }) {
       const appenders = Array.from({ length: 64 }, async (_, who) => {
@@ -84,8 +84,8 @@ export const orderChecks: readonly Check[] = [
     level: 'MUST',
     area: 'order',
     subject: 'engine',
-    promise: 'refuse an append at any offset but the next, apply nothing of it, and take the next right one',
-    why: 'Core gives offsets before it knows the outcome; an engine that took a wrong one would leave a gap that no reader can cross.',
+    promise: 'reject an append at any offset but the next without applying it, and then accept the correct one',
+    why: 'Core assigns offsets before it knows the outcome. Accepting a wrong one would leave a gap that no reader can cross.',
     claimed: appends,
     async run({ engine }) {
       const writer = await open(engine, { base: 10 });
@@ -101,7 +101,7 @@ export const orderChecks: readonly Check[] = [
     area: 'order',
     subject: 'engine',
     promise: 'keep offsets exact far beyond 32 bits',
-    why: 'An index with a 32-bit offset in it worked for years elsewhere, then deleted live data when a log had grown long enough.',
+    why: 'In another system, an index with 32-bit offsets worked for years and then deleted live data once a log grew long enough.',
     claimed: appends,
     async run({ engine }) {
       const base = 2 ** 52 + 1;
@@ -123,8 +123,8 @@ export const orderChecks: readonly Check[] = [
     level: 'MUST',
     area: 'order',
     subject: 'engine',
-    promise: 'not depend on what other fields of a batch say about its place',
-    why: 'The leader epoch lies outside the checksum and is rewritten by core; bytes that come back must be those that went in.',
+    promise: 'return a batch unchanged, whatever its leader epoch is',
+    why: 'The leader epoch is not covered by the checksum and is rewritten by core. Reads must return exactly the bytes that were written.',
     claimed: appends,
     async run({ engine }) {
       const writer = await open(engine);

@@ -8,7 +8,7 @@ import { History } from '../process/history.ts';
 import { killRounds, readBack } from '../process/rounds.ts';
 
 const ROUNDS = 12;
-const BOX_MS = 10_000;
+const TIME_BUDGET_MS = 10_000;
 
 export const processChecks: readonly Check[] = [
   {
@@ -16,15 +16,15 @@ export const processChecks: readonly Check[] = [
     level: 'MUST',
     area: 'process',
     subject: 'engine',
-    promise: 'lose, repeat, reorder, invent, change and renumber nothing when its process is killed again and again',
-    why: 'A crash that a test imitates spares what the process has in its own buffers and threads; kill -9 spares nothing.',
+    promise: 'never lose, duplicate, reorder, invent, change or renumber data when its process is killed repeatedly',
+    why: "A simulated crash spares the process's own buffers and threads; kill -9 does not.",
     timeoutMs: 120_000,
     claimed: appendsDurably,
     async run({ harness, seed, effort, note }) {
       const { workshop } = harness;
       if (workshop?.module === undefined) {
         note({ kills: 'n/a' });
-        throw new NotClaimed('nobody has said what a child process imports to get at the engine (`module`)');
+        throw new NotClaimed('no `module` was given from which a child process can import the engine');
       }
       const { module } = workshop;
       const dir = await mkdtemp(join(tmpdir(), 'robust-kill-'));
@@ -33,7 +33,7 @@ export const processChecks: readonly Check[] = [
       const history = new History();
       try {
         const random = new SeededRandom(seed);
-        const limits = { rounds: ROUNDS * effort, boxMs: BOX_MS * effort };
+        const limits = { rounds: ROUNDS * effort, boxMs: TIME_BUDGET_MS * effort };
         const rounds = await killRounds({ module, config, dir, meta, random, ...limits }, history);
         const { instance } = await workshop.open({ dir, meta });
         try {

@@ -8,8 +8,8 @@ export const producerChecks: readonly Check[] = [
     level: 'MUST',
     area: 'producers',
     subject: 'shard',
-    promise: 'know a repeat across a restart',
-    why: 'The restart is what took the answer away. Sequences stored before their data made the retry vanish; after it, double.',
+    promise: "deduplicate a producer's retry across a restart",
+    why: 'A restart is a typical reason for a lost response. Storing sequence numbers before their data has dropped retries, and storing them after it has duplicated them.',
     claimed: durable,
     async run(trial) {
       const first = await trial.shard.append([produced(0, 4)]);

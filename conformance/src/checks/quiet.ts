@@ -6,7 +6,7 @@ import { withScratch } from '../faults/scratch.ts';
 import { lastTail } from '../faults/torn-tails.ts';
 import { openAndQuiet } from '../faults/workloads.ts';
 
-const LOOKS_FOR_MS = 1500;
+const TIME_BUDGET_MS = 1500;
 
 export const quietChecks: readonly Check[] = [
   {
@@ -14,8 +14,8 @@ export const quietChecks: readonly Check[] = [
     level: 'MUST',
     area: 'faults',
     subject: 'engine',
-    promise: 'notice damage to the very last append, too, once nothing was written for a moment',
-    why: 'Only what comes behind an append proves that it was whole. On a quiet topic nothing comes for days, and for days one bad bit would have taken the last acknowledged record for a torn write.',
+    promise: 'detect corruption of the last append too, once the log has been idle for a moment',
+    why: 'Only a later write proves that an append was complete. A quiet topic may have none for days, and until then one bad bit would make the last acknowledged record look like a torn write.',
     timeoutMs: 60_000,
     claimed: survivesCrashes,
     run: ({ harness, seed, effort }) =>
@@ -25,9 +25,9 @@ export const quietChecks: readonly Check[] = [
         if (workshop === undefined || recording === undefined)
           throw new NotClaimed('its I/O does not all go through ctx.fs');
         const tail = lastTail(recording);
-        if (tail === undefined) throw new NotClaimed('no write waits for the disk while an append does');
+        if (tail === undefined) throw new NotClaimed('its appends do not wait for any write to reach the disk');
         const random = new SeededRandom(seed);
-        await damageTheLast({ workshop, recording, tail, dir, random, forMs: LOOKS_FOR_MS * effort });
+        await damageTheLast({ workshop, recording, tail, dir, random, forMs: TIME_BUDGET_MS * effort });
       }),
   },
 ];

@@ -3,7 +3,7 @@ import type { IngestOptions } from '@robustmq/core';
 import { batch, bodyOf, logOf, readAll } from '../batches.ts';
 import { appends, type Check } from '../check.ts';
 import { assertHolds, settled } from '../expect.ts';
-import { inTime } from '../faults-io/ledger.ts';
+import { withTimeout } from '../faults-io/ledger.ts';
 import { chunks, fill, open } from './segments.ts';
 
 const ROUNDS = 5;
@@ -14,8 +14,8 @@ export const raceChecks: readonly Check[] = [
     level: 'MUST',
     area: 'recovery',
     subject: 'engine',
-    promise: 'open one writer of a segment when several ask for it at once',
-    why: 'Whether there is such a segment is asked before it is written: between the two there is room for another. Two writers that both begin at its base write over each other.',
+    promise: 'open only one writer when several callers create the same segment concurrently',
+    why: 'Another caller can get in between checking that a segment does not exist and creating it. Two writers that both start at its base overwrite each other.',
     claimed: appends,
     async run({ engine }) {
       for (let round = 0; round < ROUNDS; round++) {
@@ -38,15 +38,15 @@ export const raceChecks: readonly Check[] = [
     level: 'MUST',
     area: 'ingest',
     subject: 'engine',
-    promise: 'publish one of several copies that arrive at once, whole, and say of the others that it exists',
-    why: 'Two nodes that both believe to own a shard archive the same segment at the same time. Parts of two copies under one name are neither of them.',
+    promise: 'publish exactly one of several concurrent ingests, intact, and reject the others with SEGMENT_EXISTS',
+    why: 'Two nodes that both believe they own a shard archive the same segment at the same time. A mix of two copies under one name is corrupt.',
     async run({ engine }) {
       for (let round = 0; round < ROUNDS; round++) {
         const id = `in-${round}`;
         const copies = ['one', 'two', 'three'].map((uid) =>
           Array.from({ length: 8 }, (_, base) => batch({ base, tag: `${uid}-${base}`, valueBytes: 2000 })),
         );
-        const asked = await inTime(
+        const asked = await withTimeout(
           'ingest',
           Promise.all(
             copies.map((made, i) => settled(engine.ingest(id, attempt(`uid-${i}`, made.length), chunks(...made)))),
@@ -54,7 +54,7 @@ export const raceChecks: readonly Check[] = [
         );
         for (const one of asked) if ('error' in one) assert.equal(one.error.code, 'SEGMENT_EXISTS', one.error.message);
         const won = asked.flatMap((one, i) => ('value' in one ? [i] : []));
-        assert.equal(won.length, 1, `${won.length} of 3 copies were taken`);
+        assert.equal(won.length, 1, `${won.length} of 3 copies were accepted`);
         const reader = await engine.openReader(id);
         assertHolds(await readAll(logOf(reader)), 0, (copies[won[0] ?? 0] ?? []).map(bodyOf));
         await reader.close();

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { batch, batchOfBytes, bodyOf, logOf, readAll, stored } from '../batches.ts';
 import { appends, type Check } from '../check.ts';
 import { assertHolds, refused } from '../expect.ts';
-import { askOf, hold, ones } from './segments.ts';
+import { singleRecordBatches, storeSegment, verifyWriterAndReader } from './segments.ts';
 
 export const readChecks: readonly Check[] = [
   {
@@ -11,7 +11,7 @@ export const readChecks: readonly Check[] = [
     area: 'reads',
     subject: 'log',
     promise: 'return the whole batch for an offset inside it',
-    why: 'Batches are the unit of reading; a log that looked for one that begins there made its consumers wait for ever.',
+    why: 'Batches are the unit of reading. A log that looked for a batch starting exactly at the offset made its consumers wait forever.',
     async run({ log }) {
       await log.append([batch({ tag: 'a', records: 10 })]);
       await log.append([batch({ tag: 'b', records: 10 })]);
@@ -31,8 +31,8 @@ export const readChecks: readonly Check[] = [
     level: 'MUST',
     area: 'reads',
     subject: 'log',
-    promise: 'return one batch even if it is larger than asked for, and otherwise no more than was asked for',
-    why: 'With nothing at all a consumer with a small buffer never gets past a large message; with too much, memory has no bound.',
+    promise: 'return at least one batch, even if it exceeds maxBytes, and otherwise no more than maxBytes',
+    why: 'If nothing is returned, a consumer with a small buffer never gets past a large message. If too much is returned, memory is unbounded.',
     async run({ log }) {
       await log.append([batchOfBytes(50_000), batchOfBytes(1000), batchOfBytes(1000), batchOfBytes(1000)]);
       assert.deepEqual(
@@ -52,8 +52,8 @@ export const readChecks: readonly Check[] = [
     level: 'MUST',
     area: 'reads',
     subject: 'log',
-    promise: 'give nothing at the end, and the same offset to go on with',
-    why: 'A tail reader stands there most of the time.',
+    promise: 'return no data at the end of the log, and the same offset as `next`',
+    why: 'A tailing reader is at the end most of the time.',
     claimed: appends,
     async run({ log }) {
       const empty = await log.read(0, 1000);
@@ -68,12 +68,12 @@ export const readChecks: readonly Check[] = [
     level: 'MUST',
     area: 'reads',
     subject: 'engine',
-    promise: 'refuse offsets outside of the segment, with the offsets that are in it',
-    why: 'A consumer that is told where the log begins and ends can go on by itself.',
+    promise: 'reject offsets outside the segment, and report the valid range',
+    why: 'A consumer that is told where the log starts and ends can recover by itself.',
     run: (trial) =>
-      askOf(
+      verifyWriterAndReader(
         trial,
-        ones(5, { base: 10 }),
+        singleRecordBatches(5, { base: 10 }),
         async (reader) => {
           const below = await refused(reader.read(9, { maxBytes: 1 }), 'OFFSET_TRIMMED');
           assert.deepEqual(below.offsets, { start: 10, end: 15 });
@@ -88,7 +88,7 @@ export const readChecks: readonly Check[] = [
     level: 'MUST',
     area: 'reads',
     subject: 'log',
-    promise: 'serve many readers at different places, none moving another',
+    promise: 'serve many readers at different offsets independently',
     why: 'A cursor shared by accident between two readers made one of them skip.',
     async run({ log }) {
       const bodies: Buffer[] = [];
@@ -108,8 +108,8 @@ export const readChecks: readonly Check[] = [
     level: 'MUST',
     area: 'reads',
     subject: 'log',
-    promise: 'hold what was appended, whatever the caller does with its buffer afterwards',
-    why: "A broker reuses its socket buffers; a log that kept a reference to one served other people's bytes.",
+    promise: 'keep appended data unchanged when the caller reuses its buffer',
+    why: "A broker reuses its socket buffers. A log that kept a reference to one served other clients' bytes.",
     claimed: appends,
     async run({ log }) {
       const scratch = Buffer.alloc(2000);
@@ -131,17 +131,17 @@ export const readChecks: readonly Check[] = [
     area: 'reads',
     subject: 'engine',
     promise: 'never change bytes that a read has returned',
-    why: "They wait in a socket's queue for as long as the slowest client likes.",
+    why: "They stay in a socket's send queue for as long as the slowest client takes.",
     async run(trial) {
-      const reader = await hold(trial, ones(20, { valueBytes: 500 }));
+      const reader = await storeSegment(trial, singleRecordBatches(20, { valueBytes: 500 }));
       const { bytes } = await reader.read(3, { maxBytes: 5000 });
       const copy = Buffer.from(bytes);
       const readOther = async (id: string): Promise<void> => {
-        const other = await hold(trial, ones(200, { valueBytes: 500, tag: id }), { id });
+        const other = await storeSegment(trial, singleRecordBatches(200, { valueBytes: 500, tag: id }), { id });
         await readAll(logOf(other), 5000);
         await other.close();
       };
-      const more = ones(200, { base: 20, valueBytes: 500 });
+      const more = singleRecordBatches(200, { base: 20, valueBytes: 500 });
       await Promise.all(more.map((behind, i) => reader.append?.([behind], { base: 20 + i })));
       await reader.read(15, { maxBytes: 5000 });
       await readOther('s-2');
@@ -171,7 +171,7 @@ export const readChecks: readonly Check[] = [
         next += records;
       }
       const bodies = made.map(bodyOf);
-      await askOf(
+      await verifyWriterAndReader(
         trial,
         made,
         async (reader) => {
@@ -188,13 +188,13 @@ export const readChecks: readonly Check[] = [
     level: 'MUST',
     area: 'reads',
     subject: 'engine',
-    promise: 'let a reader be closed without touching the others',
+    promise: 'allow closing one reader without affecting the others',
     why: 'Readers come and go with clients; a shared handle closed once too often fails all of them.',
     async run(trial) {
       const { engine } = trial;
-      const made = ones(10);
+      const made = singleRecordBatches(10);
       const bodies = made.map(bodyOf);
-      const first = await hold(trial, made);
+      const first = await storeSegment(trial, made);
       await first.seal?.();
       const [one, two] = [await engine.openReader('s-1'), await engine.openReader('s-1')];
       await one.close();

@@ -10,8 +10,8 @@ export const recoveryChecks: readonly Check[] = [
     level: 'MUST',
     area: 'recovery',
     subject: 'engine',
-    promise: 'give the same end however often recovery is repeated',
-    why: 'Whoever recovers may die before it has written the result down, and the next one begins again.',
+    promise: 'return the same end however often recovery is repeated',
+    why: 'A recovering node may die before it has recorded the result, and the next one starts over.',
     claimed: appends,
     async run({ engine }) {
       const bodies = await fill(await open(engine), 25);
@@ -29,7 +29,7 @@ export const recoveryChecks: readonly Check[] = [
     level: 'MUST',
     area: 'recovery',
     subject: 'engine',
-    promise: 'give the same end after each of several restarts',
+    promise: 'return the same end after each of several restarts',
     why: 'A recovery that rewrites what it recovers must survive its own crash, and the next one.',
     claimed: appendsDurably,
     async run(trial) {
@@ -49,7 +49,7 @@ export const recoveryChecks: readonly Check[] = [
     area: 'recovery',
     subject: 'engine',
     promise: 'recover an empty segment to its base, and a sealed one to its end',
-    why: 'An owner may fall right after it rolled; both segments are then in Meta, and recovery takes them in order.',
+    why: 'An owner may crash right after rolling. Both segments are then in Meta and are recovered in order.',
     claimed: appends,
     async run({ engine }) {
       await open(engine, { id: 'empty', base: 7 });
@@ -65,7 +65,7 @@ export const recoveryChecks: readonly Check[] = [
     level: 'MUST',
     area: 'recovery',
     subject: 'engine',
-    promise: 'say of a segment it does not hold that it is unknown or lost, and not make one',
+    promise: 'report a segment it does not have as unknown or lost, and not create it',
     why: 'An empty segment in place of a missing one is silent data loss.',
     async run({ engine }) {
       await refused(engine.recover('never', { epoch: 2 }), ['SEGMENT_UNKNOWN', 'SEGMENT_LOST'], 'none');
@@ -79,7 +79,7 @@ export const recoveryChecks: readonly Check[] = [
     area: 'recovery',
     subject: 'engine',
     promise: 'never open a second writer of a segment',
-    why: 'A segment that is written again after its end was settled is how acknowledged records were overwritten elsewhere.',
+    why: 'Other systems have overwritten acknowledged records by writing to a segment after its end was decided.',
     claimed: appends,
     async run(trial) {
       const writer = await open(trial.engine);
@@ -97,8 +97,8 @@ export const recoveryChecks: readonly Check[] = [
     level: 'MUST',
     area: 'recovery',
     subject: 'engine',
-    promise: 'go on serving other segments after some were recovered in any order',
-    why: 'A restart finds hundreds of open segments, and core recovers them side by side.',
+    promise: 'keep serving other segments while some are recovered in any order',
+    why: 'A restart finds hundreds of open segments, and core recovers them concurrently.',
     claimed: appendsDurably,
     async run(trial) {
       const ids = Array.from({ length: 20 }, (_, i) => `s-${i}`);

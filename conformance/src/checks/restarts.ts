@@ -8,8 +8,8 @@ export const restartChecks: readonly Check[] = [
     level: 'MUST',
     area: 'producers',
     subject: 'shard',
-    promise: 'know a repeat across several restarts, though its producer wrote nothing in between',
-    why: 'After the first restart the log itself tells; after the second only the state that lies with the newest segment does, and a lost one makes the repeat a copy.',
+    promise: "deduplicate a producer's retry across several restarts, even if the producer wrote nothing in between",
+    why: 'After the first restart the log itself identifies the retry. After the second, only the state stored with the newest segment does, and losing it creates a duplicate.',
     claimed: durable,
     async run(trial) {
       const first = await trial.shard.append([produced(0)]);

@@ -6,9 +6,9 @@ import { assertHolds, settled } from '../expect.ts';
 import { open } from './segments.ts';
 
 const BYTES = 256 * 1024;
-/** What has not asked by then may never do so. */
-const MOST = 160;
-const AT_ONCE = 16;
+/** An engine that has not asked to roll after this many appends may never do so. */
+const MAX_APPENDS = 160;
+const CONCURRENT_APPENDS = 16;
 
 export const rollingChecks: readonly Check[] = [
   {
@@ -17,18 +17,22 @@ export const rollingChecks: readonly Check[] = [
     area: 'sealing',
     subject: 'engine',
     promise:
-      'ask for the next segment with outcome none, apply nothing of what it refused, and never ask in an empty one',
-    why: 'The shard above seals, opens the next segment and sends the same append again. A part of it that was applied is there twice then; and an empty segment that asks is followed by another empty one, for ever.',
+      'request a roll with outcome none, apply none of the rejected appends, and never request it for an empty segment',
+    why: 'The shard seals the segment, opens the next one and resends the append, so any part that was applied is duplicated. An empty segment that requests a roll causes an endless series of empty segments.',
     claimed: appends,
     async run({ engine }) {
       let base = 0;
       let asked = 0;
-      for (let number = 0; base < MOST; number++) {
+      for (let number = 0; base < MAX_APPENDS; number++) {
         const id = `roll-${number}`;
         const writer = await open(engine, { id, base });
-        const filled = await fillUntilAsked(writer, base);
+        const filled = await fillUntilRoll(writer, base);
         const end = base + filled.bodies.length;
-        assert.deepEqual(writer.offsets(), { base, committed: end, end, sealed: false }, 'offsets behind a refusal');
+        assert.deepEqual(
+          writer.offsets(),
+          { base, committed: end, end, sealed: false },
+          'offsets after a rejected append',
+        );
         assert.deepEqual(await writer.seal(), { end });
         const reader = await engine.openReader(id);
         assertHolds(await readAll(logOf(reader)), base, filled.bodies);
@@ -36,20 +40,20 @@ export const rollingChecks: readonly Check[] = [
         if (filled.asked) asked++;
         base = end;
       }
-      if (asked === 0) throw new NotClaimed(`it has not asked for a new segment in ${MOST} appends of ${BYTES} bytes`);
+      if (asked === 0) throw new NotClaimed(`it did not request a roll in ${MAX_APPENDS} appends of ${BYTES} bytes`);
     },
   },
 ];
 
-/** Appends a few at once, as a shard does, until the writer wants another segment or there were enough. */
-async function fillUntilAsked(
+/** Appends several batches at a time, as a shard does, until the writer requests a roll or the limit is reached. */
+async function fillUntilRoll(
   writer: SegmentWriter,
   base: number,
 ): Promise<{ readonly bodies: readonly Buffer[]; readonly asked: boolean }> {
   const bodies: Buffer[] = [];
-  while (base + bodies.length < MOST) {
+  while (base + bodies.length < MAX_APPENDS) {
     const from = base + bodies.length;
-    const made = Array.from({ length: AT_ONCE }, (_, i) => batchOfBytes(BYTES, from + i));
+    const made = Array.from({ length: CONCURRENT_APPENDS }, (_, i) => batchOfBytes(BYTES, from + i));
     const appended: ReturnType<typeof settled<{ readonly next: number }>>[] = [];
     for (const [i, bytes] of made.entries()) {
       await writer.ready(BYTES);
@@ -60,21 +64,22 @@ async function fillUntilAsked(
     const taken = results.length - refusals.length;
     assert.ok(
       results.slice(0, taken).every((result) => 'value' in result),
-      'an append was taken behind one that was refused',
+      'an append was accepted after a rejected one',
     );
     bodies.push(...made.slice(0, taken).map(bodyOf));
     const [first, ...behind] = refusals;
     if (first === undefined) continue;
-    if (first.code === 'DISK_FULL' || first.code === 'BACKPRESSURE') throw new NotClaimed('it has no room for so much');
-    assertAsks(first);
-    for (const { outcome, code } of behind) assert.equal(outcome, 'none', `outcome of ${code} behind a refusal`);
-    assert.ok(bodies.length > 0, 'an empty segment asked for the next one');
+    if (first.code === 'DISK_FULL' || first.code === 'BACKPRESSURE')
+      throw new NotClaimed('it does not have the capacity for this much data');
+    assertMustRoll(first);
+    for (const { outcome, code } of behind) assert.equal(outcome, 'none', `outcome of ${code} after a rejected append`);
+    assert.ok(bodies.length > 0, 'an empty segment requested a roll');
     return { bodies, asked: true };
   }
   return { bodies, asked: false };
 }
 
-function assertAsks(error: StorageError): void {
+function assertMustRoll(error: StorageError): void {
   if (error.code !== 'SEGMENT_MUST_ROLL') throw error;
   assert.deepEqual([error.outcome, error.retryable], ['none', true], 'outcome and retryable of SEGMENT_MUST_ROLL');
 }

@@ -7,11 +7,11 @@ import { batch, bodyOf, logOf, readAll } from '../batches.ts';
 import { type Check, durable, type EngineTrial, NotClaimed } from '../check.ts';
 import { assertHolds, settled } from '../expect.ts';
 import { withScratch } from '../faults/scratch.ts';
-import { inTime } from '../faults-io/ledger.ts';
+import { withTimeout } from '../faults-io/ledger.ts';
 import { largeSegment } from '../scale/large-segment.ts';
 import { manyBatches } from '../scale/many-batches.ts';
-import { answersOf, writeOneOfEach } from './one-of-each.ts';
-import { hold } from './segments.ts';
+import { summarizeSegments, writeOneOfEach } from './one-of-each.ts';
+import { storeSegment } from './segments.ts';
 
 export const scaleChecks: readonly Check[] = [
   {
@@ -20,7 +20,7 @@ export const scaleChecks: readonly Check[] = [
     area: 'scale',
     subject: 'engine',
     promise: 'hold segments of 200,000 batches, and find each of them, also after a restart',
-    why: 'Small messages fill a segment with more batches than 16 bits count, and than one call takes as arguments. The engine that authors begin with stopped its node for good with some 120,000 of them, 11.7 MB: each start read them back, and failed.',
+    why: 'Small messages fill a segment with more batches than fit in 16 bits or in the arguments of one call. The template engine once stopped its node permanently at about 120,000 batches (11.7 MB): every start read them back and failed.',
     timeoutMs: 180_000,
     run: manyBatches,
   },
@@ -29,8 +29,9 @@ export const scaleChecks: readonly Check[] = [
     level: 'MUST',
     area: 'scale',
     subject: 'engine',
-    promise: 'hold a segment of more than 4 GiB at offsets above 2^33, and what lies behind it, also after a restart',
-    why: 'A position in 32 bits is right for years, until one file is larger. What is written behind that point is then read from somewhere else, or written over what was there.',
+    promise:
+      'hold a segment of more than 4 GiB at offsets above 2^33, and the data written after it, also after a restart',
+    why: 'A 32-bit position works for years, until one file exceeds it. Data beyond that point is then read from the wrong place or overwrites earlier data.',
     timeoutMs: 600_000,
     run: largeSegment,
   },
@@ -39,56 +40,56 @@ export const scaleChecks: readonly Check[] = [
     level: 'MUST',
     area: 'multiplexing',
     subject: 'engine',
-    promise: 'tell segments apart however alike their ids are, and list each by its whole id',
-    why: 'Ids are long, and numbered at their end. A name that is cut to what a column, a key or a file takes makes one segment of two; a delete by prefix takes more than it was told to; and who sweeps what a list with names cut short says deletes nothing, for ever.',
-    run: twins,
+    promise: 'distinguish segments however similar their ids are, and list each by its full id',
+    why: 'Ids are long and end in a number. Truncating them to fit a column, key or file name merges two segments. Deleting by prefix removes too much. A sweeper that works from truncated ids never deletes anything.',
+    run: similarIds,
   },
   {
     id: 'SHARD-301',
     level: 'MUST',
     area: 'multiplexing',
     subject: 'engine',
-    promise: 'share nothing with another instance of it in the same process',
-    why: 'A node may have several instances of one engine, each with a disk or a bucket of its own. What a module keeps in a variable belongs to all of them, and one serves the data of the other.',
+    promise: 'share no state with another instance in the same process',
+    why: "A node may run several instances of one engine, each with its own disk or bucket. Module-level variables are shared by all of them, so one can serve another's data.",
     run: (trial) => withScratch((dir) => sideBySide(trial, dir)),
   },
 ];
 
 const LENGTHS = [1, 2, 64, 127, 128];
-const BESIDE = ['b', 'b-', 'b.', 'b_', 'b.b', 'b-b', 'b_b'];
-/** One number in several spellings, a path, and what every object has without being told. */
+const SHARED_PREFIX = ['b', 'b-', 'b.', 'b_', 'b.b', 'b-b', 'b_b'];
+/** Several spellings of one number, a path-like id, and property names that every object inherits. */
 const ALIKE = ['7', '07', '7.0', '7e0', '0x7', 'b..b', 'constructor', '__proto__'];
 const UNLIKE = 'unlike-all-others';
 
-async function twins(trial: EngineTrial): Promise<void> {
+async function similarIds(trial: EngineTrial): Promise<void> {
   const pairs = LENGTHS.flatMap((length) => ['x', 'y'].map((last) => 'a'.repeat(length - 1) + last));
-  const ids = [...pairs, ...BESIDE, ...ALIKE, UNLIKE];
+  const ids = [...pairs, ...SHARED_PREFIX, ...ALIKE, UNLIKE];
   const bodies = new Map<string, Buffer>();
   for (const id of ids) {
     const bytes = batch({ tag: id, valueBytes: 150 });
     bodies.set(id, bodyOf(bytes));
-    await (await hold(trial, [bytes], { id })).seal?.();
+    await (await storeSegment(trial, [bytes], { id })).seal?.();
   }
-  const look = async (): Promise<void> => {
+  const verifyAll = async (): Promise<void> => {
     for (const [id, body] of bodies) {
       const reader = await trial.engine.openReader(id);
       assertHolds(await readAll(logOf(reader)), 0, [body]);
       await reader.close();
     }
   };
-  await look();
-  // in the order of the contract, whatever a database or a locale sorts by
-  assert.deepEqual(await trial.engine.list({ prefix: '', limit: 2 * ids.length }), [...ids].sort(), 'the ids it lists');
+  await verifyAll();
+  // the contract's order, regardless of database collation or locale
+  assert.deepEqual(await trial.engine.list({ prefix: '', limit: 2 * ids.length }), [...ids].sort(), 'listed ids');
   for (const [i, id] of ids.entries())
     if (i % 2 === 0 && id !== UNLIKE) {
       await trial.engine.delete(id);
       bodies.delete(id);
     }
-  await look();
+  await verifyAll();
   if (!durable(trial.definition.capabilities, trial.harness)) return;
   await trial.harness.reopen({ crash: trial.harness.canCrash });
-  // what a restart takes of any segment is for other checks to tell
-  if ('value' in (await settled(trial.engine.openReader(UNLIKE)))) await look();
+  // other checks report segments that are lost in any restart
+  if ('value' in (await settled(trial.engine.openReader(UNLIKE)))) await verifyAll();
 }
 
 async function sideBySide(trial: EngineTrial, dir: string): Promise<void> {
@@ -98,23 +99,31 @@ async function sideBySide(trial: EngineTrial, dir: string): Promise<void> {
   const start = async (name: string): Promise<OpenEngineInstance> => {
     const own = join(dir, name);
     await mkdir(own);
-    const { instance } = await inTime('open', workshop.open({ dir: own, meta: new MemoryMeta() }));
+    const { instance } = await withTimeout('open', workshop.open({ dir: own, meta: new MemoryMeta() }));
     opened.push(instance);
     return instance;
   };
   try {
     const [one, two] = [await start('one'), await start('two')];
     await writeOneOfEach(trial, one.engine, 'one');
-    const ofOne = await answersOf(one.engine);
+    const ofOne = await summarizeSegments(one.engine);
     await writeOneOfEach(trial, two.engine, 'two');
-    assert.deepEqual(await answersOf(one.engine), ofOne, 'after another instance has written segments of the same ids');
-    const ofTwo = await answersOf(two.engine);
+    assert.deepEqual(
+      await summarizeSegments(one.engine),
+      ofOne,
+      'after another instance wrote segments with the same ids',
+    );
+    const ofTwo = await summarizeSegments(two.engine);
     const asInOne = Object.entries(ofOne).map(([id, answer]) => [id, answer.replaceAll('one-', 'two-')]);
-    assert.deepEqual(ofTwo, Object.fromEntries(asInOne), 'what the second one has in segments of the same ids');
-    for (const id of ['copied', 'sealed', 'open']) await inTime('delete', one.engine.delete(id));
-    await inTime('close', one.close());
-    assert.deepEqual(await answersOf(two.engine), ofTwo, 'after another instance has deleted all, and was closed');
+    assert.deepEqual(ofTwo, Object.fromEntries(asInOne), "the second instance's segments with the same ids");
+    for (const id of ['copied', 'sealed', 'open']) await withTimeout('delete', one.engine.delete(id));
+    await withTimeout('close', one.close());
+    assert.deepEqual(
+      await summarizeSegments(two.engine),
+      ofTwo,
+      'after another instance deleted its segments and was closed',
+    );
   } finally {
-    for (const instance of opened) await inTime('close', instance.close());
+    for (const instance of opened) await withTimeout('close', instance.close());
   }
 }

@@ -10,8 +10,8 @@ export const sealingChecks: readonly Check[] = [
     level: 'MUST',
     area: 'sealing',
     subject: 'engine',
-    promise: 'settle what is in flight, then seal behind it, and refuse appends from then on',
-    why: 'The end of this segment is the base of the next one. An append that slips in behind it is lost or doubled.',
+    promise: 'settle appends in flight before sealing, and reject appends from then on',
+    why: 'The end of this segment is the base of the next one. An append that slips in after the seal is lost or duplicated.',
     claimed: appends,
     async run({ engine }) {
       const writer = await open(engine);
@@ -27,8 +27,8 @@ export const sealingChecks: readonly Check[] = [
     level: 'MUST',
     area: 'sealing',
     subject: 'engine',
-    promise: 'say the same of a sealed segment through its writer and through any reader',
-    why: 'A stale end after the seal makes a reader stop short of the last records, for good.',
+    promise: 'report the same offsets and data for a sealed segment through its writer and any reader',
+    why: 'A stale end after the seal permanently hides the last records from a reader.',
     claimed: appends,
     async run({ engine }) {
       const writer = await open(engine, { base: 3 });
@@ -49,8 +49,8 @@ export const sealingChecks: readonly Check[] = [
     level: 'MUST',
     area: 'sealing',
     subject: 'engine',
-    promise: 'refuse a reader of a segment that is open',
-    why: 'An open segment is read through its owner, who alone knows what is committed.',
+    promise: 'refuse to open a reader on an open segment',
+    why: 'An open segment is read through its owner, because only the owner knows what is committed.',
     claimed: appends,
     async run({ engine }) {
       const writer = await open(engine);
@@ -87,7 +87,7 @@ export const sealingChecks: readonly Check[] = [
     area: 'sealing',
     subject: 'engine',
     promise: 'resolve `flush` when all appends so far have settled',
-    why: 'Core drains with it before it stops; whoever is not settled by then is told nothing.',
+    why: 'Core uses it to drain before shutdown. A client whose append has not settled by then gets no response.',
     claimed: appends,
     async run({ engine }) {
       const writer = await open(engine);

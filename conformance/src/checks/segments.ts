@@ -15,22 +15,26 @@ export function open(engine: StorageEngine, options: OpenOptions = {}): Promise<
   return engine.create(id, { base, epoch, config: {}, state });
 }
 
-/** Appends batches of one record one after the other. @returns what a reader must find */
+/** Appends `count` single-record batches. @returns the bodies that a reader must find */
 export async function fill(writer: SegmentWriter, count: number, options: BatchOptions = {}): Promise<Buffer[]> {
   const from = writer.offsets().end;
-  const made = ones(count, { ...options, base: from });
+  const made = singleRecordBatches(count, { ...options, base: from });
   await Promise.all(made.map((bytes, i) => writer.append([bytes], { base: from + i })));
   return made.map(bodyOf);
 }
 
-/** Batches of one record, one behind the other. */
-export function ones(count: number, options: BatchOptions = {}): Uint8Array[] {
+/** Single-record batches at consecutive offsets. */
+export function singleRecordBatches(count: number, options: BatchOptions = {}): Uint8Array[] {
   const { base = 0 } = options;
   return Array.from({ length: count }, (_, i) => batch({ tag: `f${base + i}`, ...options, base: base + i }));
 }
 
-/** Makes a segment of these batches, by appends or, where the engine takes whole segments only, by an ingest. @returns its writer, or a reader */
-export async function hold(
+/**
+ * Creates a segment from these batches, by appending them or, if the engine does not support appends, by ingesting
+ * them.
+ * @returns the segment's writer, or a reader if it was ingested
+ */
+export async function storeSegment(
   { engine, definition }: Pick<EngineTrial, 'engine' | 'definition'>,
   made: readonly Uint8Array[],
   options: OpenOptions = {},
@@ -52,25 +56,28 @@ export async function hold(
   return await engine.openReader(id);
 }
 
-/** Makes a segment of these batches, and asks its writer, where there is one, and then, of the sealed one, a reader. */
-export async function askOf(
+/**
+ * Creates a segment from these batches and runs `verify` on its writer, if there is one, and on a reader of the sealed
+ * segment.
+ */
+export async function verifyWriterAndReader(
   trial: Pick<EngineTrial, 'engine' | 'definition'>,
   made: readonly Uint8Array[],
-  ask: (reader: SegmentReader) => Promise<void>,
+  verify: (reader: SegmentReader) => Promise<void>,
   options: OpenOptions = {},
 ): Promise<void> {
-  const first = await hold(trial, made, options);
-  await ask(first);
+  const first = await storeSegment(trial, made, options);
+  await verify(first);
   if (first.seal !== undefined) {
     await first.seal();
     const reader = await trial.engine.openReader(options.id ?? 's-1');
-    await ask(reader);
+    await verify(reader);
     await reader.close();
   }
   await first.close();
 }
 
-/** The segment is sealed, and has just these from offset 0. */
+/** Asserts that the segment is sealed and holds exactly these bodies, starting at offset 0. */
 export async function assertReads(engine: StorageEngine, id: string, bodies: readonly Buffer[]): Promise<void> {
   const reader = await engine.openReader(id);
   assertHolds(await readAll(logOf(reader)), 0, bodies);

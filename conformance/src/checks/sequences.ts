@@ -8,8 +8,8 @@ export const sequenceChecks: readonly Check[] = [
     level: 'MUST',
     area: 'producers',
     subject: 'shard',
-    promise: 'know a repeat though all that its producer wrote was trimmed away, across restarts, too',
-    why: 'Retention takes the batch and must not take what is known of its sender with it: the repeat of a slow client would be stored as new.',
+    promise: "deduplicate a producer's retry after all its records were trimmed, also across restarts",
+    why: "Retention must not delete the producer state along with the batch, or a slow client's retry is stored as a new batch.",
     claimed: durable,
     async run(trial) {
       const first = await trial.shard.append([produced(0, 3)]);

@@ -3,7 +3,7 @@ import type { SegmentReader } from '@robustmq/core';
 import { batch, NOON } from '../batches.ts';
 import { type Check, durable, type EngineTrial } from '../check.ts';
 import { settled } from '../expect.ts';
-import { askOf, chunks, hold, open } from './segments.ts';
+import { chunks, open, storeSegment, verifyWriterAndReader } from './segments.ts';
 
 export const timestampChecks: readonly Check[] = [
   {
@@ -11,8 +11,8 @@ export const timestampChecks: readonly Check[] = [
     level: 'MUST',
     area: 'timestamps',
     subject: 'log',
-    promise: 'find the first record at or after a time, also when times are out of order or the same',
-    why: "Times come from the clients' clocks. An index that believes them to be sorted skips records, and a replay misses them.",
+    promise: 'find the first record at or after a timestamp, even when timestamps are out of order or equal',
+    why: "Timestamps come from the clients' clocks. An index that assumes they are sorted skips records, and a replay misses them.",
     async run({ log }) {
       const times = [5, 3, 9, 9, 1, 20, 15, 20, 40, 2].map((ms) => NOON + ms);
       for (const time of times) await log.append([batch({ timestamps: [time] })]);
@@ -28,8 +28,9 @@ export const timestampChecks: readonly Check[] = [
     level: 'MUST',
     area: 'timestamps',
     subject: 'engine',
-    promise: 'give the first batch for a time before all, none for one after all, and none in an empty segment',
-    why: 'Those are the two questions that consumers ask most: from the beginning, and from now.',
+    promise:
+      'return the first batch for a timestamp before all records, and nothing for one after all records or in an empty segment',
+    why: 'These are the two most common consumer lookups: from the beginning, and from now.',
     async run(trial) {
       const { capabilities } = trial.definition;
       if (capabilities.append) {
@@ -40,7 +41,7 @@ export const timestampChecks: readonly Check[] = [
         batch({ base: 5, records: 3, timestamps: [NOON, NOON + 10, NOON + 5] }),
         batch({ base: 8, timestamps: [NOON + 7] }),
       ];
-      await askOf(
+      await verifyWriterAndReader(
         trial,
         made,
         async (reader) => {
@@ -58,24 +59,27 @@ export const timestampChecks: readonly Check[] = [
     area: 'timestamps',
     subject: 'engine',
     promise:
-      'answer the same for many batches through the writer, through a reader, of a copy, and after a restart, whatever the times: below zero, far away, or none',
-    why: 'A sparse time index is built while writing, loaded when reading, and built again after a crash, by several pieces of code. Records without a time have -1, and archives begin before 1970.',
-    run: sameForAll,
+      'give the same timestamp lookups over many batches through the writer, a reader, a copy and after a restart, including for negative, very large and missing timestamps',
+    why: 'Different code builds a sparse time index while writing, loads it for reading and rebuilds it after a crash. Records without a timestamp have -1, and archived data can predate 1970.',
+    run: checkTimestampLookups,
   },
 ];
 
-/** In milliseconds since 1970: what lies before, what 31, 32 and 48 bits hold, and -1, which is none. */
+/**
+ * Edge cases in milliseconds since 1970: negative values, the limits of 31, 32 and 48 bits, and -1, which means no
+ * timestamp.
+ */
 const EARLY = [-(2 ** 40), -86_400_000, -1, 0, 1, 2 ** 31, 2 ** 32 + 5];
 const LATE = [2 ** 41, 2 ** 48 + 7, 2 ** 52];
 const RECORDS = 3;
 
-async function sameForAll(trial: EngineTrial): Promise<void> {
+async function checkTimestampLookups(trial: EngineTrial): Promise<void> {
   const { random, definition, harness } = trial;
   const below = (limit: number): number => Math.floor(random.next() * limit);
   const usual = Array.from({ length: 500 }, (_, i) => (i % 50 === 7 ? -1 : NOON + i * 10 + below(200)));
   const times = [...EARLY, ...usual, ...LATE, -1, NOON];
   const made = times.map((time, i) => {
-    // any of them may be the latest
+    // any record of the batch may have the latest timestamp
     const timestamps = Array.from({ length: RECORDS }, () => time - 1 - below(1000));
     timestamps[below(RECORDS)] = time;
     return batch({ base: i * RECORDS, records: RECORDS, timestamps, valueBytes: 10 + below(500) });
@@ -86,24 +90,24 @@ async function sameForAll(trial: EngineTrial): Promise<void> {
     const found = times.findIndex((each) => each >= time);
     return `${time}: ${found === -1 ? undefined : found * RECORDS}`;
   });
-  const ask = async (reader: SegmentReader): Promise<void> => {
+  const verify = async (reader: SegmentReader): Promise<void> => {
     const found = await Promise.all(asked.map(async (time) => `${time}: ${await reader.offsetForTimestamp(time)}`));
     assert.deepEqual(found, expected);
   };
-  await askOf(trial, made, ask);
+  await verifyWriterAndReader(trial, made, verify);
 
   const end = made.length * RECORDS;
   const { append } = definition.capabilities;
   const copy = { base: 0, end, epoch: 1, state: new Uint8Array(0), uid: 'copy' };
   if (append) await settled(trial.engine.ingest('copy', copy, chunks(...made)));
-  if (append) await hold(trial, made, { id: 'open' });
+  if (append) await storeSegment(trial, made, { id: 'open' });
   if (durable(definition.capabilities, harness)) await harness.reopen({ crash: harness.canCrash });
   if (append) await settled(trial.engine.recover('open', { epoch: 2 }));
   for (const id of append ? ['s-1', 'copy', 'open'] : ['s-1']) {
     const opened = await settled(trial.engine.openReader(id));
-    // what a restart has lost is for other checks to tell
+    // other checks report data lost in a restart
     if ('error' in opened) continue;
-    if (opened.value.offsets().committed === end) await ask(opened.value);
+    if (opened.value.offsets().committed === end) await verify(opened.value);
     await opened.value.close();
   }
 }

@@ -7,12 +7,12 @@ import { type Recorded, withRecording } from '../faults/with-recording.ts';
 import { alikeAndSealed, appendsToTheLast, openAndQuiet } from '../faults/workloads.ts';
 
 const TIMEOUT_MS = 120_000;
-/** How long each looks at disks, one after the other in no order, until it has seen them all. */
+/** Time budgets. Each check tries disk images in random order until it has seen them all or its budget is used up. */
 const CUTS_MS = 2500;
 const SECTORS_MS = 2000;
 const FLIPS_MS = 3000;
 const ALIKE = 8;
-/** Every byte of a small group, every sector of a large one. */
+/** A small group is damaged at every byte, a large one at every sector. */
 const SMALL_BYTES = 20;
 const LARGE_BYTES = 1500;
 const SECTOR_SUBSETS = 40;
@@ -23,8 +23,9 @@ export const tornTailChecks: readonly Check[] = [
     level: 'MUST',
     area: 'faults',
     subject: 'engine',
-    promise: 'open and recover everything acknowledged when the last group was cut or garbled at any byte',
-    why: 'A crash in the middle of a write is the normal way to stop. Logs that took its remains for damage did not start again, and logs that believed a length in it showed records that nobody had sent.',
+    promise:
+      'open and recover all acknowledged data when the last group of writes is truncated or corrupted at any byte',
+    why: 'A crash in the middle of a write is normal. Logs that treated the torn write as corruption failed to start, and logs that trusted a length field in it returned records that nobody had sent.',
     timeoutMs: TIMEOUT_MS,
     claimed: crashesAndAppends,
     run: (trial) =>
@@ -40,8 +41,9 @@ export const tornTailChecks: readonly Check[] = [
     level: 'MUST',
     area: 'faults',
     subject: 'engine',
-    promise: 'open and recover everything acknowledged when sectors of the last group reached the disk in any order',
-    why: 'A disk writes what lies nearest. A group whose end is there and whose beginning is not looks whole to whoever looks at its end.',
+    promise:
+      'open and recover all acknowledged data when sectors of the last group of writes reached the disk in any order',
+    why: 'Disks reorder writes. A group whose end was written but whose start was not looks complete if only its end is checked.',
     timeoutMs: TIMEOUT_MS,
     claimed: crashesAndAppends,
     run: (trial) =>
@@ -57,8 +59,8 @@ export const tornTailChecks: readonly Check[] = [
     level: 'MUST',
     area: 'faults',
     subject: 'engine',
-    promise: 'notice a flipped bit anywhere in what it keeps of sealed segments, or show the right bytes',
-    why: 'Disks give back wrong bits and no error. Data has its checksum; lengths, indexes and footers were trusted, and a single bit in one of them made a log shorter without a word.',
+    promise: 'detect a flipped bit anywhere in its sealed segments, or return the correct bytes',
+    why: 'Disks return wrong bits without an error. Data has a checksum, but lengths, indexes and footers have been trusted, and one flipped bit in them has silently shortened a log.',
     timeoutMs: TIMEOUT_MS,
     claimed: (capabilities, { canCrash }) => canCrash && durable(capabilities, { canCrash }),
     run: (trial) => flip(trial, alikeAndSealed(ALIKE, trial.definition.capabilities.append), false),
@@ -68,8 +70,9 @@ export const tornTailChecks: readonly Check[] = [
     level: 'MUST',
     area: 'faults',
     subject: 'engine',
-    promise: 'notice a flipped bit in acknowledged appends that others followed, and never cut them off as a torn tail',
-    why: 'Torn and damaged look alike from inside. A log that ends at the first wrong checksum has dropped every acknowledged record behind one bad bit.',
+    promise:
+      'detect a flipped bit in acknowledged appends that others followed, and never truncate them as a torn tail',
+    why: 'A torn write and corruption look alike. A log that stops at the first bad checksum drops every acknowledged record after one bad bit.',
     timeoutMs: TIMEOUT_MS,
     claimed: crashesAndAppends,
     run: (trial) => flip(trial, openAndQuiet, true),
@@ -91,8 +94,8 @@ function withTail(
 ): Promise<void> {
   return withRecording(trial, appendsToTheLast(valueBytes), { [fact]: 'n/a' }, async (recorded) => {
     const tail = lastTail(recorded.recording);
-    // it acknowledges without a write: the checks of power cuts have something to say about that
-    if (tail === undefined) throw new NotClaimed('no write waits for the disk while an append does');
+    // the engine acknowledges without writing; the power-cut checks report that
+    if (tail === undefined) throw new NotClaimed('its appends do not wait for any write to reach the disk');
     await use({ ...recorded, tail });
   });
 }

@@ -3,10 +3,10 @@ import type { IngestOptions, MaintainOptions, StorageEngine } from '@robustmq/co
 import { batch, bodyOf, logOf, readAll } from '../batches.ts';
 import { type Check, durable } from '../check.ts';
 import { assertHolds, refused, settled } from '../expect.ts';
-import { inTime } from '../faults-io/ledger.ts';
+import { withTimeout } from '../faults-io/ledger.ts';
 import { assertReads, chunks, fill, open } from './segments.ts';
 
-/** More than any engine needs for so little. */
+/** More requests than any engine needs for this little data. */
 const REQUESTS = 10_000;
 
 export const upkeepChecks: readonly Check[] = [
@@ -15,15 +15,15 @@ export const upkeepChecks: readonly Check[] = [
     level: 'MUST',
     area: 'deletion',
     subject: 'engine',
-    promise: 'lose nothing to its own maintenance, whatever is written and copied meanwhile',
-    why: 'What sweeps away the remains of failed copies decides what nobody needs any more. A copy that has arrived and is not published yet looks just like one, and so does an archived segment, for which `configs.of` has no settings.',
+    promise: 'lose nothing to its own maintenance, even during concurrent appends and ingests',
+    why: 'The sweeper that removes the leftovers of failed copies decides what is no longer needed. A copy that is uploaded but not yet published looks like a leftover, and so does an archived segment, for which `configs.of` has no settings.',
     async run(trial) {
       const { append } = trial.definition.capabilities;
       const held = new Map<string, readonly Buffer[]>();
       const copy = (tag: string): Uint8Array[] => [0, 1, 2].map((base) => batch({ base, tag, valueBytes: 3000 }));
       const ingest = async (id: string): Promise<void> => {
         const made = copy(id);
-        await trial.engine.ingest(id, taken(made.length), chunks(...made));
+        await trial.engine.ingest(id, ingestOptions(made.length), chunks(...made));
         held.set(id, made.map(bodyOf));
       };
       for (const id of ['kept', 'dropped']) await ingest(id);
@@ -54,16 +54,16 @@ export const upkeepChecks: readonly Check[] = [
           yield bytes;
         }
       }
-      const coming = trial.engine.ingest('coming', taken(made.length), slow());
-      await inTime('an ingest', Promise.race([reached, coming]));
+      const coming = trial.engine.ingest('coming', ingestOptions(made.length), slow());
+      await withTimeout('an ingest', Promise.race([reached, coming]));
       const written: Buffer[] = [];
       const writing = writer === undefined ? undefined : fill(writer, 20).then((bodies) => written.push(...bodies));
-      for (let i = 0; i < 3; i++) await keepUp(trial.engine);
+      for (let i = 0; i < 3; i++) await runMaintenance(trial.engine);
       goOn();
-      await inTime('an ingest', coming);
+      await withTimeout('an ingest', coming);
       held.set('coming', made.map(bodyOf));
       await writing;
-      for (const revision of [1, 2]) await keepUp(trial.engine, { configs: { revision, of: () => undefined } });
+      for (const revision of [1, 2]) await runMaintenance(trial.engine, { configs: { revision, of: () => undefined } });
       if (writer !== undefined) assertHolds(await readAll(logOf(writer)), 0, written);
       await assertAll(trial.engine, held);
 
@@ -71,7 +71,7 @@ export const upkeepChecks: readonly Check[] = [
 
       if (!durable(trial.definition.capabilities, trial.harness)) return;
       await trial.harness.reopen({ crash: trial.harness.canCrash });
-      // what a restart itself has lost is for other checks to tell
+      // other checks report data lost in the restart itself
       const there = await trial.engine.list({ prefix: '', limit: 100 });
       const readable = new Map<string, readonly Buffer[]>();
       for (const [id, bodies] of held) {
@@ -80,30 +80,30 @@ export const upkeepChecks: readonly Check[] = [
         readable.set(id, bodies);
         await reader.value.close();
       }
-      // before anybody has said what belongs to whom
-      await keepUp(trial.engine);
-      assert.deepEqual(await trial.engine.list({ prefix: '', limit: 100 }), there, 'ids after housekeeping');
+      // before the engine has been told which segment belongs to which topic
+      await runMaintenance(trial.engine);
+      assert.deepEqual(await trial.engine.list({ prefix: '', limit: 100 }), there, 'ids after maintenance');
       if (there.includes('open')) await trial.engine.recover('open', { epoch: 2 });
-      await keepUp(trial.engine);
+      await runMaintenance(trial.engine);
       await assertAll(trial.engine, readable);
     },
   },
 ];
 
-/** Younger than the others, and after them in the list. */
+/** Separate so that they come after the other checks in the list. */
 export const laterUpkeepChecks: readonly Check[] = [
   {
     id: 'SHARD-295',
     level: 'MUST',
     area: 'capabilities',
     subject: 'engine',
-    promise: 'end its maintenance soon after its signal has aborted, also when it had before',
-    why: 'A node that leaves waits for the round that is running. One that listens for an abort hears nothing of what came before it listened, and the node never gets away.',
+    promise: 'end its maintenance soon after its signal aborts, including a signal that was already aborted',
+    why: 'A node that shuts down waits for the current maintenance round. An abort listener does not fire for a signal that was already aborted, so the node would never stop.',
     async run({ engine }) {
       const held = new Map<string, readonly Buffer[]>();
       for (const id of ['kept', 'dropped']) {
         const made = [0, 1, 2].map((base) => batch({ base, tag: id, valueBytes: 3000 }));
-        await engine.ingest(id, taken(made.length), chunks(...made));
+        await engine.ingest(id, ingestOptions(made.length), chunks(...made));
         held.set(id, made.map(bodyOf));
       }
       await engine.delete('dropped');
@@ -112,26 +112,32 @@ export const laterUpkeepChecks: readonly Check[] = [
         const leaving = new AbortController();
         if (when === 'before') leaving.abort();
         const { signal } = leaving;
-        // that it failed is as good: whoever leaves does not look
+        // a failure is fine too: a node that shuts down ignores the result
         const ended = engine.maintain?.({ requestBudget: REQUESTS, signal }).catch(() => {});
         leaving.abort();
-        await inTime(`housekeeping whose signal aborted ${when}`, ended ?? Promise.resolve());
+        await withTimeout(`maintenance whose signal aborted ${when}`, ended ?? Promise.resolve());
       }
-      await keepUp(engine);
+      await runMaintenance(engine);
       await assertAll(engine, held);
     },
   },
 ];
 
-export async function keepUp(engine: StorageEngine, given: Pick<MaintainOptions, 'configs'> = {}): Promise<void> {
+export async function runMaintenance(
+  engine: StorageEngine,
+  given: Pick<MaintainOptions, 'configs'> = {},
+): Promise<void> {
   const signal = new AbortController().signal;
-  await inTime('housekeeping', engine.maintain?.({ requestBudget: REQUESTS, signal, ...given }) ?? Promise.resolve());
+  await withTimeout(
+    'housekeeping',
+    engine.maintain?.({ requestBudget: REQUESTS, signal, ...given }) ?? Promise.resolve(),
+  );
 }
 
 async function assertAll(engine: StorageEngine, held: ReadonlyMap<string, readonly Buffer[]>): Promise<void> {
   for (const [id, bodies] of held) await assertReads(engine, id, bodies);
 }
 
-function taken(end: number): IngestOptions {
+function ingestOptions(end: number): IngestOptions {
   return { base: 0, end, epoch: 1, state: new Uint8Array(0), uid: 'u' };
 }

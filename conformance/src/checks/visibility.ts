@@ -9,8 +9,8 @@ export const visibilityChecks: readonly Check[] = [
     level: 'MUST',
     area: 'visibility',
     subject: 'log',
-    promise: 'let an acknowledged append be read at once',
-    why: 'A client that writes and then reads has been told that it is there.',
+    promise: 'make an acknowledged append readable immediately',
+    why: 'A client that reads after an acknowledged write expects to find it.',
     claimed: appends,
     async run({ log }) {
       for (let i = 0; i < 50; i++) {
@@ -27,11 +27,11 @@ export const visibilityChecks: readonly Check[] = [
     level: 'MUST',
     area: 'visibility',
     subject: 'log',
-    promise: 'show nothing at or past committed',
-    why: 'A record that was read and then lost in a crash has been acted upon by somebody.',
+    promise: 'return nothing at or past the committed offset',
+    why: 'A consumer may already have acted on a record that is then lost in a crash.',
     claimed: appends,
     async run({ log }) {
-      // else all that follow may wait for the first segment, and be committed at once
+      // otherwise all later appends may wait for the first segment and be committed together
       await log.append([batch({ tag: 'first' })]);
       let writing = true;
       const reading = (async () => {
@@ -48,7 +48,7 @@ export const visibilityChecks: readonly Check[] = [
         const appends: Promise<unknown>[] = [];
         for (let i = 0; i < 200; i++) {
           appends.push(log.append([batch({ tag: `m${i}`, valueBytes: 500 })]));
-          // some are committed while others are on their way
+          // let some commit while others are in flight
           if (i % 10 === 9) await new Promise((resolve) => setImmediate(resolve));
         }
         await Promise.all(appends);
@@ -64,13 +64,13 @@ export const visibilityChecks: readonly Check[] = [
     level: 'MUST',
     area: 'visibility',
     subject: 'engine',
-    promise: 'never let committed go back, and never let it pass what was dispatched',
-    why: 'A reader that was told of an offset treats a smaller one as a truncated log and starts over.',
+    promise: 'never move the committed offset backwards or past what was dispatched',
+    why: 'A reader that has seen an offset treats a smaller one as a truncated log and starts over.',
     claimed: appends,
     async run({ engine }) {
       const writer = await open(engine);
       let last = 0;
-      const look = (dispatched: number): void => {
+      const checkOffsets = (dispatched: number): void => {
         const { committed, end } = writer.offsets();
         assert.ok(committed >= last, `committed went from ${last} to ${committed}`);
         assert.ok(
@@ -82,14 +82,14 @@ export const visibilityChecks: readonly Check[] = [
       const appends: Promise<unknown>[] = [];
       for (let i = 0; i < 200; i++) {
         appends.push(writer.append([batch({ base: i })], { base: i }));
-        look(i + 1);
-        look(i + 1);
+        checkOffsets(i + 1);
+        checkOffsets(i + 1);
         if (i % 20 === 0) await new Promise((resolve) => setImmediate(resolve));
       }
       await Promise.all(appends);
-      look(200);
+      checkOffsets(200);
       await writer.seal();
-      look(200);
+      checkOffsets(200);
       assert.equal(last, 200);
     },
   },
@@ -98,8 +98,8 @@ export const visibilityChecks: readonly Check[] = [
     level: 'MUST',
     area: 'visibility',
     subject: 'engine',
-    promise: 'have moved committed past an append before the append settles',
-    why: 'Core wakes the readers that wait when an append settles; woken too early they find nothing, and nobody wakes them again.',
+    promise: 'advance the committed offset past an append before the append settles',
+    why: 'Core wakes waiting readers when an append settles. If that is too early, they find nothing and are not woken again.',
     claimed: appends,
     async run({ engine }) {
       const writer = await open(engine);

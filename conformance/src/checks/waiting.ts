@@ -3,14 +3,14 @@ import type { SegmentWriter, StorageEngine } from '@robustmq/core';
 import { batch, batchOfBytes } from '../batches.ts';
 import { appends, type Check, NotClaimed } from '../check.ts';
 import { settled } from '../expect.ts';
-import { inTime } from '../faults-io/ledger.ts';
+import { withTimeout } from '../faults-io/ledger.ts';
 import { open } from './segments.ts';
 
 const BYTES = 256 * 1024;
-/** Above the window of most engines, and no more than a slow disk takes in a moment. */
-const MOST = 160;
+/** Exceeds the in-flight window of most engines, but is quick to write even on a slow disk. */
+const MAX_APPENDS = 160;
 const ENDS_WITHIN_MS = 15_000;
-/** Longer than any check: a reader is let go of by what happens, or the check fails. */
+/** Longer than any check's timeout, so a reader is either released by an event or the check fails. */
 const FOREVER_MS = 600_000;
 
 type Ending = (engine: StorageEngine, writer: SegmentWriter, id: string) => Promise<unknown>;
@@ -20,7 +20,7 @@ const ENDINGS: Readonly<Record<string, Ending>> = {
   'its segment is deleted': (engine, _, id) => engine.delete(id),
   'it is sealed': (_, writer) => writer.seal(),
   'it is closed': (_, writer) => writer.close(),
-  // the last one: nothing works afterwards
+  // must be last, since nothing works afterwards
   'the engine is closed': (engine) => engine.close(),
 };
 
@@ -30,8 +30,8 @@ export const waitingChecks: readonly Check[] = [
     level: 'MUST',
     area: 'limits',
     subject: 'engine',
-    promise: 'answer whoever is in flight or waits for credit when a writer ends, however it ends',
-    why: 'The shard above waits there with all that its clients have sent. One promise that is forgotten on one of the ways out, and it stands still until the process is killed.',
+    promise: 'settle all appends in flight and all `ready` waiters when a writer ends for any reason',
+    why: "The shard waits on these promises with its clients' data. If one exit path forgets a promise, the shard hangs until the process is killed.",
     claimed: appends,
     async run({ engine }) {
       let waited = 0;
@@ -39,7 +39,7 @@ export const waitingChecks: readonly Check[] = [
         const id = `s-${i}`;
         const writer = await open(engine, { id });
         const calls: Promise<unknown>[] = [];
-        for (let base = 0; base < MOST; base++) {
+        for (let base = 0; base < MAX_APPENDS; base++) {
           const ready = writer.ready(BYTES);
           if (ready !== undefined) {
             calls.push(settled(ready), settled(writer.ready(2 * BYTES) ?? Promise.resolve()));
@@ -49,9 +49,9 @@ export const waitingChecks: readonly Check[] = [
           calls.push(settled(writer.append([batchOfBytes(BYTES, base)], { base })));
         }
         calls.push(settled(end(engine, writer, id)));
-        await inTime(`what a writer was asked before ${how}`, Promise.all(calls), ENDS_WITHIN_MS);
+        await withTimeout(`a call made on a writer before ${how}`, Promise.all(calls), ENDS_WITHIN_MS);
       }
-      if (waited === 0) throw new NotClaimed('nobody ever waits for its credit');
+      if (waited === 0) throw new NotClaimed('its writers never applied backpressure');
     },
   },
   {
@@ -59,8 +59,8 @@ export const waitingChecks: readonly Check[] = [
     level: 'MUST',
     area: 'chains',
     subject: 'shard',
-    promise: 'let a reader that waits go when it gives up or the shard is closed, and serve those that go on waiting',
-    why: 'Clients go away in the middle of a long poll all the time. What is kept for each of them until its time is up is a leak that grows with the traffic, and a stop that waits for them is none.',
+    promise: 'release a waiting reader when it aborts or the shard is closed, and keep serving the other readers',
+    why: 'Clients constantly disconnect during long polls. Keeping their state until the timeout is a leak that grows with traffic, and waiting for them blocks shutdown.',
     async run(trial) {
       const wait = (signal?: AbortSignal) =>
         settled(
@@ -73,15 +73,15 @@ export const waitingChecks: readonly Check[] = [
       const givesUp = new AbortController();
       const [gone, early, stays] = [wait(givesUp.signal), wait(AbortSignal.abort()), wait()];
       givesUp.abort();
-      for (const one of await inTime('a reader that gave up', Promise.all([gone, early])))
+      for (const one of await withTimeout('a read that was aborted', Promise.all([gone, early])))
         if ('error' in one) assert.equal(one.error.code, 'ABORTED', one.error.message);
-        else assert.equal(one.value.bytes, 0, 'it was given something that is not there');
+        else assert.equal(one.value.bytes, 0, 'an aborted read returned data from an empty shard');
       const { next } = await trial.shard.append([batch({ tag: 'at last' })]);
-      const served = await inTime('a reader that went on waiting', stays);
-      assert.ok('value' in served && served.value.next === next, 'it was not given what it waited for');
+      const served = await withTimeout('a read that kept waiting', stays);
+      assert.ok('value' in served && served.value.next === next, 'a waiting read did not return the new batch');
       const late = settled(trial.shard.read(next, { maxBytes: 1000, maxWaitMs: FOREVER_MS }));
-      await inTime('the close', trial.harness.reopen({ crash: false }));
-      const ended = await inTime('a reader that waited at the close', late);
+      await withTimeout('the close', trial.harness.reopen({ crash: false }));
+      const ended = await withTimeout('a read that was waiting when the shard closed', late);
       if ('value' in ended) assert.equal(ended.value.bytes, 0);
     },
   },

@@ -9,42 +9,44 @@ export interface Arguments {
   readonly module: string;
   readonly config: string | undefined;
   readonly service: ServiceAddress | undefined;
-  /** A line for a shell. */
+  /** A shell command. */
   readonly restartService: string | undefined;
   readonly only: readonly string[] | undefined;
   readonly seed: number;
   readonly quick: boolean;
-  /** Processes that share the checks. */
+  /** Number of processes that run the checks. */
   readonly jobs: number;
   readonly output: 'text' | 'json' | 'markdown';
 }
 
-/** The command line was not understood. */
+/** The command line is invalid. */
 export class UsageError extends Error {}
 
 export const USAGE = `Usage: robust-conformance <module|path> [options]
 
-Proves a storage engine for RobustMQ and prints its scorecard. The engine is a package (robust-engine-x, or x for short) or a path
-(./src/index.ts, or a folder with a package.json); its default export is the engine.
+Tests a storage engine for RobustMQ and prints its scorecard. The engine is a package (robust-engine-x, or x for short)
+or a path (./src/index.ts, or a folder with a package.json) whose default export is the engine.
 
-  --config FILE   settings of the instance, as YAML or JSON; what is missing has the defaults of the engine's schema
+  --config FILE   settings of the instance, as YAML or JSON; missing ones default to the engine's schema
   --service HOST:PORT
-                  of an engine that talks to a service, which is there: the suite loses, cuts and delays its requests. In the values of
-                  the file of --config {host} and {port} stand for the address, {world} for the name of a medium
+                  address of the running service that the engine talks to; the suite drops, cuts and delays its
+                  requests. In the --config file, {host} and {port} are replaced by the address, and {world} by a
+                  name that keeps the data of each test separate
   --restart-service CMD
-                  a line for a shell that starts the service again, hard (kill -9), and is over when that is on its way. {days} in it stands
-                  for how far the clock of the service is to be ahead. Without it nothing is shown of either
-  --only ID       only this check; again, or with commas, for more
-  --seed N        of everything random (default 1); a failure prints its seed
-  --quick         without the checks that take long
-  --jobs N        processes that share the checks: as many as there are cores, 4 at most, unless given; 1 with a service
-  --json          the card as JSON on standard output
-  --markdown      a badge and a table for a README
+                  shell command that restarts the service hard (kill -9) and exits once the restart has begun.
+                  {days} is replaced by how many days ahead the service's clock should be. Without this option,
+                  neither restarts of the service nor its clock are tested
+  --only ID       run only this check; repeat the option or use commas for more
+  --seed N        seed for all random choices (default 1); a failure prints its seed
+  --quick         skip the slow checks
+  --jobs N        number of processes that run checks (default: one per core, at most 4); 1 with a service
+  --json          print the scorecard as JSON on standard output
+  --markdown      print a badge and a table for a README
   --help, --version
 
-Everything is written below the system's directory for temporary files: TMPDIR=/mnt/disk chooses the disk.
-Exit code: 0 all MUST that ran passed, 1 a MUST failed, 2 the engine, its settings or the command line are wrong, the engine ended the process,
-or nothing ran since it claims none of the checks of --only.
+All files are written to the system's temporary directory. Set TMPDIR=/mnt/disk to choose the disk.
+Exit code: 0 all MUST checks that ran passed; 1 a MUST check failed; 2 the engine, its settings or the command line are
+invalid, the engine ended the process, or nothing ran because the engine claims none of the checks in --only.
 `;
 
 /** @throws UsageError */
@@ -53,9 +55,9 @@ export function parseArguments(words: readonly string[]): Arguments | 'help' | '
   if (values.help === true) return 'help';
   if (values.version === true) return 'version';
   const [module, ...more] = positionals;
-  if (module === undefined) throw new UsageError('which engine? Name its package or its path');
-  if (more.length > 0) throw new UsageError(`one engine at a time, and ${positionals.length} were given`);
-  if (values.json === true && values.markdown === true) throw new UsageError('--json or --markdown, not both');
+  if (module === undefined) throw new UsageError('no engine was given. Name its package or its path');
+  if (more.length > 0) throw new UsageError(`expected one engine, but ${positionals.length} were given`);
+  if (values.json === true && values.markdown === true) throw new UsageError('use --json or --markdown, not both');
   return {
     module,
     config: values.config,
@@ -129,22 +131,22 @@ function addressOf(text: string): ServiceAddress {
   throw new UsageError(`--service ${JSON.stringify(text)} is not an address such as 127.0.0.1:9000`);
 }
 
-/** More would wait for each other's disk. */
-const MOST_BY_DEFAULT = 4;
-const MOST_JOBS = 64;
+/** More processes would only contend for the disk. */
+const MAX_DEFAULT_JOBS = 4;
+const MAX_JOBS = 64;
 
 export function defaultJobs(): number {
-  return Math.min(MOST_BY_DEFAULT, availableParallelism());
+  return Math.min(MAX_DEFAULT_JOBS, availableParallelism());
 }
 
 function jobsOf(text: string): number {
   const jobs = Number(text);
-  if (Number.isInteger(jobs) && jobs >= 1 && jobs <= MOST_JOBS) return jobs;
-  throw new UsageError(`--jobs ${JSON.stringify(text)} is not a whole number from 1 to ${MOST_JOBS}`);
+  if (Number.isInteger(jobs) && jobs >= 1 && jobs <= MAX_JOBS) return jobs;
+  throw new UsageError(`--jobs ${JSON.stringify(text)} is not a whole number from 1 to ${MAX_JOBS}`);
 }
 
 function seedOf(text: string): number {
   const seed = Number(text);
   if (Number.isSafeInteger(seed) && seed >= 0 && text.trim() !== '') return seed;
-  throw new UsageError(`--seed ${JSON.stringify(text)} is not a whole number from 0 on`);
+  throw new UsageError(`--seed ${JSON.stringify(text)} is not a non-negative whole number`);
 }

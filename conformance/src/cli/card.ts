@@ -2,10 +2,10 @@ import type { Proof } from './prove.ts';
 import type { Rates } from './rates.ts';
 import { type Failure, nothingRan, type Verdict } from './verdict.ts';
 
-/** Of what a failure has seen. */
-const MOST_LINES = 40;
+/** Maximum number of lines printed from a failure's message. */
+const MAX_LINES = 40;
 
-/** The card for people. */
+/** Formats the scorecard as text. */
 export function formatCard(proof: Proof, verdict: Verdict): string {
   const { subject, seed, contract, suite, cards, skipped } = proof;
   const { definition } = subject;
@@ -42,7 +42,7 @@ export function formatCard(proof: Proof, verdict: Verdict): string {
   ].join('\n');
 }
 
-/** A digest this long is enough to tell one from another; `--json` has the whole. */
+/** This many digits are enough to tell digests apart; `--json` prints the full digest. */
 const SHOWN_DIGITS = 16;
 
 export function testedRows({ tested }: Proof): (readonly [string, string])[] {
@@ -58,7 +58,7 @@ function conclusionOf(verdict: Verdict): string {
   if (nothingRan(verdict)) return 'Nothing ran: the engine claims none of the checks that were asked for.';
   if (failures.some(({ level }) => level === 'MUST')) return 'A MUST failed: do not trust this engine with data.';
   if (leftOut.length === 0) return 'All MUST passed.';
-  return `All MUST of this run passed. It is a part of the suite: ${leftOut.length} checks were left out, so nothing is proven.`;
+  return `All MUST of this run passed. This was a partial run: ${leftOut.length} checks were left out, so nothing is proven.`;
 }
 
 export function formatFailure(failure: Failure): string {
@@ -71,11 +71,11 @@ export function formatFailure(failure: Failure): string {
   ].join('\n');
 }
 
-/** Two lists that differ by thousands would hide all else. */
+/** Truncates long messages, since a diff of thousands of lines would hide everything else. */
 function shortened(text: string): string[] {
   const lines = text.split('\n');
-  if (lines.length <= MOST_LINES) return lines;
-  return [...lines.slice(0, MOST_LINES), `... and ${lines.length - MOST_LINES} more lines`];
+  if (lines.length <= MAX_LINES) return lines;
+  return [...lines.slice(0, MAX_LINES), `... and ${lines.length - MAX_LINES} more lines`];
 }
 
 export function ratesRows(rates: Rates): (readonly [string, string])[] {
@@ -87,7 +87,7 @@ export function ratesRows(rates: Rates): (readonly [string, string])[] {
         `${whole(perSecond)}/s of ${rates.recordBytes} bytes; the disk alone, write and fdatasync of ${inFlight}: ${whole(rawPerSecond)}/s; ratio ${(perSecond / rawPerSecond).toFixed(2)}`,
       ] as const,
   );
-  if (rates.append.length === 0) return [['rates', 'n/a: it takes whole segments only']];
+  if (rates.append.length === 0) return [['rates', 'n/a: it only ingests whole segments']];
   const { read } = rates;
   if (read === undefined) return rows;
   const { mibPerSecond, rawMibPerSecond } = read;

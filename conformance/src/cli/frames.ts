@@ -3,12 +3,13 @@ import { dirname, join, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 /**
- * The lines of an author's code that an error came from, or through: those of the engine's own package, installed or not; else those of what it uses; else the
- * suite's, which say at least what was asked. `engine` is the URL of its module.
+ * Picks the stack frames that are most useful to an engine's author: those in the engine's own package, installed or
+ * not; otherwise those in its dependencies; otherwise the suite's, which at least show the call. `engine` is the URL of
+ * the engine's module.
  */
 export function linesOf(error: Error, engine: string | undefined): string[] {
   const frames = [...new Set(chainOf(error).flatMap((each) => calledByUs(framesOf(each))))].filter(
-    (frame) => !NOBODYS.test(frame),
+    (frame) => !RUNTIME_FRAMES.test(frame),
   );
   const own = engine === undefined ? undefined : packageOf(engine);
   const kinds = [
@@ -25,17 +26,20 @@ export function linesOf(error: Error, engine: string | undefined): string[] {
   );
 }
 
-const NOBODYS = /node:|\(native\)|<anonymous>|^async Promise\./;
-/** What checks are made with. */
+const RUNTIME_FRAMES = /node:|\(native\)|<anonymous>|^async Promise\./;
+/** Test tooling. */
 const TOOLS = /\/node_modules\/(@?vitest|fast-check|mocha|jest[^/]*)\//;
 const RUNS_CHECKS = /\/(run-check|scorecard|suite|cli\/\w+)\.[jt]s:/;
 const ASSERTS = /\/expect\.[jt]s:/;
 
-/** Folders of this package and of the core it is used with, wherever they lie; `core/src` of somebody else is theirs. */
+/**
+ * The actual folders of this package and of the core it uses, so that another project's `core/src` is not mistaken for
+ * ours.
+ */
 const SUITE = packageOf(import.meta.url);
 const CORE = packageOf(import.meta.resolve('@robustmq/core'));
 
-/** Whoever has started the suite, a test say, did not cause anything. */
+/** Drops the frames of whatever started the suite, such as a test, since they did not cause the error. */
 function calledByUs(frames: readonly string[]): readonly string[] {
   const start = frames.findIndex((frame) => isIn(SUITE, frame) && RUNS_CHECKS.test(frame));
   return start < 0 ? frames : frames.slice(0, start);
@@ -45,13 +49,15 @@ function isOurs(frame: string): boolean {
   return isIn(SUITE, frame) || isIn(CORE, frame) || /\/node_modules\/@robustmq\/(core|conformance)\//.test(frame);
 }
 
-/** Packages that are installed below a package are not it. */
+/** Packages installed inside a package's folder do not count as part of it. */
 function isIn(folder: string, frame: string): boolean {
   const at = frame.indexOf(`${folder}${sep}`);
   return at >= 0 && !frame.slice(at + folder.length).includes('/node_modules/');
 }
 
-/** The folder of the nearest package.json, else that of the file; as frames name it, without links. */
+/**
+ * The folder of the nearest package.json, or else the file's folder. Symbolic links are resolved, as in stack frames.
+ */
 function packageOf(url: string): string {
   const path = fileURLToPath(url);
   const folder = dirname(existsSync(path) ? realpathSync(path) : path);
@@ -65,7 +71,7 @@ function chainOf(error: Error): Error[] {
   return chain;
 }
 
-/** `where (path:line:column)`, or the path alone; of a URL the path. */
+/** Each frame is `function (path:line:column)` or just the path. File URLs are converted to paths. */
 function framesOf({ stack = '' }: Error): string[] {
   return [...stack.matchAll(/^ {4}at (.*)$/gm)].map(([, frame = '']) =>
     frame.replace(/file:\/\/\S*?(?=:\d+:\d+\)?$)/, (url) => fileURLToPath(url)),

@@ -5,7 +5,7 @@ import { type Facts, FailedWithSeed } from '../check.ts';
 import { checks } from '../promises.ts';
 import type { Stage } from '../run-check.ts';
 import { type Scorecard, withFacts } from '../scorecard.ts';
-import type { Begin, FromChild, Outcome, Seen, ToChild } from './checking-child.ts';
+import type { Begin, FromChild, Outcome, SerializedFailure, ToChild } from './checking-child.ts';
 import { STAGES, type Task, tasksOf } from './stages.ts';
 
 export interface SharedRun extends Begin {
@@ -15,13 +15,13 @@ export interface SharedRun extends Begin {
 }
 
 const CHILD = new URL(import.meta.url.endsWith('.ts') ? './checking-child.ts' : './checking-child.js', import.meta.url);
-/** A process that has nothing more to do ends by itself; what an engine has left behind in it keeps it no longer. */
+/** How long an idle child may take to exit. It is killed after that, so an engine's leaks cannot keep it alive. */
 const ENDS_WITHIN_MS = 3000;
 
 /**
- * Runs the checks in several processes, each of which takes the next when it has done one: what a check says of descriptors, timers, memory and unheard
- * rejections is of its own process, as it is where all run one after the other.
- * @throws when the engine can't be loaded there, or ends a process
+ * Runs the checks in several processes, each taking the next check when it finishes one. A process runs one check at a
+ * time, so measurements of descriptors, timers, memory and unhandled rejections are as valid as in a sequential run.
+ * @throws if the engine cannot be loaded in a child, or ends a child process
  */
 export async function runInProcesses(run: SharedRun): Promise<Scorecard[]> {
   const tasks = longestFirst(tasksOf(run.only));
@@ -52,7 +52,7 @@ interface Done extends Task {
   readonly seconds: number;
 }
 
-/** In the order of the checks, whoever came first. */
+/** Lists results in the order of the checks, regardless of which finished first. */
 function cardOf(stage: Stage['kind'], all: readonly Done[]): Scorecard {
   const place = new Map(checks.map(({ id }, i) => [id, i]));
   const done = all.filter(({ kind }) => kind === stage).sort((a, b) => (place.get(a.id) ?? 0) - (place.get(b.id) ?? 0));
@@ -67,21 +67,21 @@ function cardOf(stage: Stage['kind'], all: readonly Done[]): Scorecard {
   };
 }
 
-/** The long ones first: one that begins last would be waited for alone. */
+/** Starts long checks first, so that the run does not end up waiting for a single one. */
 function longestFirst(tasks: readonly Task[]): Task[] {
   const most = new Map(checks.map(({ id, timeoutMs = 0 }) => [id, timeoutMs]));
   return tasks.toSorted((a, b) => (most.get(b.id) ?? 0) - (most.get(a.id) ?? 0));
 }
 
-/** Its message says all there is to say. */
+/** The engine ended a child process. The message is printed without a stack trace. */
 export class EndedByEngine extends Error {}
 
-/** Ends those that are there now, whatever they do: when it settles, none writes any more. */
+/** Kills all running children. Once this settles, none of them writes any more. */
 export async function stopProcesses(): Promise<void> {
-  await Promise.all([...living].map((child) => child.kill()));
+  await Promise.all([...runningChildren].map((child) => child.kill()));
 }
 
-const living = new Set<Child>();
+const runningChildren = new Set<Child>();
 
 class Child {
   readonly #process: ChildProcess;
@@ -89,21 +89,21 @@ class Child {
   #at = 'it was loaded';
 
   constructor({ url, config, seed }: SharedRun) {
-    // standard output is the card's alone
+    // standard output is reserved for the scorecard
     this.#process = fork(CHILD, [], { stdio: ['ignore', 2, 2, 'ipc'], serialization: 'advanced' });
     this.#ended = new Promise((_, reject) => {
       this.#process.once('error', reject);
       this.#process.once('exit', (code, signal) =>
         reject(
           new EndedByEngine(
-            `a process was ended before there was a card (${signal ?? `exit code ${code}`}), while ${this.#at}: the engine called ` +
-              'process.exit, or threw where nobody catches it (in a timer, or as a rejection that nobody awaits). Nothing is proven.',
+            `a process exited before the scorecard was ready (${signal ?? `exit code ${code}`}), while ${this.#at}: the engine called ` +
+              'process.exit, or caused an uncaught exception (in a timer, for example) or an unhandled rejection. Nothing is proven.',
           ),
         ),
       );
     });
-    living.add(this);
-    this.#ended.catch(() => living.delete(this));
+    runningChildren.add(this);
+    this.#ended.catch(() => runningChildren.delete(this));
     this.#send({ url, config, seed });
   }
 
@@ -115,7 +115,10 @@ class Child {
     return outcome;
   }
 
-  /** @throws nothing: what keeps it alive is told, and it is killed */
+  /**
+   * Disconnects the child and waits for it to exit. Never throws: a child that stays alive reports why, and is killed
+   * later.
+   */
   async end(): Promise<void> {
     const gone = this.#ended.catch(() => {});
     this.#process.disconnect();
@@ -131,12 +134,12 @@ class Child {
   }
 
   #send(message: ToChild): void {
-    // whether it arrives shows in the answer
+    // a failed send shows up as a missing reply
     this.#process.send(message, () => {});
   }
 }
 
-/** As it was thrown there, but for the classes of what caused it. */
+/** Rebuilds the error that the child threw, except for the classes of its causes. */
 function failureOf({ seen, seed }: Outcome): FailedWithSeed {
   const [first, ...causes] = seen;
   const failure = new FailedWithSeed(first?.message ?? '', seed, causesOf(causes));
@@ -144,7 +147,7 @@ function failureOf({ seen, seed }: Outcome): FailedWithSeed {
   return failure;
 }
 
-function causesOf([first, ...more]: readonly Seen[]): ErrorOptions {
+function causesOf([first, ...more]: readonly SerializedFailure[]): ErrorOptions {
   if (first === undefined) return {};
   const cause = new Error(first.message, causesOf(more));
   cause.stack = first.stack;

@@ -6,7 +6,7 @@ import { describeError, RobustError } from '@robustmq/core';
 import { parseArguments, USAGE, UsageError } from './arguments.ts';
 import { formatCard } from './card.ts';
 import { EndedByEngine, stopProcesses } from './in-processes.ts';
-import { tellWhatIsLeft } from './left.ts';
+import { reportLeakedResources } from './leaked-resources.ts';
 import { formatMarkdown } from './markdown.ts';
 import { Progress } from './progress.ts';
 import { type Proof, prove, suiteVersion } from './prove.ts';
@@ -17,9 +17,9 @@ const FAILED = 1;
 const WRONG = 2;
 const INTERRUPTED = 130;
 
-/** Runs it with the words of a command line, and ends the process. */
+/** Runs the command with the given arguments, then ends the process. */
 export async function main(words: readonly string[]): Promise<void> {
-  // everything the checks make lies in here, so that it goes even when a check is stopped in the middle
+  // the checks create all their files in here, so they are removed even if a check is interrupted
   const scratch = scratchFolder();
   if (scratch === undefined) return;
   process.env.TMPDIR = scratch;
@@ -40,11 +40,11 @@ export async function main(words: readonly string[]): Promise<void> {
     process.exitCode = WRONG;
   };
   process.once('exit', cutShort);
-  // standard output is the card's alone: what an engine prints would spoil it for programs
+  // standard output is reserved for the scorecard; an engine's output would break programs that parse it
   const card = process.stdout.write.bind(process.stdout);
   process.stdout.write = process.stderr.write.bind(process.stderr);
   const stdout = { write: (text: string) => card(text) };
-  // an engine may wait for nothing but one of its timers, and those keep no process alive
+  // an engine may be waiting only on its own timers, which do not keep the process alive
   const awake = setInterval(() => {}, 60_000);
   process.exitCode = await command(words, { cwd: process.cwd(), stdout, stderr: process.stderr });
   clearInterval(awake);
@@ -54,17 +54,15 @@ export async function main(words: readonly string[]): Promise<void> {
 }
 
 const CUT_SHORT =
-  'robust-conformance: the process was ended before there was a card: the engine called process.exit, or threw where nobody ' +
-  'catches it (in a timer, or as a rejection that nobody awaits). Nothing is proven.\n';
+  'robust-conformance: the process exited before the scorecard was ready: the engine called process.exit, or caused an ' +
+  'uncaught exception (in a timer, for example) or an unhandled rejection. Nothing is proven.\n';
 
 function scratchFolder(): string | undefined {
   try {
     return mkdtempSync(join(tmpdir(), 'robust-conformance-'));
   } catch (error) {
     const said = error instanceof Error ? error.message : String(error);
-    process.stderr.write(
-      `robust-conformance: nothing can be written below ${tmpdir()}: ${said}. Choose a folder with TMPDIR\n`,
-    );
+    process.stderr.write(`robust-conformance: cannot write to ${tmpdir()}: ${said}. Choose a folder with TMPDIR\n`);
     process.exitCode = WRONG;
     return undefined;
   }
@@ -100,7 +98,7 @@ async function run(words: readonly string[], { cwd, stdout, stderr }: Terminal):
     seed: given.seed,
     quick: given.quick,
     processes: given.jobs,
-    // a disk is nothing to hold a service against
+    // a local disk is not a useful baseline for a service
     rates: given.only === undefined && given.service === undefined,
     onStep: (step) => progress.show(step),
   });
@@ -110,11 +108,11 @@ async function run(words: readonly string[], { cwd, stdout, stderr }: Terminal):
   stdout.write(write(proof, verdict));
   if (given.output !== 'text' && verdict.failures.length > 0) stderr.write(formatCard(proof, verdict));
   if (nothingRan(verdict)) return WRONG;
-  // a SHOULD that failed, alone, is no reason to fail a build
+  // a failed SHOULD alone does not fail a build
   return verdict.failures.some(({ level }) => level === 'MUST') ? FAILED : 0;
 }
 
-/** The card for programs. */
+/** Formats the scorecard as JSON. */
 function formatJson(proof: Proof, verdict: Verdict): string {
   const { subject, cards, ...rest } = proof;
   const { name, version, capabilities } = subject.definition;
@@ -128,10 +126,13 @@ function formatJson(proof: Proof, verdict: Verdict): string {
   return `${JSON.stringify(card, null, 2)}\n`;
 }
 
-/** The process ends by itself unless the engine has left something behind: that is named, and does not hold up CI. */
+/**
+ * The process exits by itself unless the engine has leaked something. In that case this reports the leak and exits, so
+ * that CI does not hang.
+ */
 function endSoon(): void {
   setTimeout(() => {
-    tellWhatIsLeft();
+    reportLeakedResources();
     process.exit();
   }, 3000).unref();
 }

@@ -21,7 +21,7 @@ export function formatMarkdown(proof: Proof, verdict: Verdict): string {
     ],
     ...(leftOut.length === 0
       ? []
-      : [['left out', `${leftOut.length}: this is a part of the suite, nothing is proven by it`] as const]),
+      : [['left out', `${leftOut.length}: this was a partial run, so nothing is proven`] as const]),
     ['durability claimed', verdict.durability.claimed],
     ['durability shown', verdict.durability.shown],
     ...verdict.facts,
@@ -32,7 +32,7 @@ export function formatMarkdown(proof: Proof, verdict: Verdict): string {
   return [badge, '', '| | |', '| --- | --- |', ...table, ''].join('\n');
 }
 
-/** Green is for the whole suite. */
+/** Only a run of the whole suite gets a green badge. */
 function badgeOf(verdict: Verdict): { readonly counted: string; readonly color: string } {
   const { passed, failures, leftOut } = verdict;
   if (nothingRan(verdict)) return { counted: 'nothing ran', color: 'lightgrey' };

@@ -1,7 +1,7 @@
 import type { Terminal } from './main.ts';
 import type { Step } from './prove.ts';
 
-/** Tells what goes on: one line that changes on a terminal, a line for each check elsewhere. */
+/** Reports progress: one updating line on a terminal, otherwise one line per check. */
 export class Progress {
   readonly #stream: Terminal['stderr'];
 
@@ -21,7 +21,7 @@ export class Progress {
     this.#line(text, result === 'failed');
   }
 
-  /** Before anything else is written. */
+  /** Clears the progress line. Call it before writing anything else. */
   clear(): void {
     if (this.#stream.isTTY) this.#stream.write('\r\u001b[K');
   }

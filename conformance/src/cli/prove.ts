@@ -13,15 +13,17 @@ import { type Tested, testedOf } from './tested.ts';
 export interface ProveOptions {
   readonly only?: readonly string[] | undefined;
   readonly seed?: number;
-  /** Without the checks that say that they take long. */
+  /** Skips the checks that declare a long timeout. */
   readonly quick?: boolean;
   readonly rates?: boolean;
-  /** How many share the checks; 1 unless given: all run in this one. With a service, too. */
+  /**
+   * Number of processes that run the checks. With the default of 1, or with a service, all checks run in this process.
+   */
   readonly processes?: number;
   onStep?(step: Step): void;
 }
 
-/** What is going on, for whoever watches. */
+/** A progress event. */
 export type Step =
   | {
       readonly kind: 'result';
@@ -44,13 +46,13 @@ export interface Proof {
   readonly suite: string;
   readonly cards: readonly Scorecard[];
   readonly facts: Facts;
-  /** Left out on request, and not counted. */
+  /** Checks skipped on request; they are not counted. */
   readonly skipped: readonly string[];
   readonly rates: Rates | undefined;
   readonly seconds: number;
 }
 
-/** The engine alone, then behind a shard; then how fast it is. */
+/** Tests the engine alone, then under a shard, and then measures its throughput. */
 export async function prove(subject: Subject, options: ProveOptions = {}): Promise<Proof> {
   const { seed = 1, processes = 1, onStep = () => {} } = options;
   const { definition, config, url } = subject;
@@ -61,15 +63,15 @@ export async function prove(subject: Subject, options: ProveOptions = {}): Promi
   let done = 0;
   const onResult = (stage: Stage['kind'], id: string, result: Result): void =>
     onStep({ kind: 'result', stage, id, result, done: ++done, of });
-  // a service is one for all: what one check does to it, another would see
+  // all checks share the service, so concurrent checks would disturb each other
   const cards =
     processes > 1 &&
-    of > FEW &&
+    of > MAX_CHECKS_WITHOUT_CHILDREN &&
     url !== undefined &&
     subject.service === undefined &&
     subject.restartService === undefined
       ? await runInProcesses({ url, config, seed, only, processes, onResult })
-      : await inTurn(subject, { seed, only, onResult });
+      : await runSequentially(subject, { seed, only, onResult });
   if (options.rates === true) onStep({ kind: 'rates' });
   const rates = options.rates === true ? await measureRates(definition, engineOf(subject)) : undefined;
   return {
@@ -86,10 +88,10 @@ export async function prove(subject: Subject, options: ProveOptions = {}): Promi
   };
 }
 
-/** So many are done before other processes are there. */
-const FEW = 8;
+/** This many checks finish faster than child processes can start. */
+const MAX_CHECKS_WITHOUT_CHILDREN = 8;
 
-async function inTurn(
+async function runSequentially(
   subject: Subject,
   { seed, only, onResult }: Pick<SharedRun, 'seed' | 'only' | 'onResult'>,
 ): Promise<Scorecard[]> {

@@ -12,20 +12,23 @@ import {
 } from '@robustmq/core';
 import type { EngineHarness } from '../check.ts';
 
-/** How fast, beside the disk itself in the same run: the figures alone say more of the machine than of the engine. */
+/**
+ * The engine's throughput next to the raw disk's in the same run. Absolute figures say more about the machine than
+ * about the engine.
+ */
 export interface Rates {
   readonly recordBytes: number;
-  /** `undefined`: it takes whole segments only. */
+  /** Empty if the engine only ingests whole segments. */
   readonly append: readonly AppendRate[];
   readonly read: { readonly mibPerSecond: number; readonly rawMibPerSecond: number } | undefined;
-  /** Why something could not be measured. */
+  /** Why the measurement failed. */
   readonly problem?: string;
 }
 
 export interface AppendRate {
   readonly inFlight: number;
   readonly perSecond: number;
-  /** As many records in one write, then fdatasync, again and again. */
+  /** The baseline: repeatedly writing `inFlight` records in one write, followed by fdatasync. */
   readonly rawPerSecond: number;
 }
 
@@ -33,11 +36,11 @@ const RECORD_BYTES = 1024;
 const IN_FLIGHT = [1, 64];
 const ROUNDS = 3;
 const ROUND_MS = 120;
-/** A round ends here, too: an engine in memory would fill it. */
+/** A round also ends at this size, or an in-memory engine would exhaust memory. */
 const ROUND_BYTES = 8 * 1024 * 1024;
 const READ_BYTES = 64 * 1024;
 
-/** By turns: what disturbs the machine disturbs both. */
+/** Alternates between the engine and the raw disk, so that noise on the machine affects both. */
 export async function measureRates(
   definition: EngineDefinition,
   openHarness: () => Promise<EngineHarness>,
@@ -81,7 +84,7 @@ export async function measureRates(
   }
 }
 
-/** Records a second. */
+/** Returns records/s. */
 async function engineAppends(writer: SegmentWriter, inFlight: number): Promise<number> {
   const template = encodeBatch([
     { timestamp: 1_700_000_000_000, key: null, value: Buffer.alloc(RECORD_BYTES, 'x'), headers: [] },
@@ -102,7 +105,7 @@ async function engineAppends(writer: SegmentWriter, inFlight: number): Promise<n
         await writer.append([bytes], { base: base++ });
         count++;
       } catch (error) {
-        // what was behind it is refused with it
+        // the appends queued after it are rejected too
         if (!rolled && !isStorageError(error, 'SEGMENT_MUST_ROLL')) throw error;
         rolled = true;
       }
@@ -125,7 +128,9 @@ async function rawAppends(path: string, inFlight: number): Promise<number> {
   return (position * 1000) / RECORD_BYTES / (systemClock.monotonic() - from);
 }
 
-/** MiB a second, front to back; what is read was written a moment ago, and comes from the cache on both sides. */
+/**
+ * Returns MiB/s for a sequential read. The data was just written, so both the engine and the baseline read from cache.
+ */
 async function engineRead(reader: SegmentReader): Promise<number> {
   const { base, end } = reader.offsets();
   const from = systemClock.monotonic();

@@ -4,18 +4,18 @@ import { belongsOn, type Stage } from '../run-check.ts';
 import { openServiceShardWorld, openServiceWorld } from '../service-world.ts';
 import { openShardWorld } from '../shard-world.ts';
 import { openWorld } from '../world.ts';
-import { controlBy } from './restart-service.ts';
+import { serviceControlFor } from './restart-service.ts';
 import type { Subject } from './subject.ts';
 
 export const STAGES: readonly Stage['kind'][] = ['engine', 'shard'];
 
-/** One check where it belongs. */
+/** One check on one stage. */
 export interface Task {
   readonly kind: Stage['kind'];
   readonly id: string;
 }
 
-/** All that `only` comes to, stage by stage. */
+/** Expands `only` into tasks, stage by stage. */
 export function tasksOf(only: readonly string[]): Task[] {
   return STAGES.flatMap((kind) =>
     checks.filter((check) => belongsOn(check, kind) && only.includes(check.id)).map(({ id }) => ({ kind, id })),
@@ -30,7 +30,7 @@ export function stageOf(kind: Stage['kind'], subject: Staged): Stage {
 
 export function engineOf(subject: Staged): () => Promise<EngineHarness> {
   const { definition, config, url, service } = subject;
-  const more = { ...(url === undefined ? {} : { module: url }), ...controlBy(subject.restartService) };
+  const more = { ...(url === undefined ? {} : { module: url }), ...serviceControlFor(subject.restartService) };
   return service === undefined
     ? () => openWorld(definition, { config, ...more })
     : () => openServiceWorld(definition, { service: service.address, settings: service.settings, ...more });

@@ -6,20 +6,20 @@ import type { ServiceAddress, ServiceCorner } from '../service-world.ts';
 import { readSettings, readSettingsFor, type Settings, settingsOf } from '../settings.ts';
 import { UsageError } from './arguments.ts';
 
-/** The engine to be proven, and what it is opened with. */
+/** The engine under test and what it is opened with. */
 export interface Subject {
   readonly definition: EngineDefinition;
-  /** As it was asked for: what to type to run it again. */
+  /** The module as given on the command line, for the command that reruns a check. */
   readonly module: string;
   /** `package x`, or a file. */
   readonly source: string;
   readonly url: string | undefined;
-  /** The file of its settings, if one was given. */
+  /** The settings file, if one was given. */
   readonly configFile: string | undefined;
   readonly config: Settings;
-  /** Of an engine that talks to one. */
+  /** Set for an engine that talks to a service. */
   readonly service?: SubjectService;
-  /** The command that starts it again. */
+  /** The command that restarts the service. */
   readonly restartService?: string | undefined;
 }
 
@@ -35,12 +35,12 @@ export interface SubjectOptions {
   readonly restartService?: string | undefined;
 }
 
-/** @throws RobustError with one of PLUGIN_CODES or CONFIG_CODES: what is wrong, where, and what to do */
+/** @throws RobustError with one of PLUGIN_CODES or CONFIG_CODES, saying what is wrong, where, and what to do */
 export async function loadSubject(
   module: string,
   { cwd, config, service, restartService }: SubjectOptions,
 ): Promise<Subject> {
-  // whoever writes src/index.ts means the file
+  // an argument such as src/index.ts means the file
   const use = isPackageName(module) || !existsSync(resolve(cwd, module)) ? module : resolve(cwd, module);
   const { definition, source, url } = await loadEngine(use, { from: cwd, table: new Map() });
   const subject = { definition, module, source, url, configFile: config, restartService };
@@ -52,9 +52,7 @@ export async function loadSubject(
   const first = { ...service, world: 'world' };
   const settings = config === undefined ? undefined : await readSettingsFor(definition, config, cwd, first);
   if (settings?.namesPort !== true)
-    throw new UsageError(
-      '--service needs a --config file whose settings say {host} and {port} where the address belongs',
-    );
+    throw new UsageError('--service needs a --config file whose settings use {host} and {port} for the address');
   return {
     ...subject,
     config: settings.with(first),

@@ -6,18 +6,22 @@ import type { JsonSchema } from '@robustmq/core';
 import { settingsOf } from '../settings.ts';
 import type { Subject } from './subject.ts';
 
-/** What exactly was proven: another package, or other settings, are another engine. */
+/** Exactly what was tested. The results do not apply to a different package or different settings. */
 export interface Tested {
-  /** `@scope/name 1.2.3`; of a module without a package its file. */
+  /** `@scope/name 1.2.3`, or the file name for a module without a package. */
   readonly name: string;
-  /** Of all files of the package, or of that one. `undefined`: nobody knows where it lies, or it is too large. */
+  /**
+   * Digest of all files in the package, or of the single file. `undefined` if the location is unknown or the package is
+   * too large.
+   */
   readonly sha256: string | undefined;
-  /** Those in force, defaults among them, without secrets. */
+  /** The effective settings, including defaults, with secrets masked. */
   readonly settings: Readonly<Record<string, unknown>>;
 }
 
 export function testedOf({ definition, url, source, config }: Subject): Tested {
-  const settings = withoutSecrets(settingsOf(definition, config), definition.configSchema) as Tested['settings']; // an object gives an object
+  // an object in, an object out
+  const settings = withoutSecrets(settingsOf(definition, config), definition.configSchema) as Tested['settings'];
   if (url === undefined || !url.startsWith('file:')) return { name: source, sha256: undefined, settings };
   const file = realpathSync(fileURLToPath(url));
   const folder = packageOf(file);
@@ -25,7 +29,7 @@ export function testedOf({ definition, url, source, config }: Subject): Tested {
   const { name = source, version = '' } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as {
     readonly name?: string;
     readonly version?: string;
-  }; // npm sees to it
+  }; // npm enforces this shape
   return { name: `${name} ${version}`.trim(), sha256: hashOf(folder, filesIn(folder)), settings };
 }
 
@@ -35,9 +39,9 @@ function packageOf(file: string): string | undefined {
   return undefined;
 }
 
-const MOST_FILES = 5000;
+const MAX_FILES = 5000;
 
-/** Without what was installed, and what begins with a dot. */
+/** Skips node_modules and dotfiles. */
 function filesIn(folder: string): string[] {
   const found: string[] = [];
   const folders = [folder];
@@ -46,12 +50,12 @@ function filesIn(folder: string): string[] {
       if (entry.name === 'node_modules' || entry.name.startsWith('.')) continue;
       if (entry.isDirectory()) folders.push(join(at, entry.name));
       else if (entry.isFile()) found.push(join(at, entry.name));
-      if (found.length > MOST_FILES) return [];
+      if (found.length > MAX_FILES) return [];
     }
   return found;
 }
 
-/** Of names and contents, the same wherever the folder lies. */
+/** Hashes relative names and contents, so the result does not depend on the folder's location. */
 function hashOf(folder: string, files: readonly string[]): string | undefined {
   if (files.length === 0) return undefined;
   const hash = createHash('sha256');
@@ -62,14 +66,14 @@ function hashOf(folder: string, files: readonly string[]): string | undefined {
   return hash.digest('hex');
 }
 
-const COVER = '********';
-/** Authors forget to say `secret: true`, and a card is put into a README. */
-const SOUNDS_SECRET = /pass(word|phrase)?$|secret|token|credential|(access|api|private|account)_?key/i;
+const MASK = '********';
+/** Authors forget to set `secret: true`, and scorecards end up in READMEs. */
+const SECRET_NAME = /pass(word|phrase)?$|secret|token|credential|(access|api|private|account)_?key/i;
 
 function withoutSecrets(value: unknown, schema: JsonSchema | undefined, name = ''): unknown {
-  if (schema?.secret === true || (SOUNDS_SECRET.test(name) && typeof value === 'string')) return COVER;
+  if (schema?.secret === true || (SECRET_NAME.test(name) && typeof value === 'string')) return MASK;
   // user and password of a URL
-  if (typeof value === 'string') return value.replace(/(?<=:\/\/)[^/@\s]+(?=@)/g, COVER);
+  if (typeof value === 'string') return value.replace(/(?<=:\/\/)[^/@\s]+(?=@)/g, MASK);
   if (Array.isArray(value)) return value.map((each) => withoutSecrets(each, undefined, name));
   if (typeof value !== 'object' || value === null) return value;
   const { properties = {} } = (schema ?? {}) as { readonly properties?: Readonly<Record<string, JsonSchema>> };

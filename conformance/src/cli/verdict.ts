@@ -5,7 +5,7 @@ import { commandFor, runAgain } from '../run-again.ts';
 import { linesOf } from './frames.ts';
 import type { Proof } from './prove.ts';
 
-/** A check that failed, told so that it leads to the line. */
+/** A failed check, with the details needed to find the faulty line. */
 export interface Failure {
   readonly id: string;
   readonly stage: string;
@@ -13,22 +13,22 @@ export interface Failure {
   readonly promise: string;
   readonly why: string;
   readonly seen: string;
-  /** The lines of the engine that the error came from; of the suite, which asked, if it came from none. */
+  /** The engine's stack frames for the error, or the suite's if it has none. */
   readonly at: readonly string[];
-  /** Types that run just this again. */
+  /** The command that reruns only this check. */
   readonly run: string;
 }
 
-/** What it all comes to. */
+/** The overall result of a run. */
 export interface Verdict {
   readonly passed: readonly string[];
   readonly failures: readonly Failure[];
   readonly notClaimed: readonly string[];
-  /** Checks that this run did not ask for: with any, it is a part of the suite and no proof. */
+  /** Checks that this run did not include. If there are any, the run is partial and proves nothing. */
   readonly leftOut: readonly string[];
-  /** No MUST failed, and some were kept: `false` when nothing was asked that the engine claims. */
+  /** No MUST failed and at least one check passed. `false` if the engine claims none of the selected checks. */
   readonly allMustPassed: boolean;
-  /** What was counted, in words. */
+  /** The coverage figures, formatted as text. */
   readonly facts: readonly (readonly [what: string, count: string])[];
   readonly durability: { readonly claimed: string; readonly shown: string };
 }
@@ -49,16 +49,16 @@ export function judge(proof: Proof): Verdict {
     leftOut: checks.map(({ id }) => id).filter((id) => ![...failed, ...passed, ...notClaimed].includes(id)),
     allMustPassed: passed.length > 0 && !failures.some(({ level }) => level === 'MUST'),
     facts: Object.entries(proof.facts).map(
-      ([name, count]) => [inWords(name), `${countInWords(count)}${theRest(name, count)}`] as const,
+      ([name, count]) => [inWords(name), `${countInWords(count)}${exhaustiveRunHint(name, count)}`] as const,
     ),
     durability: {
       claimed: proof.subject.definition.capabilities.durability,
-      shown: shown(proof, failures),
+      shown: describeDurabilityShown(proof, failures),
     },
   };
 }
 
-/** Of what was asked the engine claims nothing: neither good nor bad is known of it. */
+/** True if the engine claims none of the selected checks, so the run says nothing about it. */
 export function nothingRan({ passed, failures }: Verdict): boolean {
   return passed.length + failures.length === 0;
 }
@@ -72,7 +72,7 @@ function failureOf(proof: Proof, stage: string, id: string, error: Error): Failu
     level: promise?.level ?? 'MUST',
     promise: promise?.promise ?? '',
     why: promise?.why ?? '',
-    seen: seenIn(cause),
+    seen: messagesOf(cause),
     at: linesOf(cause, proof.subject.url),
     run: runLine(proof, id, error),
   };
@@ -87,14 +87,14 @@ function runLine({ subject, seed }: Proof, id: string, error: Error): string {
   });
   return runAgain(command, {
     id,
-    // what draws seeds of its own names the one that failed
+    // a check that generates its own seeds reports the one that failed
     seed: error instanceof FailedWithSeed ? error.seed : seed,
     effort: Number(process.env.ROBUST_CONFORMANCE_EFFORT ?? 1),
   });
 }
 
-/** The message, and those of what caused it. */
-function seenIn(error: Error): string {
+/** The messages of the error and its causes. */
+function messagesOf(error: Error): string {
   const seen: string[] = [];
   for (let at: unknown = error; at instanceof Error && seen.length < 5; at = at.cause) {
     const text = messageOf(at);
@@ -103,7 +103,7 @@ function seenIn(error: Error): string {
   return seen.join('\n  because ');
 }
 
-/** With all that one of ours says beside its message. */
+/** The message, plus the details that a RobustError carries. */
 export function messageOf(error: Error): string {
   return error instanceof RobustError ? `${describeError(error)}${outcomeOf(error)}` : error.message;
 }
@@ -112,34 +112,34 @@ function outcomeOf(error: unknown): string {
   return isStorageError(error) ? ` [outcome ${error.outcome}]` : '';
 }
 
-function shown(proof: Proof, failures: readonly Failure[]): string {
+function describeDurabilityShown(proof: Proof, failures: readonly Failure[]): string {
   const { durability } = proof.subject.definition.capabilities;
-  if (durability === 'none') return 'n/a: it promises nothing past the process';
-  const durable = promises.filter(({ area }) => SHOWING.has(area)).map(({ id }) => id);
+  if (durability === 'none') return 'n/a: it promises no durability';
+  const durable = promises.filter(({ area }) => DURABILITY_AREAS.has(area)).map(({ id }) => id);
   const broken = unique(failures.map(({ id }) => id).filter((id) => durable.includes(id)));
   if (broken.length > 0) return `NOT shown: ${broken.join(', ')} failed`;
   const { crashPoints, kills } = proof.facts;
   const ran = proof.cards.flatMap(({ passed }) => passed).filter((id) => durable.includes(id)).length;
-  if (ran === 0) return 'not looked at in this run';
+  if (ran === 0) return 'not tested in this run';
   const ways = [
     typeof crashPoints === 'object' ? `cut off at ${countInWords(crashPoints)} steps` : undefined,
     typeof kills === 'object' ? `killed with -9 in ${kills.rounds} rounds` : undefined,
   ].filter((way) => way !== undefined);
-  if (ways.length === 0) return 'by abandoned instances alone: nothing was cut off, nobody was killed';
+  if (ways.length === 0) return 'by abandoned instances alone: no power cuts and no kills';
   // the kernel keeps what a killed process has written
   const isSyncUnproven = durability === 'fsync' && typeof crashPoints !== 'object';
   return `${ways.join(', ')}${isSyncUnproven ? '; no power cuts, so a missing sync would not be seen' : ''}`;
 }
 
-/** Areas whose checks show that what was acknowledged stays. */
-const SHOWING: ReadonlySet<string> = new Set(['durability', 'recovery', 'faults', 'process', 'model']);
+/** Areas whose checks show that acknowledged data survives. */
+const DURABILITY_AREAS: ReadonlySet<string> = new Set(['durability', 'recovery', 'faults', 'process', 'model']);
 
-/** The name of a fact as people read it. */
+/** Converts a fact's camelCase name to words. */
 export function inWords(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
 }
 
-/** `n of n` for what was tried of what there is, the names of other numbers behind them. */
+/** Formats a count as `tried of total`, followed by any other numbers with their names. */
 export function countInWords(count: Facts[keyof Facts] | unknown): string {
   if (typeof count !== 'object' || count === null) return String(count);
   const { tried, of, ...more } = count as Readonly<Record<string, unknown>>; // numbers by name, see Facts
@@ -147,8 +147,8 @@ export function countInWords(count: Facts[keyof Facts] | unknown): string {
   return [...first, ...Object.entries(more).map(([name, value]) => `${value} ${inWords(name)}`)].join(', ');
 }
 
-/** Places that are tried one by one, chosen by the seed, as many as there is time for; and the check that does it. */
-const EACH_PLACE: Readonly<Record<string, string>> = {
+/** Facts whose cases are sampled by seed for as long as time allows, and the check that records each. */
+const SAMPLED_FACTS: Readonly<Record<string, string>> = {
   tornTails: 'SHARD-220',
   bitFlips: 'SHARD-222',
   bitFlipsOpen: 'SHARD-223',
@@ -157,9 +157,9 @@ const EACH_PLACE: Readonly<Record<string, string>> = {
   cutsAfterKills: 'SHARD-297',
 };
 
-/** How those that there was no time for are tried, too. */
-function theRest(name: string, count: unknown): string {
-  const id = EACH_PLACE[name];
+/** A hint on how to run the cases that there was no time for. */
+function exhaustiveRunHint(name: string, count: unknown): string {
+  const id = SAMPLED_FACTS[name];
   if (id === undefined || typeof count !== 'object' || count === null) return '';
   const { tried, of } = count as { readonly tried: number; readonly of: number }; // see Facts
   return tried < of ? ` (all of them: ROBUST_CONFORMANCE_EFFORT=1000 and --only ${id})` : '';

@@ -2,41 +2,43 @@ import { type StorageEngine, systemClock } from '@robustmq/core';
 import type { StepFault } from '@robustmq/core/testing';
 import { type EngineTrial, NotClaimed } from '../check.ts';
 import { inParallel } from '../faults/in-parallel.ts';
-import { goesPastTheSeam } from '../faults/recording.ts';
+import { bypassesCtxFs } from '../faults/recording.ts';
 import { withScratch } from '../faults/scratch.ts';
 import { shuffled } from '../faults/shuffled.ts';
-import { inTime, outcomeOf, whyOf } from './ledger.ts';
-import { DirectoryPlace, LinkPlace, type Place } from './place.ts';
+import { DirectoryEnvironment, type FaultEnvironment, LinkEnvironment } from './fault-environment.ts';
+import { describeCause, outcomeOf, withTimeout } from './ledger.ts';
 import { Workload } from './workload.ts';
 
-/** No engine needs as many for so little work: one that does is counted up to here. */
-const MOST_STEPS = 2000;
-/** Of the steps that were counted. Groups and timers make a few more or less of them, not half. */
-const LEAST_REACHED = 0.5;
-/** How long steps of one kind are tried where each is a request; times the effort. */
-const LINK_BOX_MS = 10_000;
+/** No engine should need this many steps for so small a workload. Further steps are not tried. */
+const MAX_STEPS = 2000;
+/**
+ * The fraction of counted steps that must be reached. Grouping and timers vary the number a little, but not by half.
+ */
+const MIN_REACHED_FRACTION = 0.5;
+/** Time budget for one kind of fault when each step is a request. Multiplied by the effort. */
+const LINK_BUDGET_MS = 10_000;
 
 /**
- * Runs the workload once for each step of its I/O, with that step going wrong; then opens again, after a close and after a crash by turns, and
- * looks at what is there. The steps of two runs need not be the same ones, since threads and timers have their part in them: it ends at the first
- * step that twice was not reached, which is an error long before the last one counted. Over a connection, where a run takes longer, it tries as
- * many as time allows.
+ * Runs the workload once per I/O step with that step failing, then reopens the engine, alternately after a close and
+ * after a crash, and verifies its contents. Threads and timers can change the steps between runs, so it stops at the
+ * first step that two runs do not reach; stopping far short of the counted steps is an error. Over a link, where runs
+ * are slower, it tries as many steps as time allows.
  */
 export async function failEachStep(trial: EngineTrial, fault: StepFault): Promise<void> {
   const { definition, harness } = trial;
   if (harness.link !== undefined && (fault.how === 'forgotten' || fault.code === 'ENOSPC') && fault.how !== 'short')
-    throw new NotClaimed('a connection knows neither full disks nor failed syncs');
+    throw new NotClaimed('full disks and failed syncs do not apply to a connection');
   if (harness.link !== undefined && fault.how === 'short' && fault.code !== 'ENOSPC')
-    throw new NotClaimed('a request that is cut off has no error of its own');
+    throw new NotClaimed('the error code makes no difference to a request that is cut off');
   let run = 0;
-  const place = (): Place => placeOf(trial, run++);
+  const place = (): FaultEnvironment => environmentFor(trial, run++);
   const { all, steps } = await countSteps(trial, place(), fault);
   if (all === 0) {
     if (harness.link !== undefined) throw noRequests();
     trial.note({ faultSteps: 'n/a' });
     throw new NotClaimed('its I/O goes neither through ctx.fs nor through a link');
   }
-  const steady = harness.link === undefined ? new InOrder(steps) : new UntilTime(steps, trial, LINK_BOX_MS);
+  const schedule = harness.link === undefined ? new InOrder(steps) : new TimeBoxedSteps(steps, trial, LINK_BUDGET_MS);
   let tried = 0;
   const tryStep = async (step: number): Promise<void> => {
     const once = async (): Promise<boolean> => {
@@ -44,31 +46,31 @@ export async function failEachStep(trial: EngineTrial, fault: StepFault): Promis
         const crash = step % 2 === 1 && harness.canCrash;
         return await runWith(place(), definition.capabilities.append, { nth: step, fault, crash });
       } catch (error) {
-        throw new Error(`step ${step} of about ${steps} ${describe(fault)}: ${whyOf(error)}`, { cause: error });
+        throw new Error(`step ${step} of about ${steps} ${describe(fault)}: ${describeCause(error)}`, { cause: error });
       }
     };
     if ((await once()) || (await once())) tried++;
-    else steady.notReached(step);
+    else schedule.notReached(step);
   };
-  await inParallel(eachOf(steady), tryStep, harness.link === undefined ? undefined : 1);
-  // where none may be: one after the other
-  steady.goOn();
-  await inParallel(eachOf(steady), tryStep, 1);
+  await inParallel(eachOf(schedule), tryStep, harness.link === undefined ? undefined : 1);
+  // try steps beyond the counted ones, which may not exist, one at a time
+  schedule.allowUncounted();
+  await inParallel(eachOf(schedule), tryStep, 1);
   trial.note({ faultSteps: { tried, of: Math.max(tried, steps) } });
-  if (harness.link === undefined && tried < Math.min(steps, MOST_STEPS) * LEAST_REACHED)
+  if (harness.link === undefined && tried < Math.min(steps, MAX_STEPS) * MIN_REACHED_FRACTION)
     throw new Error(
       `a run without faults made ${steps} of these steps, and only ${tried} could be reached in runs with a fault: most were never tried`,
     );
   if (tried === 0) throw new NotClaimed('it has no such step');
 }
 
-/** Which steps go wrong, one after the other. */
+/** Chooses the steps to fail. */
 interface Steps {
-  /** `undefined`: there are no more that were counted, or there is no more time. */
+  /** Returns `undefined` when the counted steps or the time are used up. */
   next(): number | undefined;
-  /** Past those that were counted, too. */
-  goOn(): void;
-  /** A run ended before this step twice. */
+  /** Allows steps beyond the counted ones. */
+  allowUncounted(): void;
+  /** Records that two runs ended before this step. */
   notReached(nth: number): void;
 }
 
@@ -79,7 +81,7 @@ export function* eachOf(steps: Steps): Generator<number> {
 class InOrder implements Steps {
   #next = 1;
   #counted: number;
-  #end = MOST_STEPS + 1;
+  #end = MAX_STEPS + 1;
 
   constructor(counted: number) {
     this.#counted = counted;
@@ -89,8 +91,8 @@ class InOrder implements Steps {
     return this.#next < this.#end && this.#next <= this.#counted ? this.#next++ : undefined;
   }
 
-  goOn(): void {
-    this.#counted = MOST_STEPS;
+  allowUncounted(): void {
+    this.#counted = MAX_STEPS;
   }
 
   notReached(nth: number): void {
@@ -98,15 +100,15 @@ class InOrder implements Steps {
   }
 }
 
-/** Over a connection each run takes its time: those that are chosen by chance until it is over, all of them if it is long enough. */
-export class UntilTime implements Steps {
+/** Runs over a link are slow, so this picks steps at random until time runs out or all have been tried. */
+export class TimeBoxedSteps implements Steps {
   #left: number[];
   #isFirst = true;
   readonly #until: number;
 
   constructor(steps: number, { random, effort }: EngineTrial, boxMs: number) {
     this.#left = shuffled(
-      Array.from({ length: Math.min(steps, MOST_STEPS) }, (_, i) => i + 1),
+      Array.from({ length: Math.min(steps, MAX_STEPS) }, (_, i) => i + 1),
       random,
     );
     this.#until = systemClock.monotonic() + boxMs * effort;
@@ -118,27 +120,27 @@ export class UntilTime implements Steps {
     return this.#left.pop();
   }
 
-  goOn(): void {}
+  allowUncounted(): void {}
 
   notReached(): void {}
 }
 
 export function noRequests(): Error {
-  return new Error('no request came through the link: the engine does not connect where its settings say');
+  return new Error('no request came through the link: the engine does not connect to the address in its settings');
 }
 
-/** A fresh place for one run. @throws NotClaimed when the harness has no way to spoil any I/O */
-export function placeOf({ harness }: EngineTrial, run: number): Place {
+/** A fresh environment for one run. @throws NotClaimed if the harness cannot inject I/O faults */
+export function environmentFor({ harness }: EngineTrial, run: number): FaultEnvironment {
   const { link, workshop } = harness;
-  if (link !== undefined) return new LinkPlace(harness, link, run);
-  if (workshop !== undefined) return new DirectoryPlace(workshop);
+  if (link !== undefined) return new LinkEnvironment(harness, link, run);
+  if (workshop !== undefined) return new DirectoryEnvironment(workshop);
   throw new NotClaimed('the harness has neither a workshop nor a link');
 }
 
-/** Of one run: all, and those that the fault may strike. */
+/** Counts the steps of one run: all of them, and those that the fault applies to. */
 export async function countSteps(
   { definition }: EngineTrial,
-  place: Place,
+  place: FaultEnvironment,
   { of }: StepFault,
 ): Promise<{ readonly all: number; readonly steps: number }> {
   try {
@@ -152,24 +154,24 @@ export async function countSteps(
   }
 }
 
-/** Notes it when the steps that can be counted are not all that it does to its directory. */
-export async function notePastTheSeam({ definition, harness, note }: EngineTrial): Promise<void> {
+/** Records a fact if the engine also changes its directory without going through `ctx.fs`. */
+export async function noteIoBypassingCtxFs({ definition, harness, note }: EngineTrial): Promise<void> {
   const { link, workshop } = harness;
   if (link !== undefined || workshop === undefined) return;
   const isPartOnly = await withScratch((dir) =>
-    goesPastTheSeam(workshop, dir, async ({ start }) => {
+    bypassesCtxFs(workshop, dir, async ({ start }) => {
       await new Workload('', definition.capabilities.append).run(await start());
     }),
   );
   if (isPartOnly)
     note({
-      faultsPastCtxFs: 'not tried: some of its I/O does not go through ctx.fs, and fault steps are of the rest',
+      faultsPastCtxFs: 'not tried: some of its I/O does not go through ctx.fs, and fault steps cover only the rest',
     });
 }
 
-/** @returns whether the step went wrong as planned */
+/** @returns whether the fault was triggered */
 async function runWith(
-  place: Place,
+  place: FaultEnvironment,
   appends: boolean,
   { nth, fault, crash }: { readonly nth: number; readonly fault: StepFault; readonly crash: boolean },
 ): Promise<boolean> {
@@ -179,13 +181,13 @@ async function runWith(
     const opened = await outcomeOf('open', place.open());
     const engine: StorageEngine | undefined = opened.came === 'done' ? opened.value : undefined;
     if (engine !== undefined) await workload.run(engine);
-    // what fails in `close` is seen only where there is one
+    // a fault during `close` can only be triggered if the engine is closed
     const abandon = crash && hits() > 0;
     if (engine !== undefined && !abandon) await outcomeOf('close', engine.close());
     place.heal();
-    const again = await inTime('open', place.reopen(abandon));
+    const again = await withTimeout('open', place.reopen(abandon));
     await workload.verify(again);
-    await inTime('close', again.close());
+    await withTimeout('close', again.close());
     return hits() > 0;
   } finally {
     await place.dispose();

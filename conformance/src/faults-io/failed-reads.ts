@@ -9,16 +9,16 @@ import { withScratch } from '../faults/scratch.ts';
 import { shuffled } from '../faults/shuffled.ts';
 import { readImage } from '../faults/write-image.ts';
 import type { FlakyLink } from '../faults-net/flaky-link.ts';
-import { inTime, outcomeOf, whyOf } from './ledger.ts';
-import { DirectoryPlace, LinkPlace, type Place } from './place.ts';
+import { DirectoryEnvironment, type FaultEnvironment, LinkEnvironment } from './fault-environment.ts';
+import { describeCause, outcomeOf, withTimeout } from './ledger.ts';
 import { Workload } from './workload.ts';
 
-/** How long reads are made to fail, one after the other in no order; times the effort. */
-const BOX_MS = 2500;
+/** Time budget for failing reads one at a time, in random order. Multiplied by the effort. */
+const TIME_BUDGET_MS = 2500;
 
 /**
- * Opens an engine on what was acknowledged and asks it for everything, once for each read that it makes for that, with that one failing; then once
- * more with nothing in its way. Over a connection, where nobody knows which request only reads, any of them fails.
+ * Opens an engine on acknowledged data and reads everything back, once per I/O read with that read failing, and then
+ * once more without faults. Over a link, reads cannot be told from other requests, so any request may be failed.
  */
 export async function failEachRead(trial: EngineTrial): Promise<void> {
   const { link, workshop } = trial.harness;
@@ -29,19 +29,22 @@ export async function failEachRead(trial: EngineTrial): Promise<void> {
 }
 
 const RUNS_AT_ONCE = 4;
-/** The service is one for all of them. */
+/** All runs share the service. */
 const ONE_AT_A_TIME = 1;
 
-/** A place where everything was acknowledged, and the record of that. The instance that did it is gone. */
+/**
+ * An environment in which the whole workload was acknowledged, with the record of it. The instance that wrote it is
+ * gone.
+ */
 interface Acknowledged {
-  readonly place: Place;
+  readonly place: FaultEnvironment;
   readonly workload: Workload;
   readonly incarnation: string;
-  /** The instance whose reads fail. */
+  /** Opens the instance whose reads will fail. */
   open(): Promise<StorageEngine>;
 }
 
-const NOT_EVEN = 'it does not do what is asked of it with nothing in its way: other checks tell why';
+const FAILS_WITHOUT_FAULTS = 'it fails the workload even without faults; other checks report why';
 
 type Start = () => Promise<Acknowledged>;
 
@@ -49,10 +52,10 @@ async function failAll({ random, effort, harness, note }: EngineTrial, start: St
   const reads = await countReads(start);
   if (reads === 0) {
     note({ failedReads: 'n/a' });
-    throw new NotClaimed('it reads neither through ctx.fs nor through a link, or what it keeps lies elsewhere');
+    throw new NotClaimed('it reads neither through ctx.fs nor through a link, or its data is stored elsewhere');
   }
   let tried = 0;
-  const until = systemClock.monotonic() + BOX_MS * effort;
+  const until = systemClock.monotonic() + TIME_BUDGET_MS * effort;
   const numbers = shuffled(
     Array.from({ length: reads }, (_, i) => i + 1),
     random,
@@ -65,10 +68,10 @@ async function failAll({ random, effort, harness, note }: EngineTrial, start: St
         try {
           return await failOne(await start(), nth, nth % 2 === 1 && harness.canCrash);
         } catch (error) {
-          throw new Error(`read ${nth} of about ${reads} failed with EIO: ${whyOf(error)}`, { cause: error });
+          throw new Error(`read ${nth} of about ${reads} failed with EIO: ${describeCause(error)}`, { cause: error });
         }
       };
-      // the reads of two runs need not be the same ones
+      // the reads may differ between runs
       if ((await once()) || (await once())) tried++;
     },
     atOnce,
@@ -77,14 +80,17 @@ async function failAll({ random, effort, harness, note }: EngineTrial, start: St
   if (tried === 0) throw new NotClaimed('none of its reads could be made to fail');
 }
 
-/** @returns 0 also where not all is there with nothing in its way: it lies somewhere else, or other checks have something to say of that */
+/**
+ * @returns the number of reads, or 0 if data is missing even without faults: then it is stored elsewhere, or other
+ * checks report the loss
+ */
 async function countReads(start: Start): Promise<number> {
   const { place, workload, open } = await start();
   try {
     const before = place.steps(READS);
-    const engine = await inTime('open', open());
-    await workload.ask(engine);
-    await inTime('close', engine.close());
+    const engine = await withTimeout('open', open());
+    await workload.readBack(engine);
+    await withTimeout('close', engine.close());
     return place.steps(READS) - before;
   } catch {
     return 0;
@@ -93,7 +99,7 @@ async function countReads(start: Start): Promise<number> {
   }
 }
 
-/** @returns whether the read failed as planned */
+/** @returns whether the fault was triggered */
 async function failOne(
   { place, workload, incarnation, open }: Acknowledged,
   nth: number,
@@ -103,36 +109,36 @@ async function failOne(
     const hits = place.arm(nth, { how: 'error', code: 'EIO', of: READS });
     const opened = await outcomeOf('open', open());
     if (opened.came === 'done') {
-      assert.equal(opened.value.incarnation, incarnation, 'the name of the storage');
-      await workload.ask(opened.value);
+      assert.equal(opened.value.incarnation, incarnation, 'the incarnation');
+      await workload.readBack(opened.value);
       if (!crash) await outcomeOf('close', opened.value.close());
     }
     place.heal();
-    const again = await inTime('open', place.reopen(crash));
-    assert.equal(again.incarnation, incarnation, 'the name of the storage, after another start');
+    const again = await withTimeout('open', place.reopen(crash));
+    assert.equal(again.incarnation, incarnation, 'the incarnation after another restart');
     await workload.verify(again);
-    await inTime('close', again.close());
+    await withTimeout('close', again.close());
     return hits() > 0;
   } finally {
     await place.dispose();
   }
 }
 
-/** All runs share the service, so each writes segments of its own first. */
+/** All runs share the service, so each writes its own segments first. */
 function linkStart({ definition, harness }: EngineTrial, link: FlakyLink): Start {
   let run = 0;
   return async () => {
-    const place = new LinkPlace(harness, link, run++);
+    const place = new LinkEnvironment(harness, link, run++);
     const workload = new Workload(place.prefix, definition.capabilities.append);
-    const engine = await inTime('open', place.open());
+    const engine = await withTimeout('open', place.open());
     await workload.run(engine);
-    if (!workload.isDone) throw new NotClaimed(NOT_EVEN);
+    if (!workload.isDone) throw new NotClaimed(FAILS_WITHOUT_FAULTS);
     const { incarnation } = engine;
     return { place, workload, incarnation, open: () => place.reopen(harness.canCrash) };
   };
 }
 
-/** Written once, copied for each run. */
+/** Writes the directory once and copies it for each run. */
 async function directoryStart({ definition, harness }: EngineTrial, workshop: Workshop, dir: string): Promise<Start> {
   const plan = new FaultPlan();
   const meta = new RecordedMeta(new RecordedLog());
@@ -145,19 +151,19 @@ async function directoryStart({ definition, harness }: EngineTrial, workshop: Wo
   let commits: number;
   try {
     await workload.run(instance.engine);
-    if (!workload.isDone) throw new NotClaimed(NOT_EVEN);
-    // one that was not closed has most to read at its next start
+    if (!workload.isDone) throw new NotClaimed(FAILS_WITHOUT_FAULTS);
+    // an instance that was not closed has the most to read at its next start
     if (harness.canCrash) await plan.cut();
     else await instance.close();
     image = await readImage(root);
     commits = meta.commits;
   } finally {
-    // an abandoned one only lets go of its threads and descriptors
-    await inTime('close', instance.close()).catch(() => {});
+    // closing an abandoned instance only releases its threads and descriptors
+    await withTimeout('close', instance.close()).catch(() => {});
     await unlock();
   }
   return async () => {
-    const place = new DirectoryPlace(workshop, { image, meta: await meta.after(commits) });
+    const place = new DirectoryEnvironment(workshop, { image, meta: await meta.after(commits) });
     return { place, workload: workload.copy(), incarnation, open: () => place.open() };
   };
 }

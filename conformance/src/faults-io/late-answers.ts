@@ -2,79 +2,82 @@ import { type StorageEngine, systemClock } from '@robustmq/core';
 import { type EngineTrial, NotClaimed } from '../check.ts';
 import type { FlakyLink } from '../faults-net/flaky-link.ts';
 import { pause } from '../resources.ts';
-import { countSteps, eachOf, noRequests, UntilTime } from './every-step.ts';
-import { inTime, outcomeOf, whyOf } from './ledger.ts';
-import { LinkPlace } from './place.ts';
+import { countSteps, eachOf, noRequests, TimeBoxedSteps } from './every-step.ts';
+import { LinkEnvironment } from './fault-environment.ts';
+import { describeCause, outcomeOf, withTimeout } from './ledger.ts';
 import { Workload } from './workload.ts';
 
-/** An engine that waits longer than this for an answer is not tried. Less than a call may take. */
+/**
+ * How long a request is held. An engine whose request timeout is longer is not tested. Shorter than the timeout for a
+ * call.
+ */
 const HELD_MS = 6000;
-/** How long requests are held, one after the other in no order; times the effort. */
-const BOX_MS = 15_000;
+/** Time budget for holding requests one at a time, in random order. Multiplied by the effort. */
+const TIME_BUDGET_MS = 15_000;
 const POLL_MS = 10;
 
-/** What comes late, and when. A request may outlive the instance that has sent it; its answer has nobody to go to then. */
-const WAYS = ['a request', 'an answer', 'a request of a killed instance'] as const;
-type Way = (typeof WAYS)[number];
+/** What is delayed. A request can outlive the instance that sent it, but its response then has no recipient. */
+const DELAY_KINDS = ['a request', 'an answer', 'a request of a killed instance'] as const;
+type DelayKind = (typeof DELAY_KINDS)[number];
 
-/** `late`: it came after the engine had given it up. */
-type Came = 'late' | 'while it waited' | 'never';
+/** `late`: it arrived after the engine had abandoned it. */
+type Arrival = 'late' | 'while it waited' | 'never';
 
 /**
- * Runs the workload with one request, or its answer, held back until the engine has given it up and gone on; then lets go, while the same instance goes on, or when another one
- * has taken over all that there is.
+ * Runs the workload with one request or its response held back until the engine has abandoned it and moved on. Then
+ * releases it, either while the same instance continues or after another instance has recovered everything.
  */
-export async function comeLate(trial: EngineTrial): Promise<void> {
+export async function deliverLate(trial: EngineTrial): Promise<void> {
   const { definition, harness, random } = trial;
   const { link } = harness;
-  if (link === undefined) throw new NotClaimed('nothing of this goes through a link');
+  if (link === undefined) throw new NotClaimed('none of its I/O goes through a link');
   let run = 0;
-  const place = (): LinkPlace => new LinkPlace(harness, link, run++);
+  const place = (): LinkEnvironment => new LinkEnvironment(harness, link, run++);
   const { all } = await countSteps(trial, place(), { how: 'held' });
   if (all === 0) throw noRequests();
-  const ways = WAYS.slice(0, harness.canCrash ? 3 : 2);
-  const seen: Record<Came, number> = { late: 0, 'while it waited': 0, never: 0 };
-  for (const nth of eachOf(new UntilTime(all, trial, BOX_MS))) {
-    const way = ways[Math.floor(random.next() * ways.length)] ?? WAYS[0];
+  const ways = DELAY_KINDS.slice(0, harness.canCrash ? 3 : 2);
+  const seen: Record<Arrival, number> = { late: 0, 'while it waited': 0, never: 0 };
+  for (const nth of eachOf(new TimeBoxedSteps(all, trial, TIME_BUDGET_MS))) {
+    const way = ways[Math.floor(random.next() * ways.length)] ?? DELAY_KINDS[0];
     const late = new LateRun(place(), link, definition.capabilities.append);
     try {
       seen[await late.run(nth, way)]++;
     } catch (error) {
-      throw new Error(`${way}, number ${nth} of about ${all}, ${late.came}: ${whyOf(error)}`, { cause: error });
+      throw new Error(`${way}, number ${nth} of about ${all}, ${late.came}: ${describeCause(error)}`, { cause: error });
     }
   }
   if (seen.late === 0)
     throw new NotClaimed(
       seen['while it waited'] > 0
-        ? `it waits longer than ${HELD_MS / 1000} s for an answer: with a shorter time-out in the settings for the suite it would be looked at`
-        : 'none of the requests that were to be held back was made, or one that was never arrived',
+        ? `it waits longer than ${HELD_MS / 1000} s for an answer; set a shorter timeout in the suite's settings to run this check`
+        : 'the requests chosen to be held back were never made, or never arrived',
     );
   trial.note({ lateRequests: { tried: seen.late, of: Math.max(seen.late, all) } });
 }
 
 class LateRun {
-  readonly #place: LinkPlace;
+  readonly #place: LinkEnvironment;
   readonly #link: FlakyLink;
   readonly #workload: Workload;
-  /** For people: what had become of it when something went wrong. */
+  /** The state of the held request, for failure messages. */
   came = 'held back';
 
-  constructor(place: LinkPlace, link: FlakyLink, appends: boolean) {
+  constructor(place: LinkEnvironment, link: FlakyLink, appends: boolean) {
     this.#place = place;
     this.#link = link;
     this.#workload = new Workload(place.prefix, appends);
   }
 
-  async run(nth: number, way: Way): Promise<Came> {
+  async run(nth: number, way: DelayKind): Promise<Arrival> {
     const before = this.#link.arrived;
     const hits = this.#link.fail(nth, { how: way === 'an answer' ? 'delay' : 'delay-request' });
-    const held = new Held(this.#link, hits);
+    const held = new HoldTimeout(this.#link, hits);
     try {
       const opened = await outcomeOf('open', this.#place.open());
       const engine = opened.came === 'done' ? opened.value : undefined;
       if (engine !== undefined) await this.#workload.run(engine);
-      if (way === 'a request of a killed instance' && hits() > 0) await this.#takesOver(held);
-      else await this.#goesOn(engine, hits, held);
+      if (way === 'a request of a killed instance' && hits() > 0) await this.#continueOnNewInstance(held);
+      else await this.#continueOnSameInstance(engine, hits, held);
       if (hits() === 0) return 'never';
       if (held.end()) return 'while it waited';
       return way === 'an answer' || this.#link.arrived > before ? 'late' : 'never';
@@ -84,47 +87,51 @@ class LateRun {
     }
   }
 
-  async #goesOn(engine: StorageEngine | undefined, hits: () => number, held: Held): Promise<void> {
+  async #continueOnSameInstance(
+    engine: StorageEngine | undefined,
+    hits: () => number,
+    held: HoldTimeout,
+  ): Promise<void> {
     if (engine !== undefined) {
-      // else it may be one that is made in the end
+      // otherwise the fault may hit a request made during close
       if (hits() > 0) {
-        await this.#letGo(held);
-        await this.#workload.goOn(engine);
+        await this.#release(held);
+        await this.#workload.continueWithoutFaults(engine);
       }
       await outcomeOf('close', engine.close());
     }
-    await this.#letGo(held);
+    await this.#release(held);
     await this.#reopen();
   }
 
-  async #takesOver(held: Held): Promise<void> {
+  async #continueOnNewInstance(held: HoldTimeout): Promise<void> {
     held.end();
-    const again = await inTime('open', this.#place.reopen(true));
+    const again = await withTimeout('open', this.#place.reopen(true));
     await this.#workload.verify(again);
-    await this.#letGo(held);
+    await this.#release(held);
     await this.#workload.verify(again);
-    await inTime('close', again.close());
-    // what it had in memory hides what has become of the rest
+    await withTimeout('close', again.close());
+    // reopen, since in-memory state can hide what happened to the stored data
     await this.#reopen();
   }
 
   async #reopen(): Promise<void> {
-    const again = await inTime('open', this.#place.reopen(false));
+    const again = await withTimeout('open', this.#place.reopen(false));
     await this.#workload.verify(again);
-    await inTime('close', again.close());
+    await withTimeout('close', again.close());
   }
 
-  /** All that was held has had its effect, or never will. */
-  async #letGo(held: Held): Promise<void> {
+  /** Releases everything that is held, and waits until it has taken effect or never will. */
+  async #release(held: HoldTimeout): Promise<void> {
     held.end();
     this.#link.heal();
-    this.came = 'let go after it had been given up';
+    this.came = 'released after the engine had abandoned it';
     while (this.#link.held > 0) await pause(POLL_MS);
   }
 }
 
-/** Lets go of what is held when the engine has waited for it for long. */
-class Held {
+/** Releases the held request once it has been held for `HELD_MS`. */
+class HoldTimeout {
   #isOver = false;
   #wasWaitedFor = false;
 
@@ -132,7 +139,7 @@ class Held {
     void this.#watch(link, hits);
   }
 
-  /** @returns whether the engine has waited until it was let go */
+  /** @returns whether the engine was still waiting when the request was released */
   end(): boolean {
     this.#isOver = true;
     return this.#wasWaitedFor;

@@ -6,47 +6,47 @@ import { NotClaimed } from '../check.ts';
 import { chunks, open } from '../checks/segments.ts';
 import { assertHolds } from '../expect.ts';
 import { pause } from '../resources.ts';
-import { placeOf } from './every-step.ts';
-import { inTime } from './ledger.ts';
-import type { Place } from './place.ts';
+import { environmentFor } from './every-step.ts';
+import type { FaultEnvironment } from './fault-environment.ts';
+import { withTimeout } from './ledger.ts';
 
 const LATE_BY_MS = 10;
-/** After a step is seen to be held: whoever settles without it does so at once. */
+/** How long to wait after a step is held. A call that does not wait for the step settles within this time. */
 const SETTLES_WITHIN_MS = 60;
-const LOOKS_FOR_MS = 2000;
+const HOLD_TIMEOUT_MS = 2000;
 
-/** Every `every`-th step is answered late: nothing fails, so everything comes out well, in order, and as it should be seen. */
+/** Delays every `every`-th step. Nothing fails, so all calls must succeed in order and with the correct visibility. */
 export async function answerLate(trial: EngineTrial, every: number): Promise<void> {
-  const place = placeOf(trial, every);
+  const place = environmentFor(trial, every);
   try {
-    const engine = await inTime('open', place.open());
+    const engine = await withTimeout('open', place.open());
     const late = place.arm(1, { how: 'late', every, forMs: LATE_BY_MS });
     const writers = await Promise.all(
-      ['a', 'b', 'c'].map((name) => inTime('create', open(engine, { id: `${place.prefix}${name}`, base: 5 }))),
+      ['a', 'b', 'c'].map((name) => withTimeout('create', open(engine, { id: `${place.prefix}${name}`, base: 5 }))),
     );
     const bodies = await Promise.all(writers.map((writer, i) => writeSlowly(writer, `${i}`)));
-    const sealed = await Promise.all(writers.map((writer) => inTime('seal', writer.seal())));
+    const sealed = await Promise.all(writers.map((writer) => withTimeout('seal', writer.seal())));
     assert.deepEqual(
       sealed.map(({ end }) => end),
       bodies.map(({ length }) => 5 + length),
     );
-    await inTime('ingest', ingest(engine, `${place.prefix}in`));
-    if (late() === 0) throw new NotClaimed('nothing of this goes through ctx.fs or a link');
-    await inTime('close', engine.close());
+    await withTimeout('ingest', ingest(engine, `${place.prefix}in`));
+    if (late() === 0) throw new NotClaimed('none of its I/O goes through ctx.fs or a link');
+    await withTimeout('close', engine.close());
     place.heal();
-    const again = await inTime('open', place.reopen(false));
+    const again = await withTimeout('open', place.reopen(false));
     for (const [i, name] of ['a', 'b', 'c'].entries()) {
       const reader = await again.openReader(`${place.prefix}${name}`);
       assertHolds(await readAll(logOf(reader)), 5, bodies[i] ?? []);
       await reader.close();
     }
-    await inTime('close', again.close());
+    await withTimeout('close', again.close());
   } finally {
     await place.dispose();
   }
 }
 
-/** Appends in bursts, and looks at the log whenever one has settled. */
+/** Appends in bursts and verifies the log each time an append settles. */
 async function writeSlowly(writer: SegmentWriter, tag: string): Promise<Buffer[]> {
   const bodies: Buffer[] = [];
   const settled: number[] = [];
@@ -54,45 +54,45 @@ async function writeSlowly(writer: SegmentWriter, tag: string): Promise<Buffer[]
     const base = 5 + bodies.length;
     const made = [0, 1, 2].map((i) => batch({ base: base + i, tag: `${tag}-${base + i}`, valueBytes: 200 }));
     bodies.push(...made.map(bodyOf));
-    const look = async (at: number, next: number): Promise<void> => {
+    const verify = async (at: number, next: number): Promise<void> => {
       settled.push(at);
       const { committed } = writer.offsets();
       assert.equal(next, at + 1);
       assert.ok(committed >= next, `the append at ${at} has settled, and committed is ${committed}`);
       const found = await readAll(logOf(writer));
-      // more may have been committed while it read
-      assert.ok(found.length >= committed - 5, `${found.length} batches are read, committed is ${committed}`);
+      // more may have been committed during the read
+      assert.ok(found.length >= committed - 5, `${found.length} batches were read, but committed is ${committed}`);
       assertHolds(found, 5, bodies.slice(0, found.length));
     };
     await Promise.all(
       made.map(async (bytes, i) => {
         const at = base + i;
-        const { next } = await inTime('append', writer.append([bytes], { base: at }));
-        await look(at, next);
+        const { next } = await withTimeout('append', writer.append([bytes], { base: at }));
+        await verify(at, next);
       }),
     );
   }
   assert.deepEqual(
     settled,
     [...settled].sort((one, other) => one - other),
-    'appends settle in the order of their calls',
+    'appends must settle in call order',
   );
   return bodies;
 }
 
 /**
- * While all that would make something durable is held, nothing may settle that must be durable then; when it goes on, all does. What does
- * no I/O that could be held is not looked at.
+ * Holds every I/O step that makes data durable. No call that requires durability may settle until the step is released,
+ * and all must settle afterwards. Calls that do no such I/O are not checked.
  */
 export async function holdDurableSteps(trial: EngineTrial): Promise<void> {
-  const place = placeOf(trial, 0);
+  const place = environmentFor(trial, 0);
   try {
-    const engine = await inTime('open', place.open());
+    const engine = await withTimeout('open', place.open());
     const id = (name: string): string => `${place.prefix}${name}`;
     const [one, two] = [await open(engine, { id: id('one') }), await open(engine, { id: id('two') })];
     const first = batch({ base: 0 });
-    await inTime('append', one.append([first], { base: 0 }));
-    await inTime('append', two.append([first], { base: 0 }));
+    await withTimeout('append', one.append([first], { base: 0 }));
+    await withTimeout('append', two.append([first], { base: 0 }));
     const held = [
       await heldBack(
         place,
@@ -108,20 +108,20 @@ export async function holdDurableSteps(trial: EngineTrial): Promise<void> {
       await heldBack(place, 'seal', () => one.seal()),
       await heldBack(place, 'recover', () => engine.recover(id('two'), { epoch: 2 })),
     ];
-    await inTime('close', engine.close());
-    if (!held.includes(true)) throw new NotClaimed('nothing of this goes through ctx.fs or a link');
+    await withTimeout('close', engine.close());
+    if (!held.includes(true)) throw new NotClaimed('none of its I/O goes through ctx.fs or a link');
   } finally {
     place.heal();
     await place.dispose();
   }
 }
 
-/** @returns false when it did without any step that can be held */
+/** @returns false if the call made no step that can be held */
 async function heldBack(
-  place: Place,
+  place: FaultEnvironment,
   what: string,
   call: () => Promise<unknown>,
-  look: () => void = () => {},
+  verify: () => void = () => {},
 ): Promise<boolean> {
   const before = place.steps();
   const hits = place.arm(1, { how: 'held', of: ['durable'], every: 1 });
@@ -130,21 +130,22 @@ async function heldBack(
     settled = true;
   });
   calling.catch(() => {});
-  for (let waited = 0; hits() === 0 && !settled && waited < LOOKS_FOR_MS; waited += 5) await pause(5);
+  for (let waited = 0; hits() === 0 && !settled && waited < HOLD_TIMEOUT_MS; waited += 5) await pause(5);
   if (!settled) await pause(SETTLES_WITHIN_MS);
   const early = settled && place.steps() > before;
-  if (!settled) look();
+  if (!settled) verify();
   place.heal();
-  await inTime(what, calling);
-  assert.ok(!early, `${what} settled though no sync, and no synchronous write, had been done`);
+  await withTimeout(what, calling);
+  assert.ok(!early, `${what} settled though no sync or synchronous write had completed`);
   return hits() > 0;
 }
 
 /**
- * Appends that come while a sync is under way share the next one. That group is as large as load makes it, and is held as well: an engine may sync
- * small groups and forget it for large ones. @returns false when an append did without any step that can be held
+ * Appends that arrive during a sync share the next one. This holds that sync too, for a group as large as under load,
+ * because an engine may sync small groups but miss large ones.
+ * @returns false if the first append made no step that can be held
  */
-async function manyHeldBack(place: Place, writer: SegmentWriter): Promise<boolean> {
+async function manyHeldBack(place: FaultEnvironment, writer: SegmentWriter): Promise<boolean> {
   const { end } = writer.offsets();
   const first = place.arm(1, { how: 'held', of: ['durable'], every: 1 });
   let settled = 0;
@@ -155,28 +156,31 @@ async function manyHeldBack(place: Place, writer: SegmentWriter): Promise<boolea
   const ahead = append(end);
   ahead.catch(() => {});
   const waitFor = async (hits: () => number, before: number): Promise<void> => {
-    for (let waited = 0; hits() === 0 && settled <= before && waited < LOOKS_FOR_MS; waited += 5) await pause(5);
+    for (let waited = 0; hits() === 0 && settled <= before && waited < HOLD_TIMEOUT_MS; waited += 5) await pause(5);
   };
   await waitFor(first, 0);
   // arming again resets the count
   const wasHeld = first() > 0;
   place.heal();
   const second = place.arm(1, { how: 'held', of: ['durable'], every: 1 });
-  // after arming, so that no thread of the engine can sync them while nothing is held
-  const beside = Promise.all(Array.from({ length: AT_ONCE }, (_, i) => append(end + 1 + i)));
+  // append after arming, so that no engine thread can sync them while nothing is held
+  const beside = Promise.all(Array.from({ length: CONCURRENT_APPENDS }, (_, i) => append(end + 1 + i)));
   beside.catch(() => {});
-  // the one ahead may settle now; nobody behind it
+  // the first append may settle now, but none after it
   await waitFor(second, 1);
   await pause(SETTLES_WITHIN_MS);
   const early = wasHeld ? settled - 1 : 0;
   place.heal();
-  await inTime('appends', Promise.all([ahead, beside]));
-  assert.ok(early <= 0, `${early} of ${AT_ONCE} appends at once settled though no sync behind them had been done`);
+  await withTimeout('appends', Promise.all([ahead, beside]));
+  assert.ok(
+    early <= 0,
+    `${early} of ${CONCURRENT_APPENDS} concurrent appends settled before a sync covering them had completed`,
+  );
   return wasHeld;
 }
 
-/** More than waits for one sync in any other check. */
-const AT_ONCE = 256;
+/** More appends than share one sync in any other check. */
+const CONCURRENT_APPENDS = 256;
 
 function ingest(engine: StorageEngine, id: string): Promise<unknown> {
   const made = [0, 1, 2].map((base) => batch({ base, valueBytes: 300 }));

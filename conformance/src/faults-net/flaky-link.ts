@@ -1,26 +1,34 @@
-/** A connection to a service that a test can spoil, one request at a time. {@link flakyProxy} is one. */
+/**
+ * A connection to a service into which a test can inject faults, one request at a time. {@link flakyProxy} implements
+ * it.
+ */
 export interface FlakyLink {
   /** Requests seen so far. */
   readonly requests: number;
-  /** Requests that are held back, or not answered since, and replies that are held back. */
+  /** Requests that are held back or still unanswered after being released, plus replies that are held back. */
   readonly held: number;
   /** Requests that were held back and have been answered since. */
   readonly arrived: number;
-  /** The `nth` request from now (1 is the next) goes wrong; one fault at a time. @returns how many have gone wrong */
+  /**
+   * Injects a fault into the `nth` request from now (1 is the next). Only one fault is armed at a time.
+   * @returns a function that counts how often it was triggered
+   */
   fail(nth: number, fault: LinkFault): () => number;
-  /** Nothing goes wrong any more, and what is held goes on. */
+  /** Stops injecting faults and releases whatever is held. */
   heal(): void;
 }
 
 export interface LinkFault {
   /**
-   * `refuse`: the connection ends before anything of the request has arrived. `cut`: it ends in the middle of the request.
-   * `drop-reply`: the service has the request, and its reply is lost with the connection. `delay`: the reply comes late. `delay-request`: the request itself arrives
-   * late, also when who has sent it has given it up meanwhile, or is gone.
+   * - `refuse`: the connection closes before any of the request arrives.
+   * - `cut`: it closes in the middle of the request.
+   * - `drop-reply`: the service receives the request, and its reply is lost with the connection.
+   * - `delay`: the reply arrives late.
+   * - `delay-request`: the request arrives late, even if its sender has abandoned it or is gone.
    */
   readonly how: 'refuse' | 'cut' | 'drop-reply' | 'delay' | 'delay-request';
-  /** Late by so much; until `heal` unless told. */
+  /** Length of the delay. By default it lasts until `heal`. */
   readonly forMs?: number;
-  /** Again at every so many requests after it. */
+  /** Repeats the fault at this interval of requests. */
   readonly every?: number;
 }

@@ -5,31 +5,38 @@ import type { FlakyLink, LinkFault } from './flaky-link.ts';
 import { LinkFaults } from './link-faults.ts';
 
 export interface FlakyProxyOptions {
-  /** The service behind it. */
+  /** Address of the service behind the proxy. */
   readonly host?: string;
   readonly port: number;
-  /** Of where a request is cut. */
+  /** Seed for the position at which a request is cut. */
   readonly seed?: number;
   readonly clock?: Clock;
-  /** Shared with other proxies: their requests are counted together, and a fault is of whichever comes to it. */
+  /**
+   * Pass the same object to several proxies to count their requests together. A fault hits whichever proxy receives the
+   * chosen request.
+   */
   readonly faults?: LinkFaults;
 }
 
 export interface FlakyProxy extends FlakyLink {
-  /** Where the engine connects to, instead of the service. */
+  /** The address that the engine connects to instead of the service. */
   readonly host: string;
   readonly port: number;
-  /** Every connection ends, and none gets through any more, but for requests that are held back; the port stays taken, so that nobody who still tries reaches another one. */
+  /**
+   * Closes all connections and refuses new ones; only held requests are still delivered. The port stays bound, so that
+   * a client that keeps retrying cannot reach another listener.
+   */
   cut(): void;
   close(): Promise<void>;
 }
 
 /**
- * A TCP proxy on the loopback interface that can spoil single requests. It knows no protocol: a request is what a client sends on a connection until
- * the service answers, which is right for HTTP/1.1 and whatever else takes turns.
+ * A TCP proxy on the loopback interface that injects faults into single requests. It is protocol-agnostic: a request is
+ * whatever a client sends on a connection until the service answers. That fits HTTP/1.1 and other strict
+ * request-response protocols.
  *
  *     const proxy = await flakyProxy({ port: minio.port });
- *     proxy.fail(3, { how: 'drop-reply' });      // the third request from now is carried out, and nobody hears of it
+ *     proxy.fail(3, { how: 'drop-reply' });      // the third request from now is executed, but its reply is lost
  */
 export async function flakyProxy(options: FlakyProxyOptions): Promise<FlakyProxy> {
   const proxy = new LoopbackProxy(options);
@@ -44,7 +51,7 @@ class LoopbackProxy implements FlakyProxy {
   readonly #options: FlakyProxyOptions;
   readonly #random: SeededRandom;
   readonly #server: Server;
-  readonly #lines = new Set<Line>();
+  readonly #connections = new Set<ProxiedConnection>();
   readonly #faults: LinkFaults;
   #isCut = false;
 
@@ -86,19 +93,19 @@ class LoopbackProxy implements FlakyProxy {
 
   heal(): void {
     this.#faults.disarm();
-    for (const line of this.#lines) line.goOn();
+    for (const connection of this.#connections) connection.resume();
   }
 
   cut(): void {
     this.#isCut = true;
-    for (const line of this.#lines) line.end();
+    for (const connection of this.#connections) connection.end();
   }
 
   async close(): Promise<void> {
     const closed = new Promise<void>((resolve) => {
       this.#server.close(() => resolve());
     });
-    for (const line of this.#lines) line.destroy();
+    for (const connection of this.#connections) connection.destroy();
     await closed;
   }
 
@@ -109,18 +116,18 @@ class LoopbackProxy implements FlakyProxy {
       return;
     }
     const { host = LOOPBACK, port, clock = systemClock } = this.#options;
-    const line = new Line(client, connect({ host, port }), {
+    const connection = new ProxiedConnection(client, connect({ host, port }), {
       clock,
       cutAt: (bytes) => Math.floor(this.#random.next() * bytes),
       next: () => this.#faults.next(),
       hold: () => this.#faults.hold(),
-      ended: () => void this.#lines.delete(line),
+      ended: () => void this.#connections.delete(connection),
     });
-    this.#lines.add(line);
+    this.#connections.add(connection);
   }
 }
 
-interface LineOptions {
+interface ConnectionOptions {
   readonly clock: Clock;
   cutAt(bytes: number): number;
   next(): LinkFault | undefined;
@@ -128,33 +135,33 @@ interface LineOptions {
   ended(): void;
 }
 
-/** Of a request that is held back; what a client sends beyond that waits in its socket. */
-const MOST_HELD_BYTES = 16 * 1024 * 1024;
-/** Who has gone may have sent half a request only, which nobody answers. */
+/** Buffer limit for a held request. Anything beyond it waits in the client's socket. */
+const MAX_HELD_BYTES = 16 * 1024 * 1024;
+/** A client that is gone may have sent only half a request, which is never answered. */
 const ANSWERED_WITHIN_MS = 5000;
 
 /** One connection through the proxy. */
-class Line {
+class ProxiedConnection {
   readonly #client: Socket;
   readonly #service: Socket;
-  readonly #options: LineOptions;
-  /** Whose turn it is: the first bytes of the client after some of the service begin a request. */
-  #asking = false;
+  readonly #options: ConnectionOptions;
+  /** True while the client is sending a request. Its first bytes after a response start a new one. */
+  #inRequest = false;
   #fault: LinkFault | undefined;
   #timer: Timer | undefined;
-  /** What has come of a request that is held back. */
+  /** The bytes received so far of a held request. */
   #held: { readonly pieces: Buffer[]; bytes: number } | undefined;
-  /** To be called when what was held back has had its effect. */
+  /** Called once the held request or reply has taken effect. */
   #release: ((hasArrived: boolean) => void) | undefined;
 
-  constructor(client: Socket, service: Socket, options: LineOptions) {
+  constructor(client: Socket, service: Socket, options: ConnectionOptions) {
     this.#client = client;
     this.#service = service;
     this.#options = options;
     client.setNoDelay(true);
     service.setNoDelay(true);
-    client.on('data', (bytes) => this.#ask(bytes));
-    service.on('data', (bytes) => this.#answer(bytes));
+    client.on('data', (bytes) => this.#onClientData(bytes));
+    service.on('data', (bytes) => this.#onServiceData(bytes));
     client.on('end', () => {
       if (this.#release === undefined) service.end();
     });
@@ -169,9 +176,9 @@ class Line {
     service.on('close', () => this.destroy());
   }
 
-  /** What is on its way gets there all the same. */
+  /** Drops the client. A held request is still delivered. */
   end(): void {
-    // a reset, as when the other side is gone: what comes back is lost
+    // reset the connection as if the peer had died, so the reply is lost
     this.#client.resetAndDestroy();
     if (this.#release === undefined || this.#fault?.how === 'delay') this.destroy();
     else if (this.#held === undefined) this.#waitForAnswer();
@@ -181,15 +188,15 @@ class Line {
     this.#timer?.cancel();
     this.#client.resetAndDestroy();
     this.#service.destroy();
-    this.#isReleased(false);
+    this.#markReleased(false);
     this.#options.ended();
   }
 
-  /** Lets go of what is held. */
-  goOn(): void {
+  /** Releases the held request or reply. */
+  resume(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
-    if (this.#fault?.how === 'delay') this.#isReleased(false);
+    if (this.#fault?.how === 'delay') this.#markReleased(false);
     this.#fault = undefined;
     const held = this.#held;
     this.#held = undefined;
@@ -204,13 +211,13 @@ class Line {
     this.#timer ??= this.#options.clock.timer(ANSWERED_WITHIN_MS, () => this.destroy());
   }
 
-  #ask(bytes: Buffer): void {
-    if (!this.#asking) {
-      this.#asking = true;
+  #onClientData(bytes: Buffer): void {
+    if (!this.#inRequest) {
+      this.#inRequest = true;
       this.#fault = this.#options.next();
       if (this.#fault?.how === 'delay' || this.#fault?.how === 'delay-request') this.#hold(this.#fault);
       if (this.#fault?.how === 'cut') {
-        // what has gone out arrives, and is all that does
+        // forward only the first part of the request
         this.#client.pause();
         this.#service.end(bytes.subarray(0, this.#options.cutAt(bytes.length)), () => this.end());
       }
@@ -220,9 +227,9 @@ class Line {
     else if (this.#fault?.how !== 'cut' && !this.#service.write(bytes)) this.#client.pause();
   }
 
-  #answer(bytes: Buffer): void {
-    this.#asking = false;
-    this.#isReleased(true);
+  #onServiceData(bytes: Buffer): void {
+    this.#inRequest = false;
+    this.#markReleased(true);
     if (this.#fault?.how === 'drop-reply' || this.#client.destroyed) this.destroy();
     else if (!this.#client.write(bytes)) this.#service.pause();
   }
@@ -231,16 +238,16 @@ class Line {
     this.#release = this.#options.hold();
     if (how === 'delay') this.#service.pause();
     else this.#held = { pieces: [], bytes: 0 };
-    if (forMs !== undefined) this.#timer = this.#options.clock.timer(forMs, () => this.goOn());
+    if (forMs !== undefined) this.#timer = this.#options.clock.timer(forMs, () => this.resume());
   }
 
   #keep(bytes: Buffer, held: { readonly pieces: Buffer[]; bytes: number }): void {
     held.pieces.push(bytes);
     held.bytes += bytes.length;
-    if (held.bytes > MOST_HELD_BYTES) this.#client.pause();
+    if (held.bytes > MAX_HELD_BYTES) this.#client.pause();
   }
 
-  #isReleased(hasArrived: boolean): void {
+  #markReleased(hasArrived: boolean): void {
     this.#release?.(hasArrived);
     this.#release = undefined;
   }

@@ -1,6 +1,6 @@
 import type { FlakyLink, LinkFault } from './flaky-link.ts';
 
-/** Which request goes wrong, and how: of one proxy, or of several that count as one. */
+/** Decides which request gets which fault, for one proxy or for several that count as one. */
 export class LinkFaults implements Pick<FlakyLink, 'requests' | 'held' | 'arrived' | 'fail'> {
   #requests = 0;
   #held = 0;
@@ -19,7 +19,10 @@ export class LinkFaults implements Pick<FlakyLink, 'requests' | 'held' | 'arrive
     return this.#arrived;
   }
 
-  /** @returns to be called when it is held no more, with whether it was a request that has been answered; more often counts once */
+  /**
+   * @returns a function to call when the hold ends, with whether a held request was answered. Only the first call
+   * counts.
+   */
   hold(): (hasArrived: boolean) => void {
     this.#held++;
     let isHeld = true;
@@ -41,7 +44,7 @@ export class LinkFaults implements Pick<FlakyLink, 'requests' | 'held' | 'arrive
     this.#armed = undefined;
   }
 
-  /** One more request. @returns what is to go wrong with it */
+  /** Counts a request. @returns the fault to inject into it, if any */
   next(): LinkFault | undefined {
     this.#requests++;
     const armed = this.#armed;

@@ -2,7 +2,7 @@ import type { IngestOptions, SegmentCheckpoint, SegmentId, SegmentWriter, Storag
 import type { RecordedLog } from '@robustmq/core/testing';
 import { type Stored, stored } from '../batches.ts';
 
-/** One thing that was asked of an engine. What it answered is in `end`, once it has. */
+/** One call on an engine. `end` holds its result once it has returned. */
 export type Act =
   | {
       readonly does: 'create';
@@ -31,7 +31,7 @@ export interface ActMark {
   readonly done: boolean;
 }
 
-/** Calls an engine, and writes down between its file operations what it was asked and when it said that it had done it. */
+/** Calls an engine and marks the start and end of each call in the recording of its file operations. */
 export class Actor {
   readonly acts: Act[] = [];
   readonly #log: RecordedLog;
@@ -46,7 +46,7 @@ export class Actor {
     return this.#current;
   }
 
-  /** Goes on with another instance on the same disk. */
+  /** Continues with another instance on the same disk. */
   use(engine: StorageEngine): void {
     this.#current = engine;
   }
@@ -64,7 +64,7 @@ export class Actor {
     await this.#act({ does: 'append', id, batches: batches.flatMap(stored) }, () => writer.append(batches, { base }));
   }
 
-  /** At what is committed, if the writer takes any. */
+  /** Takes a checkpoint at the committed offset, if the writer supports checkpoints. */
   async checkpoint(id: SegmentId, writer: SegmentWriter, stateBytes: number): Promise<void> {
     const { committed: at } = writer.offsets();
     const checkpoint = { at, state: Buffer.alloc(stateBytes, `checkpoint ${at} of ${id}`) };

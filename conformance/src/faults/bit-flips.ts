@@ -6,7 +6,7 @@ import { inParallel } from './in-parallel.ts';
 import { meaningful } from './meaningful.ts';
 import { Progress } from './progress.ts';
 import type { Recording } from './recording.ts';
-import { look, type Seen, thrownIn } from './seen.ts';
+import { causeOf, inspectDisk, type Seen } from './seen.ts';
 import { everything } from './survivors.ts';
 import { type Known, verifyDamage } from './verify.ts';
 
@@ -16,7 +16,10 @@ export interface FlipOptions {
   readonly dir: string;
   readonly random: Random;
   readonly forMs: number;
-  /** The last append of each segment may lie in a group that nothing proves yet: losing it is no silent loss. */
+  /**
+   * The last append of each segment may be in a group that no later write confirms, so losing it does not count as
+   * silent loss.
+   */
   readonly lastIsUnproven: boolean;
 }
 
@@ -27,9 +30,9 @@ interface Flip {
 }
 
 /**
- * Turns one bit of one byte after the other in every file that the engine left. Files that share no segment, by their names, take theirs
- * at the same time; what is wrong must be wrong with one of these alone.
- * @throws what is wrong, after which flip
+ * Flips one bit in each byte, one at a time, in every file that the engine left. Files whose names suggest different
+ * segments are flipped together; a failure is then retried with each flip alone.
+ * @throws an error that names the problem and the flip that caused it
  */
 export async function flipEverywhere(options: FlipOptions): Promise<{ readonly tried: number; readonly of: number }> {
   const { workshop, recording, dir, random, forMs } = options;
@@ -40,17 +43,17 @@ export async function flipEverywhere(options: FlipOptions): Promise<{ readonly t
     [...image.files].map(([path, bytes], i) => [path, flipsOf(path, bytes, phase + i / 7, random)]),
   );
   const of = [...queues.values()].reduce((sum, flips) => sum + flips.length, 0);
-  // a bit in one of these may keep the engine from opening, which hides what the others do
+  // a flip in one of these files may stop the engine from opening, which would hide the effect of other flips
   const alone = new Set<string>();
-  let looks = 0;
+  let inspections = 0;
   let tried = 0;
-  const lookAt = async (flips: readonly Flip[]): Promise<Seen> => {
+  const inspectWith = async (flips: readonly Flip[]): Promise<Seen> => {
     const meta = await recording.meta.after(commits);
-    const place = join(dir, `flip-${looks++}`);
-    return await look({ workshop, image: flipped(image, flips), meta, dir: place, ids, twice: false });
+    const place = join(dir, `flip-${inspections++}`);
+    return await inspectDisk({ workshop, image: flipped(image, flips), meta, dir: place, ids, twice: false });
   };
   const tryAll = async (flips: readonly Flip[]): Promise<void> => {
-    const seen = await lookAt(flips);
+    const seen = await inspectWith(flips);
     const wrong = verifyDamage(recording.acts, known, seen);
     if (flips.length > 1 && (wrong !== undefined || seen.refused !== undefined)) {
       for (const flip of flips) await tryAll([flip]);
@@ -58,7 +61,7 @@ export async function flipEverywhere(options: FlipOptions): Promise<{ readonly t
     }
     const [first] = flips;
     if (wrong !== undefined && first !== undefined)
-      throw new Error(`bit ${first.bit} of byte ${first.at} of ${first.path} turned: ${wrong}`, thrownIn(seen, wrong));
+      throw new Error(`bit ${first.bit} of byte ${first.at} of ${first.path} flipped: ${wrong}`, causeOf(seen, wrong));
     if (seen.refused !== undefined && first !== undefined) alone.add(first.path);
     tried += flips.length;
   };
@@ -71,7 +74,10 @@ export async function flipEverywhere(options: FlipOptions): Promise<{ readonly t
   return { tried, of };
 }
 
-/** One flip of each file, in as few looks as files allow: those of one segment go one after the other. */
+/**
+ * Takes one flip from each file and groups them into as few inspections as possible. Files of the same segment go into
+ * separate groups.
+ */
 function* round(queues: ReadonlyMap<string, Flip[]>, alone: ReadonlySet<string>): Generator<Flip[]> {
   const together: Map<string, Flip>[] = [];
   for (const [path, queue] of queues) {
@@ -110,10 +116,13 @@ function atTheEnd(
   return { image: model.left(everything.survives), known: { begun, done: proven }, commits: progress.commits };
 }
 
-/** Two places one behind the other in the list lie far from each other in the file. */
+/** Spreads positions so that neighbours in the list are far apart in the file. */
 const GOLDEN = 0.618_033_988_75;
 
-/** All bytes that say anything, in an order that covers the whole file early. Files that are alike begin at different places, and each seed at others. */
+/**
+ * Flips for all significant bytes, in an order that covers the whole file early. Similar files and different seeds
+ * start at different positions.
+ */
 function flipsOf(path: string, bytes: SparseBytes, phase: number, random: Random): Flip[] {
   const key = (i: number): number => (i * GOLDEN + phase) % 1;
   return meaningful(bytes.read(0, bytes.size))

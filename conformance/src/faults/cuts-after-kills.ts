@@ -11,60 +11,61 @@ import {
   VirtualClock,
 } from '@robustmq/core/testing';
 import type { Workshop } from '../check.ts';
-import { whyOf } from '../faults-io/ledger.ts';
+import { describeCause } from '../faults-io/ledger.ts';
 import { pause } from '../resources.ts';
 import { type Act, Actor } from './acts.ts';
 import { inParallel } from './in-parallel.ts';
 import { Progress } from './progress.ts';
 import type { RecordedMeta } from './recorded-meta.ts';
 import type { Recording } from './recording.ts';
-import { look, thrownIn } from './seen.ts';
+import { causeOf, inspectDisk } from './seen.ts';
 import { shuffled } from './shuffled.ts';
 import { dataOnly, everything, namesOnly, nothing } from './survivors.ts';
 import { type Known, verify } from './verify.ts';
-import { run } from './workloads.ts';
+import { consecutiveBatches } from './workloads.ts';
 import { digestImage, writeImage } from './write-image.ts';
 
 export interface CutsAfterKillsOptions {
   readonly seed: number;
-  /** Kills that there is no time for are not tried. */
+  /** Time budget. Kills that do not fit in it are skipped. */
   readonly forMs: number;
-  /** Whether it can be written to. */
+  /** Whether the engine supports appends. */
   readonly appends: boolean;
-  /** Where to build disks. */
+  /** Directory for the disk images. */
   readonly dir: string;
 }
 
-/** Where the process is killed. */
+/** A point at which the process is killed. */
 interface Kill {
-  /** So many events of the recording had happened. */
+  /** Number of recorded events before the kill. */
   readonly after: number;
   readonly known: Known;
   readonly commits: number;
-  /** Ranks first where it leaves more. */
+  /** Number of unsynced directory entries. Kills with more are tried first. */
   readonly names: number;
 }
 
-/** How long the successor has nothing to do, by a clock that is quick. */
+/** How long the next process stays idle, on an accelerated clock. */
 const IDLE_MS = 10_000;
 const TICK_MS = 5;
-/** The segment that the successor writes. */
+/** The segment that the next process writes. */
 const NEXT = 'next';
 const LATER_EPOCH = 7;
 const CUTS = [nothing, namesOnly, dataOnly];
 
 /**
- * Kills the process in the middle of a recording, where something was not on the disk for certain: the kernel still has it. The next process finds it all done, has nothing
- * to do, or recovers and goes on, by turns, and is closed; then the power is cut. What the killed one had not synced is lost now, unless its successor did.
- * @returns kills tried, of the places where there was something to lose
- * @throws what is wrong, where
+ * Kills the process at points of a recording where something was unsynced but still held by the kernel. The next
+ * process sees all of it as done. It alternately stays idle or recovers and writes, and is then closed. Finally the
+ * power is cut, which loses whatever neither process synced.
+ * @returns the kills tried, out of all points with something unsynced
+ * @throws an error that names the problem and the point
  */
 export async function cutAfterKills(
   workshop: Workshop,
   recording: Recording,
   { seed, forMs, appends, dir }: CutsAfterKillsOptions,
 ): Promise<{ readonly tried: number; readonly of: number }> {
-  // names are fewer, and more easily forgotten
+  // directory entries first: there are fewer of them, and syncing them is more often forgotten
   const kills = shuffled(killsOf(recording), new SeededRandom(seed)).toSorted((a, b) => b.names - a.names);
   const ids = [...new Set(recording.acts.map(({ id }) => id)), NEXT];
   const until = systemClock.monotonic() + forMs;
@@ -73,9 +74,9 @@ export async function cutAfterKills(
     if (number > 0 && systemClock.monotonic() >= until) return;
     const looked = new Set<string>();
     const works = appends && number % 2 === 1;
-    const life = await liveOnce(workshop, recording, kill, { dir: join(dir, `kill-${number}`), works }).catch(
+    const life = await runSuccessor(workshop, recording, kill, { dir: join(dir, `kill-${number}`), works }).catch(
       (error) => {
-        throw new Error(`killed after ${kill.after} events, then started and closed: ${whyOf(error)}`, {
+        throw new Error(`killed after ${kill.after} events, then started and closed: ${describeCause(error)}`, {
           cause: error,
         });
       },
@@ -86,7 +87,7 @@ export async function cutAfterKills(
       if (looked.has(digest)) continue;
       looked.add(digest);
       const meta = await life.meta.after(life.meta.commits);
-      const seen = await look({
+      const seen = await inspectDisk({
         workshop,
         image,
         meta,
@@ -98,7 +99,7 @@ export async function cutAfterKills(
       if (wrong !== undefined)
         throw new Error(
           `killed after ${kill.after} events, started${works ? ', recovered, written to' : ''} and closed, then a power cut leaving ${cut.name}: ${wrong}`,
-          thrownIn(seen, wrong),
+          causeOf(seen, wrong),
         );
     }
     tried++;
@@ -113,7 +114,7 @@ function killsOf(recording: Recording): Kill[] {
   for (const [i, event] of recording.events.entries()) {
     model.apply(event);
     progress.apply(event);
-    // before it does anything more: by then what it has answered counts, too
+    // kill just before the next I/O step, so that calls acknowledged until then count too
     const next = recording.events[i + 1];
     if (next !== undefined && next.kind !== 'begin') continue;
     const names = model.unsyncedNames();
@@ -123,43 +124,43 @@ function killsOf(recording: Recording): Kill[] {
   return kills;
 }
 
-interface Life {
-  /** What a power cut may leave after it. */
+interface SuccessorRun {
+  /** Models what a power cut may leave after this process. */
   readonly disk: RecordedDisk;
   readonly meta: RecordedMeta;
-  /** With those of the killed one. */
+  /** Includes the calls of the killed process. */
   readonly acts: readonly Act[];
   readonly known: Known;
 }
 
-/** One life of the next process, on what the killed one has left. */
-async function liveOnce(
+/** Runs the next process once on what the killed one left. */
+async function runSuccessor(
   workshop: Workshop,
   recording: Recording,
   kill: Kill,
   { dir, works }: { readonly dir: string; readonly works: boolean },
-): Promise<Life> {
+): Promise<SuccessorRun> {
   const disk = new RecordedDisk(recording.root);
   for (const event of recording.events.slice(0, kill.after)) disk.apply(event);
   const root = join(dir, 'instance');
   await writeImage(disk.left(everything.survives), root);
-  // there were fewer calls than events
+  // start numbering above the first recording, which has fewer calls than events
   const log = new RecordedLog(undefined, recording.events.length);
-  const meta = await recording.meta.goingOn(kill.commits, log);
+  const meta = await recording.meta.continueFrom(kill.commits, log);
   const fs = recordedFileSystem(nodeFileSystem, log);
   const actor = new Actor(log);
   try {
-    await inQuickTime(async (clock) => {
+    await withFastClock(async (clock) => {
       const { instance, unlock } = await workshop.open({ dir: root, meta, fs, clock });
       actor.use(instance.engine);
-      if (works) await goOn(actor, recording.acts, kill.known);
+      if (works) await recoverAndWrite(actor, recording.acts, kill.known);
       const until = clock.monotonic() + IDLE_MS;
       while (clock.monotonic() < until) await pause(TICK_MS);
       await instance.close();
       await unlock();
     });
   } finally {
-    // there are hundreds of them
+    // there are hundreds of these directories
     await rm(dir, { recursive: true, force: true });
   }
   const progress = new Progress(actor.acts);
@@ -175,17 +176,20 @@ async function liveOnce(
   return { disk, meta, acts: [...recording.acts, ...actor.acts], known };
 }
 
-/** As core does: recovers what may be open, and writes into a new segment. */
-async function goOn(actor: Actor, acts: readonly Act[], { begun, done }: Known): Promise<void> {
+/** Recovers segments that may be open and writes to a new one, as core does. */
+async function recoverAndWrite(actor: Actor, acts: readonly Act[], { begun, done }: Known): Promise<void> {
   const deleted = new Set([...begun].filter(({ does }) => does === 'delete').map(({ id }) => id));
   for (const act of acts)
     if (act.does === 'create' && done.has(act) && !deleted.has(act.id)) await actor.recover(act.id, LATER_EPOCH);
   const writer = await actor.create(NEXT, { base: 0, epoch: LATER_EPOCH });
-  await actor.append(NEXT, writer, run(NEXT, 0, 2, 100));
+  await actor.append(NEXT, writer, consecutiveBatches(NEXT, 0, 2, 100));
 }
 
-/** With a clock that goes a hundred times as fast: what is done after seconds of quiet is done, and I/O takes no hours. */
-async function inQuickTime(run: (clock: VirtualClock) => Promise<void>): Promise<void> {
+/**
+ * Runs with a clock that is a hundred times as fast: work that is due after seconds of idleness happens, yet I/O does
+ * not appear to take hours.
+ */
+async function withFastClock(run: (clock: VirtualClock) => Promise<void>): Promise<void> {
   const clock = new VirtualClock();
   let isOver = false;
   const ticks = async (): Promise<void> => {
@@ -203,7 +207,7 @@ async function inQuickTime(run: (clock: VirtualClock) => Promise<void>): Promise
   }
 }
 
-/** The same in another directory. */
+/** Rewrites the event's paths to another directory. */
 function moved(event: RecordedEvent, from: string, to: string): RecordedEvent {
   if (event.kind !== 'begin') return event;
   const place = (path: string): string => (path.startsWith(from) ? `${to}${path.slice(from.length)}` : path);

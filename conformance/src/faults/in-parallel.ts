@@ -1,7 +1,7 @@
-/** An engine that opens keeps a core busy. */
+/** Opening an engine keeps one CPU core busy. */
 const PARALLEL = 2;
 
-/** As many at once as there is something to wait for; the first failure ends all. */
+/** Runs up to `atOnce` items concurrently. The first failure stops new items from starting. */
 export async function inParallel<T>(
   items: Iterable<T>,
   work: (item: T, number: number) => Promise<void>,
@@ -20,7 +20,7 @@ export async function inParallel<T>(
       }
     }
   };
-  // all have ended before anything is told: none writes into a directory that goes
+  // wait for all workers before throwing, so that none writes into a directory that is being removed
   const results = await Promise.allSettled(Array.from({ length: atOnce }, worker));
   for (const result of results) if (result.status === 'rejected') throw result.reason;
 }

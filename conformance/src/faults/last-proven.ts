@@ -6,7 +6,7 @@ import { inParallel } from './in-parallel.ts';
 import { meaningful } from './meaningful.ts';
 import { Progress } from './progress.ts';
 import type { Recording } from './recording.ts';
-import { look, thrownIn } from './seen.ts';
+import { causeOf, inspectDisk } from './seen.ts';
 import { shuffled } from './shuffled.ts';
 import { everything } from './survivors.ts';
 import type { TornTail } from './torn-tails.ts';
@@ -22,7 +22,10 @@ export interface LastProvenOptions {
   readonly forMs: number;
 }
 
-/** Changes one byte after the other of what the last append wrote, on the disk as it was left a while later. @throws what is wrong with it */
+/**
+ * Corrupts the bytes that the last append wrote, one at a time, on the disk as it was a while after that append.
+ * @throws if the engine mishandles the corruption
+ */
 export async function damageTheLast(options: LastProvenOptions): Promise<void> {
   const { workshop, recording, tail, dir, random, forMs } = options;
   const { root, events, acts } = recording;
@@ -46,9 +49,16 @@ export async function damageTheLast(options: LastProvenOptions): Promise<void> {
     file.write(at, 1, Buffer.from([(file.read(at, 1)[0] ?? 0) ^ mask]));
     const damaged = { directories: image.directories, files: new Map(image.files).set(path, file) };
     const meta = await recording.meta.after(progress.commits);
-    const seen = await look({ workshop, image: damaged, meta, dir: join(dir, `last-${number}`), ids, twice: false });
+    const seen = await inspectDisk({
+      workshop,
+      image: damaged,
+      meta,
+      dir: join(dir, `last-${number}`),
+      ids,
+      twice: false,
+    });
     const wrong = verifyDamage(acts, progress.known(), seen);
     if (wrong !== undefined)
-      throw new Error(`byte ${at} of ${path} changed by 0x${mask.toString(16)}: ${wrong}`, thrownIn(seen, wrong));
+      throw new Error(`byte ${at} of ${path} changed by 0x${mask.toString(16)}: ${wrong}`, causeOf(seen, wrong));
   });
 }

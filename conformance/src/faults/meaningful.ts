@@ -1,7 +1,7 @@
-/** Zeros in a row that are longer than this are padding, or room that was never used. */
-const ROOM_BYTES = 64;
+/** Longer runs of zeros are padding or unused space. */
+const MAX_ZERO_RUN = 64;
 
-/** The places of all bytes that say anything: of a long row of zeros only the first. */
+/** The positions of all significant bytes. Only the first byte of a long run of zeros counts. */
 export function meaningful(bytes: Uint8Array): number[] {
   const places: number[] = [];
   for (let at = 0; at < bytes.length; ) {
@@ -11,7 +11,7 @@ export function meaningful(bytes: Uint8Array): number[] {
     }
     let end = at;
     while (end < bytes.length && bytes[end] === 0) end++;
-    if (end - at > ROOM_BYTES) places.push(at);
+    if (end - at > MAX_ZERO_RUN) places.push(at);
     else for (let zero = at; zero < end; zero++) places.push(zero);
     at = end;
   }

@@ -5,7 +5,7 @@ import type { Workshop } from '../check.ts';
 import { inParallel } from './in-parallel.ts';
 import { Progress } from './progress.ts';
 import type { Recording } from './recording.ts';
-import { look, thrownIn } from './seen.ts';
+import { causeOf, inspectDisk } from './seen.ts';
 import {
   type Cut,
   dataOnly,
@@ -21,27 +21,29 @@ import { digestImage } from './write-image.ts';
 
 export interface PowerCutsOptions {
   readonly seed: number;
-  /** How many seeded choices there are at each point. */
+  /** Number of seeded choices at each point. */
   readonly choices: number;
-  /** Disks that only seeded choices give are looked at as long as this lasts. */
+  /** Time budget for the optional disk images, such as those from seeded choices. */
   readonly forMs: number;
-  /** The others, too, as long as this lasts: an engine that takes its time to open is not shown at all points. */
+  /** Time budget for the required images. An engine that is slow to open is not tested at every point. */
   readonly atMostMs: number;
-  /** Where to build disks. */
+  /** Directory for the disk images. */
   readonly dir: string;
 }
 
 export interface PowerCutsResult {
-  /** Before and after each I/O step; each with everything and with nothing of what was not synced, and more. */
+  /**
+   * The points before and after each I/O step. Each is tested with all, none and parts of the unsynced data surviving.
+   */
   readonly points: { readonly tried: number; readonly of: number };
-  /** Different disks that were looked at, and how many the choices made. */
+  /** Distinct disk images inspected, out of all that the choices produced. */
   readonly disks: { readonly tried: number; readonly of: number };
 }
 
 /**
- * Cuts the power at every step of a recording and looks at what the engine makes of the disk. Disks that are the same are looked at once,
- * and judged by what was promised at each of the points that leave them.
- * @throws what is wrong, where
+ * Cuts the power at every step of a recording and inspects what the engine recovers. Identical disk images are
+ * inspected once and verified against what was acknowledged at each point that produces them.
+ * @throws an error that names the problem and the point
  */
 export async function cutEverywhere(
   workshop: Workshop,
@@ -60,23 +62,23 @@ export async function cutEverywhere(
     }
     const meta = await recording.meta.after(disk.commits);
     const dir = join(options.dir, `cut-${number}`);
-    const seen = await look({ workshop, image: disk.image, meta, dir, ids, twice: number % TWICE === 0 });
+    const seen = await inspectDisk({ workshop, image: disk.image, meta, dir, ids, twice: number % REOPEN_EVERY === 0 });
     for (const { known, cut, where } of disk.points.toSorted((a, b) => Number(b.plain) - Number(a.plain))) {
       const wrong = verify(recording.acts, known, seen);
       if (wrong !== undefined)
-        throw new Error(`power cut ${where}, leaving ${cut.name}: ${wrong}`, thrownIn(seen, wrong));
+        throw new Error(`power cut ${where}, leaving ${cut.name}: ${wrong}`, causeOf(seen, wrong));
     }
     tried++;
   });
   return { points: { tried: points - missed.size, of: points }, disks: { tried, of: disks.length } };
 }
 
-/** Every so many disks are opened once more after they were recovered. */
-const TWICE = 4;
+/** Every nth disk image is opened a second time after recovery. */
+const REOPEN_EVERY = 4;
 
 interface Disk {
   readonly image: DiskImage;
-  /** Of Meta. */
+  /** Number of Meta commits. */
   readonly commits: number;
   readonly points: { readonly known: Known; readonly cut: Cut; readonly where: string; readonly plain: boolean }[];
   required: boolean;
@@ -115,7 +117,7 @@ function allDisks(
   let step = 0;
   for (const event of recording.events) {
     if (event.kind === 'begin') step++;
-    // what happens between two steps of I/O changes no disk, and promises only more
+    // events between two I/O steps do not change the disk; they only add acknowledgements
     if (event.kind !== 'mark')
       cutHere(`${event.kind === 'begin' ? 'before' : 'in'} I/O step ${step} (${nameOf(event, recording)})`);
     model.apply(event);
@@ -125,7 +127,7 @@ function allDisks(
   return { points, disks: [...disks.values()].sort((a, b) => Number(b.required) - Number(a.required)) };
 }
 
-/** A step, for people: what was done to which file. */
+/** Describes a step for failure messages: which operation on which file. */
 function nameOf(event: RecordedEvent, { events, root }: Recording): string {
   if (event.kind === 'mark') return '';
   const callOf = (op: number): RecordedCall | undefined => {

@@ -3,14 +3,14 @@ import type { Act, ActMark } from './acts.ts';
 import type { MetaMark } from './recorded-meta.ts';
 import type { Known } from './verify.ts';
 
-/** What was promised so far. */
+/** Tracks which calls have started and which were acknowledged while a recording is replayed. */
 export class Progress {
   readonly #acts: readonly Act[];
   readonly #begun = new Set<Act>();
   readonly #done = new Set<Act>();
-  /** Of Meta. */
+  /** Number of Meta commits. */
   commits = 0;
-  /** The number of the last step of I/O that was begun. */
+  /** The number of the last I/O step that started. */
   steps = 0;
 
   constructor(acts: readonly Act[]) {
@@ -20,7 +20,7 @@ export class Progress {
   apply(event: RecordedEvent): void {
     if (event.kind === 'begin') this.steps = event.op;
     if (event.kind !== 'mark') return;
-    const mark = event.mark as ActMark | MetaMark; // nobody else marks this recording
+    const mark = event.mark as ActMark | MetaMark; // nothing else adds marks to this recording
     if ('meta' in mark) {
       this.commits = mark.meta;
       return;
@@ -29,7 +29,7 @@ export class Progress {
     if (act !== undefined) (mark.done ? this.#done : this.#begun).add(act);
   }
 
-  /** How many of these were asked for and not answered yet. */
+  /** Number of calls of this kind that have started but not returned. */
   unanswered(does: Act['does']): number {
     let count = 0;
     for (const act of this.#begun) if (act.does === does && !this.#done.has(act)) count++;

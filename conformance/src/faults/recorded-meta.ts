@@ -1,7 +1,7 @@
 import type { Meta, MetaCommitResult, MetaEntry, MetaEvent, MetaMutation } from '@robustmq/core';
 import { MemoryMeta, type RecordedLog } from '@robustmq/core/testing';
 
-/** A Meta that can be had again as it was at any point of the recording. */
+/** A Meta that can be restored to any point of the recording. */
 export class RecordedMeta implements Meta {
   readonly #meta = new MemoryMeta();
   readonly #log: RecordedLog;
@@ -35,18 +35,18 @@ export class RecordedMeta implements Meta {
     return this.#meta.watch(options);
   }
 
-  /** How many commits there were. */
+  /** Number of commits so far. */
   get commits(): number {
     return this.#mutations.length;
   }
 
-  /** After the first `count` commits. */
+  /** The state after the first `count` commits. */
   after(count: number): Promise<Meta> {
     return this.#replay(count, new MemoryMeta());
   }
 
-  /** After the first `count` commits, for another recording to go on with. */
-  goingOn(count: number, log: RecordedLog): Promise<RecordedMeta> {
+  /** The state after the first `count` commits, for another recording to continue from. */
+  continueFrom(count: number, log: RecordedLog): Promise<RecordedMeta> {
     return this.#replay(count, new RecordedMeta(log));
   }
 
@@ -57,6 +57,6 @@ export class RecordedMeta implements Meta {
 }
 
 export interface MetaMark {
-  /** How many commits there were. */
+  /** Number of commits so far. */
   readonly meta: number;
 }

@@ -15,7 +15,7 @@ import { type Act, Actor } from './acts.ts';
 import { RecordedMeta } from './recorded-meta.ts';
 import { everything } from './survivors.ts';
 
-/** A run of an engine, with all that it did to its files and all that was asked of it in one order. */
+/** One run of an engine: all its file operations and all calls made on it, in a single order. */
 export interface Recording {
   readonly root: string;
   readonly events: readonly RecordedEvent[];
@@ -23,16 +23,16 @@ export interface Recording {
   readonly meta: RecordedMeta;
 }
 
-/** The engine's lives, one after the other, on one disk. */
+/** Runs successive instances of the engine on one disk. */
 export interface Stage {
   readonly actor: Actor;
-  /** Opens the next instance; the one before has been closed, or is abandoned as by kill -9. */
+  /** Opens the next instance. The previous one must have been closed, or abandoned as if by kill -9. */
   start(): Promise<StorageEngine>;
   close(): Promise<void>;
   abandon(): Promise<void>;
 }
 
-/** @returns nothing when the engine does not do all its I/O through `ctx.fs`: nobody could rebuild its disk */
+/** @returns undefined if the engine does not do all its I/O through `ctx.fs`, since its disk cannot be rebuilt then */
 export async function record(
   workshop: Workshop,
   dir: string,
@@ -40,17 +40,17 @@ export async function record(
 ): Promise<Recording | undefined> {
   const recording = await recordAll(workshop, dir, workload);
   const disk = endOf(recording);
-  return disk.files.size > 0 && (await isWhatLiesThere(recording, disk)) ? recording : undefined;
+  return disk.files.size > 0 && (await matchesDirectory(recording, disk)) ? recording : undefined;
 }
 
-/** @returns true when its directory holds something after `workload` that did not go through `ctx.fs` */
-export async function goesPastTheSeam(
+/** @returns true if, after `workload`, the directory holds something that was not written through `ctx.fs` */
+export async function bypassesCtxFs(
   workshop: Workshop,
   dir: string,
   workload: (stage: Stage) => Promise<void>,
 ): Promise<boolean> {
   const recording = await recordAll(workshop, dir, workload);
-  return !(await isWhatLiesThere(recording, endOf(recording)));
+  return !(await matchesDirectory(recording, endOf(recording)));
 }
 
 async function recordAll(
@@ -98,7 +98,7 @@ async function recordAll(
     await workload(stage);
   } finally {
     await stage.close().catch(() => {});
-    // only to let go of threads and descriptors
+    // only to release threads and descriptors
     for (const instance of abandoned) await instance.close().catch(() => {});
   }
   return { root, events: log.events(), acts: actor.acts, meta };
@@ -110,8 +110,8 @@ function endOf({ root, events }: Recording): DiskImage {
   return disk.left(everything.survives);
 }
 
-/** What lies in the directory is what the recording makes, but for the lock. */
-async function isWhatLiesThere({ root }: Recording, { files }: DiskImage): Promise<boolean> {
+/** Whether the directory matches the recording, apart from the lock. */
+async function matchesDirectory({ root }: Recording, { files }: DiskImage): Promise<boolean> {
   const found = (await readdir(root, { recursive: true, withFileTypes: true }))
     .filter((entry) => entry.isFile())
     .map((entry) => join(entry.parentPath, entry.name).slice(root.length + 1))

@@ -2,7 +2,10 @@ import { mkdtemp, rm, statfs } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-/** Hundreds of disks are looked at and thrown away: they lie in memory where there is enough of it. */
+/**
+ * Provides a temporary directory. Hundreds of disk images are inspected and discarded, so it is in memory if there is
+ * enough.
+ */
 export async function withScratch<T>(use: (dir: string) => Promise<T>): Promise<T> {
   const dir = await mkdtemp(join(await parent(), 'robust-disks-'));
   try {
@@ -20,7 +23,7 @@ async function parent(): Promise<string> {
     const { bavail, bsize } = await statfs(IN_MEMORY);
     if (bavail * bsize >= ENOUGH_BYTES) return IN_MEMORY;
   } catch {
-    // not on this system
+    // not available on this system
   }
   return tmpdir();
 }

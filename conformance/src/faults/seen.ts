@@ -16,16 +16,16 @@ import { type Stored, stored } from '../batches.ts';
 import type { Workshop } from '../check.ts';
 import { writeImage } from './write-image.ts';
 
-/** What an engine shows of a disk that it finds. */
+/** What an engine reports when it is opened on a disk image. */
 export interface Seen {
-  /** It would not open. */
+  /** Set if the engine failed to open. */
   readonly refused?: Refusal;
   readonly listed: readonly SegmentId[];
   readonly segments: ReadonlyMap<SegmentId, SeenSegment>;
 }
 
 export interface SeenSegment {
-  /** Of a reader, before any recovery. */
+  /** What a reader returns before any recovery. */
   readonly sealed: Content | Refusal;
   readonly inLowEpoch: End | Refusal;
   readonly recovered: End | Refusal;
@@ -40,7 +40,7 @@ export interface Content {
   readonly end: number;
   readonly state: Uint8Array;
   readonly batches: readonly Stored[];
-  /** What is found by offset or by time is not what is found by reading on. */
+  /** Set if a lookup by offset or timestamp disagrees with a sequential read. */
   readonly misled: string | undefined;
 }
 
@@ -62,45 +62,45 @@ export class Refusal {
   }
 }
 
-/** What the engine threw when that is what is wrong: it leads to the line. */
-export function thrownIn(seen: Seen, wrong: string): { readonly cause?: unknown } {
+/** Returns the engine's error as the cause if that error is the problem, so that its stack trace is shown. */
+export function causeOf(seen: Seen, wrong: string): { readonly cause?: unknown } {
   const shown = [seen.refused, ...[...seen.segments.values()].flatMap((segment) => Object.values(segment))];
   const refusal = shown.find((one) => one instanceof Refusal && wrong.includes(one.message));
   return refusal instanceof Refusal ? { cause: refusal.error } : {};
 }
 
-export interface LookOptions {
+export interface InspectOptions {
   readonly workshop: Workshop;
   readonly image: DiskImage;
   readonly meta: Meta;
-  /** Does not exist yet. */
+  /** Must not exist yet. */
   readonly dir: string;
   readonly ids: readonly SegmentId[];
-  /** Looks once more after another restart. */
+  /** Inspects again after another restart. */
   readonly twice: boolean;
 }
 
 export const LOW_EPOCH = 1;
 const HIGH_EPOCH = 1000;
-/** A call that takes so long never ends. */
+/** A call that takes this long is considered hung. */
 const HANG_MS = 20_000;
 
-/** Opens an engine on a copy of the disk, asks it for everything, and closes it. */
-export async function look(options: LookOptions): Promise<Seen> {
+/** Opens an engine on a copy of the disk image, reads everything and closes it. */
+export async function inspectDisk(options: InspectOptions): Promise<Seen> {
   try {
-    return await lookOver(options);
+    return await openAndInspect(options);
   } finally {
-    // there are hundreds of them
+    // there are hundreds of these directories
     await rm(options.dir, { recursive: true, force: true });
   }
 }
 
-async function lookOver(options: LookOptions): Promise<Seen> {
+async function openAndInspect(options: InspectOptions): Promise<Seen> {
   const { workshop, image, meta, dir, ids, twice } = options;
   await writeImage(image, join(dir, 'instance'));
   const first = await opened(workshop, dir, meta, async (engine): Promise<Omit<Seen, 'refused'>> => {
     const segments = new Map<SegmentId, SeenSegment>();
-    for (const id of ids) segments.set(id, await lookAt(engine, id));
+    for (const id of ids) segments.set(id, await inspectSegment(engine, id));
     return { listed: await engine.list({ prefix: '', limit: 1000 }), segments };
   });
   if (first instanceof Refusal) return { refused: first, listed: [], segments: new Map() };
@@ -121,11 +121,11 @@ async function opened<T>(
   use: (engine: StorageEngine) => Promise<T>,
 ): Promise<T | Refusal> {
   try {
-    const { instance, unlock } = await ends(workshop.open({ dir: join(dir, 'instance'), meta }));
+    const { instance, unlock } = await withHangTimeout(workshop.open({ dir: join(dir, 'instance'), meta }));
     try {
       return await use(instance.engine);
     } finally {
-      await ends(instance.close());
+      await withHangTimeout(instance.close());
       await unlock();
     }
   } catch (error) {
@@ -133,7 +133,7 @@ async function opened<T>(
   }
 }
 
-async function lookAt(engine: StorageEngine, id: SegmentId): Promise<SeenSegment> {
+async function inspectSegment(engine: StorageEngine, id: SegmentId): Promise<SeenSegment> {
   const sealed = await read(engine, id);
   const inLowEpoch = await recover(engine, id, LOW_EPOCH);
   const recovered = await recover(engine, id, HIGH_EPOCH);
@@ -143,7 +143,7 @@ async function lookAt(engine: StorageEngine, id: SegmentId): Promise<SeenSegment
 
 async function recover(engine: StorageEngine, id: SegmentId, epoch: number): Promise<End | Refusal> {
   try {
-    return await ends(engine.recover(id, { epoch }));
+    return await withHangTimeout(engine.recover(id, { epoch }));
   } catch (error) {
     return new Refusal(error);
   }
@@ -151,9 +151,9 @@ async function recover(engine: StorageEngine, id: SegmentId, epoch: number): Pro
 
 async function read(engine: StorageEngine, id: SegmentId): Promise<Content | Refusal> {
   try {
-    const reader = await ends(engine.openReader(id));
+    const reader = await withHangTimeout(engine.openReader(id));
     try {
-      return await ends(contentOf(reader));
+      return await withHangTimeout(contentOf(reader));
     } finally {
       await reader.close();
     }
@@ -177,7 +177,7 @@ async function contentOf(reader: SegmentReader): Promise<Content> {
   return { base, end, batches, state, misled: await misled(reader, batches, times) };
 }
 
-/** Goes to the first, the last and the one in the middle by offset and by time. */
+/** Looks up the first, middle and last batch by offset and by timestamp, and describes any mismatch. */
 async function misled(
   reader: SegmentReader,
   batches: readonly Stored[],
@@ -189,10 +189,10 @@ async function misled(
     if (batch === undefined || time === undefined) continue;
     const [found] = stored((await reader.read(batch.base, { maxBytes: 1 })).bytes);
     if (found?.base !== batch.base || !found.body.equals(batch.body))
-      return `offset ${batch.base} is not found where reading on from the beginning finds it`;
+      return `a read at offset ${batch.base} does not return the batch that a sequential read finds there`;
     const wanted = batches[times.findIndex((other) => other >= time)]?.base;
     const offset = await reader.offsetForTimestamp(time);
-    if (offset !== wanted) return `time ${time} leads to offset ${offset}, it is at ${wanted}`;
+    if (offset !== wanted) return `time ${time} leads to offset ${offset}, expected ${wanted}`;
   }
   return undefined;
 }
@@ -201,7 +201,7 @@ const READ_BYTES = 64 * 1024;
 
 class Hung extends Error {}
 
-async function ends<T>(work: Promise<T>): Promise<T> {
+async function withHangTimeout<T>(work: Promise<T>): Promise<T> {
   let timer: { cancel(): void } | undefined;
   const late = new Promise<never>((_, reject) => {
     timer = systemClock.timer(HANG_MS, () => reject(new Hung(`a call did not end within ${HANG_MS} ms`)));

@@ -1,7 +1,7 @@
 import { SeededRandom, type Survivors } from '@robustmq/core/testing';
 
 export interface Cut {
-  /** What a power cut leaves, for people. */
+  /** Describes what the power cut leaves, for failure messages. */
   readonly name: string;
   readonly survives: Survivors;
 }
@@ -17,19 +17,19 @@ export const nothing: Cut = {
   survives: { names: () => 0, sector: () => false, resized: () => false },
 };
 
-/** A file renamed before it was synced. */
+/** Catches a file that was renamed before it was synced. */
 export const namesOnly: Cut = {
   name: 'all names, and of the data what was synced',
   survives: { names: (count) => count, sector: () => false, resized: () => true },
 };
 
-/** A file synced, its directory not. */
+/** Catches a file that was synced while its directory was not. */
 export const dataOnly: Cut = {
   name: 'all data, and of the names what was synced',
   survives: { names: () => 0, sector: () => true, resized: () => true },
 };
 
-/** The disk had its own order. */
+/** Simulates a disk that reorders writes. */
 export function newestOnly(write: number): Cut {
   return {
     name: 'the newest write, without those before it that were not synced',
@@ -44,7 +44,7 @@ export function everyOtherSector(odd: 0 | 1): Cut {
   };
 }
 
-/** Each write whole, not at all, or some of its sectors; some of the names. */
+/** Each write survives completely, not at all or in some of its sectors. Some of the directory entries survive. */
 export function seeded(seed: number): Cut {
   const draw = (a: number, b: number): number => {
     const random = new SeededRandom(

@@ -13,23 +13,23 @@ import { inParallel } from './in-parallel.ts';
 import { meaningful } from './meaningful.ts';
 import { Progress } from './progress.ts';
 import type { Recording } from './recording.ts';
-import { look, thrownIn } from './seen.ts';
+import { causeOf, inspectDisk } from './seen.ts';
 import { shuffled } from './shuffled.ts';
 import { everything } from './survivors.ts';
 import { type Known, verify } from './verify.ts';
 import { digestImage } from './write-image.ts';
 
-/** The disk at the moment when most of the last append was on its way, and nothing proved it yet. */
+/** The disk at the last moment when writes of the final append were in flight and not yet synced. */
 export interface TornTail {
-  /** All but the tail. */
+  /** The disk without the tail. */
   readonly rest: DiskImage;
-  /** In the order in which they were begun. */
+  /** In the order in which they started. */
   readonly writes: readonly UnsyncedWrite[];
   readonly known: Known;
   readonly commits: number;
 }
 
-/** @returns nothing when no write waits for a sync while an append does */
+/** @returns undefined if no write is ever unsynced while an append is pending */
 export function lastTail({ root, events, acts }: Recording): TornTail | undefined {
   const model = new RecordedDisk(root);
   const progress = new Progress(acts);
@@ -54,18 +54,18 @@ export function lastTail({ root, events, acts }: Recording): TornTail | undefine
   return tail;
 }
 
-/** What became of the tail. */
+/** One way of damaging the tail. */
 export interface Damage {
   readonly name: string;
   damage(image: DiskImage): void;
 }
 
-/** Cut behind each byte, and each byte changed to another; zeros in a long row are padding, and count as one. */
+/** Truncates the tail at each byte, and corrupts each byte. A long run of zeros is padding and counts as one byte. */
 export function cutsAndGarbles({ writes }: TornTail, random: Random): Damage[] {
   const tail = Buffer.concat(writes.map(({ bytes }) => bytes ?? NOTHING));
   const places = meaningful(tail);
   const cuts = places.map((at) => ({
-    name: `the last group cut behind ${at} of ${tail.length} bytes`,
+    name: `the last group truncated after ${at} of ${tail.length} bytes`,
     damage: (image: DiskImage) => {
       let left = at;
       for (const write of writes) {
@@ -98,7 +98,10 @@ const NOTHING = new Uint8Array(0);
 
 const ALL_SUBSETS_UP_TO = 7;
 
-/** Its sectors reach the disk in any order, so any of them may be there; those that are not hold what they held, or noise. */
+/**
+ * Sectors reach the disk in any order, so any subset of the tail may be there. The other sectors hold their old
+ * contents or noise.
+ */
 export function someSectors({ writes }: TornTail, random: Random, count: number): Damage[] {
   const sectors = writes.flatMap((write) => {
     const first = Math.floor(write.position / SECTOR_BYTES);
@@ -135,7 +138,7 @@ export interface TearOptions {
   readonly forMs: number;
 }
 
-/** Looks at as many of the damages as there is time for, in any order. @throws what is wrong with one of them */
+/** Tests as many of the damages as time allows, in random order. @throws if the engine mishandles one of them */
 export async function tear(
   damages: readonly Damage[],
   options: TearOptions,
@@ -154,9 +157,9 @@ export async function tear(
     if (seenBefore.has(digest)) return;
     seenBefore.add(digest);
     const meta = await recording.meta.after(tail.commits);
-    const seen = await look({ workshop, image, meta, dir: join(dir, `torn-${number}`), ids, twice: false });
+    const seen = await inspectDisk({ workshop, image, meta, dir: join(dir, `torn-${number}`), ids, twice: false });
     const wrong = verify(recording.acts, tail.known, seen);
-    if (wrong !== undefined) throw new Error(`${name}: ${wrong}`, thrownIn(seen, wrong));
+    if (wrong !== undefined) throw new Error(`${name}: ${wrong}`, causeOf(seen, wrong));
   });
   return { tried, of: damages.length };
 }
@@ -171,7 +174,7 @@ function change(image: DiskImage, path: string, position: number, mask: number):
   file.write(position, 1, Buffer.from([(file.read(position, 1)[0] ?? 0) ^ mask]));
 }
 
-/** A copy of the image's own. */
+/** Replaces the file in the image with a private copy and returns it. */
 function fileOf(image: DiskImage, path: string): SparseBytes {
   const file = new SparseBytes(image.files.get(path));
   image.files.set(path, file);

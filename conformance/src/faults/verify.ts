@@ -2,13 +2,13 @@ import type { Stored } from '../batches.ts';
 import type { Act } from './acts.ts';
 import { type Content, type End, Refusal, type Seen, type SeenSegment } from './seen.ts';
 
-/** Which acts were asked for, and which had been answered, when the power went. */
+/** Which calls had started, and which had returned, when the power was cut. */
 export interface Known {
   readonly begun: ReadonlySet<Act>;
   readonly done: ReadonlySet<Act>;
 }
 
-/** @returns what is wrong, or nothing */
+/** @returns a description of the problem, or undefined */
 export function verify(acts: readonly Act[], known: Known, seen: Seen): string | undefined {
   if (seen.refused !== undefined) return `the engine would not open: ${seen.refused.message}`;
   for (const [id, segment] of seen.segments) {
@@ -17,17 +17,20 @@ export function verify(acts: readonly Act[], known: Known, seen: Seen): string |
     const wrong = expected.verify(segment, seen.listed.includes(id));
     if (wrong !== undefined) return `segment ${id} ${wrong}`;
   }
-  const stranger = seen.listed.find((id) => !seen.segments.has(id));
-  return stranger === undefined ? undefined : `segment ${stranger} is listed, and nobody ever made it`;
+  const unexpected = seen.listed.find((id) => !seen.segments.has(id));
+  return unexpected === undefined ? undefined : `segment ${unexpected} is listed but was never created`;
 }
 
-/** What an engine may say of damage: aloud, and never that there was nothing. */
-const ALOUD = ['CORRUPT', 'SEGMENT_LOST', 'FORMAT_TOO_NEW', 'INSTANCE_CHANGED'];
+/** The error codes that report damage explicitly. Claiming that the data never existed is not allowed. */
+const DAMAGE_CODES = ['CORRUPT', 'SEGMENT_LOST', 'FORMAT_TOO_NEW', 'INSTANCE_CHANGED'];
 
-/** The same of a disk of which something proven was damaged: whatever is shown is right, whatever is not is refused in so many words. */
+/**
+ * Like {@link verify}, for a disk on which durable data was damaged: whatever is returned must be correct, and anything
+ * else must fail with an explicit damage error.
+ */
 export function verifyDamage(acts: readonly Act[], known: Known, seen: Seen): string | undefined {
   if (seen.refused !== undefined)
-    return seen.refused.is(...ALOUD) ? undefined : `the engine would not open: ${seen.refused.message}`;
+    return seen.refused.is(...DAMAGE_CODES) ? undefined : `the engine would not open: ${seen.refused.message}`;
   for (const [id, segment] of seen.segments) {
     const ofIt = acts.filter((act) => act.id === id);
     const wrong = new Expected(ofIt, known).verifyDamaged(segment);
@@ -36,7 +39,7 @@ export function verifyDamage(acts: readonly Act[], known: Known, seen: Seen): st
   return undefined;
 }
 
-/** One segment, as far as is known. */
+/** The expected state of one segment. */
 class Expected {
   readonly #acts: readonly Act[];
   readonly #known: Known;
@@ -48,38 +51,40 @@ class Expected {
 
   verify(seen: SeenSegment, listed: boolean): string | undefined {
     const made = this.#acts.find((act) => act.does === 'create' || act.does === 'ingest');
-    const mayBe = made !== undefined && this.#known.begun.has(made) && !this.#did('delete');
-    const mustBe = made !== undefined && this.#known.done.has(made) && !this.#asked('delete');
+    const mayBe = made !== undefined && this.#known.begun.has(made) && !this.#completed('delete');
+    const mustBe = made !== undefined && this.#known.done.has(made) && !this.#started('delete');
     const gone = isGone(seen.sealed) && isGone(seen.recovered) && isGone(seen.after);
     if (gone) {
       if (mustBe) return `is gone: ${seen.recovered instanceof Refusal ? seen.recovered.message : ''}`;
-      return listed && this.#did('delete') ? 'was deleted, and is listed' : undefined;
+      return listed && this.#completed('delete') ? 'was deleted but is still listed' : undefined;
     }
     if (!mayBe)
-      return made !== undefined && this.#did('delete') ? 'was deleted, and is back' : 'was never made, and is there';
-    // between there and not there; what is shown all the same must be right
-    const halfGone = this.#asked('delete');
+      return made !== undefined && this.#completed('delete')
+        ? 'was deleted but has reappeared'
+        : 'exists but was never created';
+    // once a delete has started, the segment may or may not exist, but whatever is returned must be correct
+    const isDeleting = this.#started('delete');
     return (
-      this.#verifyFence(seen, halfGone) ??
-      this.#verifyRecovery(seen, halfGone) ??
+      this.#verifyFence(seen, isDeleting) ??
+      this.#verifyRecovery(seen, isDeleting) ??
       this.#verifyCheckpoint(seen) ??
-      this.#verifyContent(made, seen, halfGone)
+      this.#verifyContent(made, seen, isDeleting)
     );
   }
 
-  /** A recovery that was answered in a later epoch. */
-  #verifyFence({ inLowEpoch }: SeenSegment, halfGone: boolean): string | undefined {
+  /** An acknowledged recovery must still fence lower epochs. */
+  #verifyFence({ inLowEpoch }: SeenSegment, isDeleting: boolean): string | undefined {
     const fenced = this.#acts.some((act) => act.does === 'recover' && this.#known.done.has(act));
-    if (fenced && !(inLowEpoch instanceof Refusal)) return 'had been fenced, and was recovered in a lower epoch';
-    const higher = this.#asked('recover') || this.#acts.some((act) => act.does === 'create' && act.epoch > 1);
-    if (!halfGone && inLowEpoch instanceof Refusal && !(higher && inLowEpoch.is('FENCED')))
+    if (fenced && !(inLowEpoch instanceof Refusal)) return 'had been fenced, but was recovered with a lower epoch';
+    const higher = this.#started('recover') || this.#acts.some((act) => act.does === 'create' && act.epoch > 1);
+    if (!isDeleting && inLowEpoch instanceof Refusal && !(higher && inLowEpoch.is('FENCED')))
       return `was not recovered: ${inLowEpoch.message}`;
     return undefined;
   }
 
-  #verifyRecovery({ recovered, again, inLowEpoch }: SeenSegment, halfGone: boolean): string | undefined {
-    if (recovered instanceof Refusal) return halfGone ? undefined : `was not recovered: ${recovered.message}`;
-    if (again instanceof Refusal) return `was recovered once, and then not: ${again.message}`;
+  #verifyRecovery({ recovered, again, inLowEpoch }: SeenSegment, isDeleting: boolean): string | undefined {
+    if (recovered instanceof Refusal) return isDeleting ? undefined : `was not recovered: ${recovered.message}`;
+    if (again instanceof Refusal) return `was recovered once, but a second recovery failed: ${again.message}`;
     if (!(inLowEpoch instanceof Refusal) && inLowEpoch.end !== recovered.end)
       return `was recovered to ${inLowEpoch.end}, and in a later epoch to ${recovered.end}`;
     return again.end === recovered.end ? undefined : `was recovered to ${recovered.end}, and then to ${again.end}`;
@@ -88,33 +93,33 @@ class Expected {
   #verifyCheckpoint(seen: SeenSegment): string | undefined {
     const acts = this.#acts.flatMap((act) => (act.does === 'checkpoint' && this.#known.done.has(act) ? [act] : []));
     const stored = acts.at(-1)?.checkpoint.at ?? -1;
-    // once it is sealed it may do without
-    const isOpen = !this.#asked('seal') && !this.#asked('recover') && !this.#asked('delete');
+    // a sealed segment may drop its checkpoint
+    const isOpen = !this.#started('seal') && !this.#started('recover') && !this.#started('delete');
     const first = firstRecovery(seen);
     if (isOpen && first !== undefined && (first.checkpoint?.at ?? -1) < stored)
       return `has lost its checkpoint at ${stored}`;
     return this.#verifyOrigin(seen);
   }
 
-  /** A checkpoint is one that the segment was given. */
+  /** A returned checkpoint must be one that the segment was given. */
   #verifyOrigin(seen: SeenSegment): string | undefined {
     const first = firstRecovery(seen);
     if (first?.checkpoint === undefined) return undefined;
     const { at, state } = first.checkpoint;
-    if (at > first.end) return `ends at ${first.end}, and has a checkpoint at ${at}`;
+    if (at > first.end) return `ends at ${first.end} but has a checkpoint at ${at}`;
     const isGiven = (act: Act) => act.does === 'checkpoint' && act.checkpoint.at === at;
     const given = this.#acts.find((act) => this.#known.begun.has(act) && isGiven(act));
     if (given?.does === 'checkpoint' && Buffer.from(given.checkpoint.state).equals(state)) return undefined;
     return `has a checkpoint at ${at} that it was never given`;
   }
 
-  #verifyContent(made: Act, seen: SeenSegment, halfGone: boolean): string | undefined {
+  #verifyContent(made: Act, seen: SeenSegment, isDeleting: boolean): string | undefined {
     const { sealed, recovered, after, later } = seen;
-    if (this.#settledEnd !== undefined && sealed instanceof Refusal && !halfGone)
-      return `was sealed, and cannot be read before it is recovered: ${sealed.message}`;
-    if (sealed instanceof Refusal && !halfGone && !sealed.is('SEGMENT_NOT_SEALED'))
+    if (this.#settledEnd !== undefined && sealed instanceof Refusal && !isDeleting)
+      return `was sealed but cannot be read without a recovery: ${sealed.message}`;
+    if (sealed instanceof Refusal && !isDeleting && !sealed.is('SEGMENT_NOT_SEALED'))
       return `should be open or readable: ${sealed.message}`;
-    if (after instanceof Refusal) return halfGone ? undefined : `cannot be read after recovery: ${after.message}`;
+    if (after instanceof Refusal) return isDeleting ? undefined : `cannot be read after recovery: ${after.message}`;
     for (const content of [sealed, after, later]) {
       if (content === undefined || content instanceof Refusal) continue;
       const wrong = this.#verifyOne(made, content);
@@ -122,7 +127,7 @@ class Expected {
       if (!(recovered instanceof Refusal) && content.end !== recovered.end)
         return `ends at ${content.end} for a reader, recovery said ${recovered.end}`;
     }
-    if (later instanceof Refusal && !halfGone) return `cannot be read after another restart: ${later.message}`;
+    if (later instanceof Refusal && !isDeleting) return `cannot be read after another restart: ${later.message}`;
     return undefined;
   }
 
@@ -138,10 +143,13 @@ class Expected {
       if (!(content instanceof Refusal)) {
         const wrong = this.#verifyOne(made, content);
         if (wrong !== undefined) return wrong;
-      } else if (!content.is(...ALOUD, ...also)) return `cannot be read, and not in so many words: ${content.message}`;
+      } else if (!content.is(...DAMAGE_CODES, ...also))
+        return `cannot be read, and the error does not report damage: ${content.message}`;
     }
     if (recovered instanceof Refusal)
-      return recovered.is(...ALOUD) ? undefined : `cannot be recovered, and not in so many words: ${recovered.message}`;
+      return recovered.is(...DAMAGE_CODES)
+        ? undefined
+        : `cannot be recovered, and the error does not report damage: ${recovered.message}`;
     const wrong = this.#verifyOrigin(seen);
     if (wrong !== undefined) return wrong;
     return after instanceof Refusal || after.end === recovered.end
@@ -152,10 +160,10 @@ class Expected {
   #verifyOne(made: Act, content: Content): string | undefined {
     if (made.does !== 'create' && made.does !== 'ingest') return undefined;
     if (content.base !== made.base) return `begins at ${content.base}, not at ${made.base}`;
-    if (!Buffer.from(content.state).equals(made.state)) return 'has another state than it was given';
-    if (content.misled !== undefined) return `misleads its readers: ${content.misled}`;
+    if (!Buffer.from(content.state).equals(made.state)) return 'has a different state than it was given';
+    if (content.misled !== undefined) return `has an inconsistent index: ${content.misled}`;
     const settled = this.#settledEnd;
-    if (settled !== undefined && content.end !== settled) return `ends at ${content.end}, it was sealed at ${settled}`;
+    if (settled !== undefined && content.end !== settled) return `ends at ${content.end} but was sealed at ${settled}`;
     if (made.does === 'ingest') return this.#compare(content, made.batches, made.end);
     const appends = this.#acts.flatMap((act) => (act.does === 'append' ? [act] : []));
     const ends = [made.base, ...appends.filter((act) => this.#known.begun.has(act)).map(endOf)];
@@ -168,17 +176,17 @@ class Expected {
   }
 
   #compare(content: Content, wanted: readonly Stored[], end: number): string | undefined {
-    if (content.end !== end) return `ends at ${content.end}, it should at ${end}`;
+    if (content.end !== end) return `ends at ${content.end}, expected ${end}`;
     for (const [i, batch] of wanted.entries()) {
       const found = content.batches[i];
-      if (found === undefined) return `ends at ${content.end}, and has nothing at offset ${batch.base}`;
+      if (found === undefined) return `ends at ${content.end} but has nothing at offset ${batch.base}`;
       if (found.base !== batch.base || found.next !== batch.next || !found.body.equals(batch.body))
-        return `has something else at offset ${batch.base} than was stored`;
+        return `has different data at offset ${batch.base} than was stored`;
     }
-    return content.batches.length === wanted.length ? undefined : `has more than was stored, behind offset ${end}`;
+    return content.batches.length === wanted.length ? undefined : `has more than was stored, after offset ${end}`;
   }
 
-  /** Where it ends for ever, if anybody was told. */
+  /** The final end offset, if a seal, recovery or ingest was acknowledged. */
   get #settledEnd(): number | undefined {
     for (const act of this.#acts) {
       if (!this.#known.done.has(act)) continue;
@@ -187,11 +195,11 @@ class Expected {
     return undefined;
   }
 
-  #asked(does: Act['does']): boolean {
+  #started(does: Act['does']): boolean {
     return this.#acts.some((act) => act.does === does && this.#known.begun.has(act));
   }
 
-  #did(does: Act['does']): boolean {
+  #completed(does: Act['does']): boolean {
     return this.#acts.some((act) => act.does === does && this.#known.done.has(act));
   }
 }

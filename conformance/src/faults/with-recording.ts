@@ -5,14 +5,14 @@ import { withScratch } from './scratch.ts';
 export interface Recorded {
   readonly workshop: Workshop;
   readonly recording: Recording;
-  /** For what is made of it; goes afterwards. */
+  /** Scratch directory for disk images; removed afterwards. */
   readonly dir: string;
 }
 
 /**
- * Records a workload of the engine, and looks at it.
- * @param none what is noted when nobody could rebuild its disk
- * @throws NotClaimed then
+ * Records a workload on the engine and passes the recording to `use`.
+ * @param none the facts to record if the engine's disk cannot be rebuilt
+ * @throws NotClaimed in that case
  */
 export function withRecording<T>(
   { harness, note }: EngineTrial,
@@ -21,7 +21,7 @@ export function withRecording<T>(
   use: (recorded: Recorded) => Promise<T>,
 ): Promise<T> {
   return withScratch(async (dir) => {
-    // behind a link the data is the service's
+    // with a link, the data is stored in the service
     const workshop = harness.link === undefined ? harness.workshop : undefined;
     const recording = workshop === undefined ? undefined : await record(workshop, dir, workload);
     if (workshop === undefined || recording === undefined) {

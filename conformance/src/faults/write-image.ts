@@ -3,14 +3,14 @@ import { mkdir, open, readdir, readFile } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { type DiskImage, PAGE_BYTES, SparseBytes } from '@robustmq/core/testing';
 
-/** Makes the directories and files of `image` in `dir`, with holes where there are zeros. */
+/** Creates the directories and files of `image` in `dir`, with holes in place of zeros. */
 export async function writeImage(image: DiskImage, dir: string): Promise<void> {
   await mkdir(dir, { recursive: true });
   for (const path of image.directories) await mkdir(join(dir, path), { recursive: true });
   for (const [path, bytes] of image.files) await writeSparse(join(dir, path), bytes);
 }
 
-/** What lies in `dir`, but for the lock. */
+/** The contents of `dir`, except for the lock. */
 export async function readImage(dir: string): Promise<DiskImage> {
   const image: DiskImage = { directories: [], files: new Map() };
   for (const entry of await readdir(dir, { recursive: true, withFileTypes: true })) {
@@ -31,7 +31,7 @@ function sparse(bytes: Buffer): SparseBytes {
   return pages;
 }
 
-/** The same for images that nobody could tell apart. */
+/** Images with the same contents have the same digest. */
 export function digestImage(image: DiskImage): string {
   const hash = createHash('sha1');
   for (const path of [...image.directories].sort()) hash.update(`${path}/\n`);

@@ -8,60 +8,64 @@ import { batch, bodyOf, logOf, readAll } from '../batches.ts';
 import { durable, type EngineTrial } from '../check.ts';
 import { open } from '../checks/segments.ts';
 import { assertEnd, assertHolds } from '../expect.ts';
-import { inTime } from '../faults-io/ledger.ts';
+import { withTimeout } from '../faults-io/ledger.ts';
 import { activeResources, CountedClock, eventually, heldBytes, openFiles } from '../resources.ts';
 
-const MOST = 10_000;
+const MAX_SEGMENTS = 10_000;
 const AT_ONCE = 250;
-/** An engine that is slow to create is shown with fewer, and the card says how many. */
-const BOX_MS = 8000;
-const LEAST = 500;
+/** Time budget. A slow engine is tested with fewer segments, and the scorecard says how many. */
+const TIME_BUDGET_MS = 8000;
+const MIN_SEGMENTS = 500;
 const CLOSES_WITHIN_MS = 60_000;
-/** What each may cost: a writer with its wrapper, an index of one entry, a small buffer. */
+/** Memory allowed per segment: a writer with its wrapper, a one-entry index and a small buffer. */
 const BYTES_EACH = 24 * 1024;
-const BYTES_BESIDE = 64 * 1024 * 1024;
-const TIMERS_BESIDE = 16;
-const FILES_BESIDE = 4096;
+const BYTES_ALLOWANCE = 64 * 1024 * 1024;
+const TIMERS_ALLOWANCE = 16;
+const FILES_ALLOWANCE = 4096;
 
-/** Many segments, created, appended to once, and left alone. */
+/** Creates many segments, appends to each once and leaves them idle. */
 export async function idleSegments(trial: EngineTrial): Promise<void> {
   const { workshop } = trial.harness;
   if (workshop === undefined) {
-    const gathered = await gather(trial, trial.engine);
-    return await rejoin(trial, trial.engine, gathered);
+    const gathered = await createIdleSegments(trial, trial.engine);
+    return await verifyIdleSegments(trial, trial.engine, gathered);
   }
   const dir = await mkdtemp(join(tmpdir(), 'robust-idle-'));
   const meta = new MemoryMeta();
   const clock = new CountedClock();
   try {
     const first = await workshop.open({ dir, meta, fs: nodeFileSystem, clock });
-    let gathered: Gathered;
+    let gathered: IdleSegments;
     try {
-      gathered = await gather(trial, first.instance.engine, clock);
+      gathered = await createIdleSegments(trial, first.instance.engine, clock);
     } finally {
-      await inTime('close', first.instance.close(), CLOSES_WITHIN_MS);
+      await withTimeout('close', first.instance.close(), CLOSES_WITHIN_MS);
     }
-    assert.equal(clock.timers, 0, 'timers that wait after close');
+    assert.equal(clock.timers, 0, 'timers still pending after close');
     if (!durable(trial.definition.capabilities, trial.harness)) return;
     const again = await workshop.open({ dir, meta });
-    await rejoin(trial, again.instance.engine, gathered);
-    await inTime('close', again.instance.close(), CLOSES_WITHIN_MS);
+    await verifyIdleSegments(trial, again.instance.engine, gathered);
+    await withTimeout('close', again.instance.close(), CLOSES_WITHIN_MS);
   } finally {
     await rm(dir, { recursive: true, force: true });
   }
 }
 
-interface Gathered {
+interface IdleSegments {
   readonly ids: readonly string[];
-  /** What each holds, of those that were looked at. */
+  /** Expected contents of the sampled segments. */
   readonly held: ReadonlyMap<string, readonly Buffer[]>;
 }
 
-async function gather(trial: EngineTrial, engine: StorageEngine, clock?: CountedClock): Promise<Gathered> {
+async function createIdleSegments(
+  trial: EngineTrial,
+  engine: StorageEngine,
+  clock?: CountedClock,
+): Promise<IdleSegments> {
   const before = { files: openFiles(), bytes: heldBytes(), active: activeResources(), timers: clock?.timers ?? 0 };
   const writers: SegmentWriter[] = [];
-  const until = systemClock.monotonic() + BOX_MS * trial.effort;
-  while (writers.length < MOST && (writers.length < LEAST || systemClock.monotonic() < until)) {
+  const until = systemClock.monotonic() + TIME_BUDGET_MS * trial.effort;
+  while (writers.length < MAX_SEGMENTS && (writers.length < MIN_SEGMENTS || systemClock.monotonic() < until)) {
     const from = writers.length;
     const some = Array.from({ length: AT_ONCE }, async (_, i) => {
       const writer = await open(engine, { id: idOf(from + i), base: from + i });
@@ -71,32 +75,34 @@ async function gather(trial: EngineTrial, engine: StorageEngine, clock?: Counted
     writers.push(...(await Promise.all(some)));
   }
   const count = writers.length;
-  trial.note({ idleSegments: count > FILES_BESIDE ? count : `${count}, too few to say anything of descriptors` });
+  trial.note({
+    idleSegments: count > FILES_ALLOWANCE ? count : `${count}, too few to detect one descriptor per segment`,
+  });
 
-  // a little later everything has come to rest
+  // allow a moment for activity to settle
   const timers = await eventually(
     () => clock?.timers ?? 0,
-    (now) => now <= before.timers + TIMERS_BESIDE,
+    (now) => now <= before.timers + TIMERS_ALLOWANCE,
   );
-  assert.ok(timers <= before.timers + TIMERS_BESIDE, `${timers} timers wait for ${count} idle segments`);
+  assert.ok(timers <= before.timers + TIMERS_ALLOWANCE, `${timers} timers wait for ${count} idle segments`);
   const beside = await eventually(
-    () => [...activeResources()].filter(([kind, now]) => now > (before.active.get(kind) ?? 0) + TIMERS_BESIDE),
+    () => [...activeResources()].filter(([kind, now]) => now > (before.active.get(kind) ?? 0) + TIMERS_ALLOWANCE),
     ({ length }) => length === 0,
   );
   for (const [kind, now] of beside)
     assert.fail(
-      `${now} of ${kind} keep the process alive with ${count} idle segments, ${before.active.get(kind) ?? 0} did before`,
+      `${now} of ${kind} keep the process alive with ${count} idle segments, up from ${before.active.get(kind) ?? 0}`,
     );
   const files = openFiles() ?? 0;
-  assert.ok(files <= (before.files ?? 0) + FILES_BESIDE, `${files} files are open for ${count} idle segments`);
+  assert.ok(files <= (before.files ?? 0) + FILES_ALLOWANCE, `${files} files are open for ${count} idle segments`);
   const bytes = heldBytes() - before.bytes;
-  const limit = BYTES_BESIDE + count * BYTES_EACH;
+  const limit = BYTES_ALLOWANCE + count * BYTES_EACH;
   assert.ok(
     bytes <= limit,
     `${count} idle segments hold ${bytes} bytes, ${Math.round(bytes / count)} each; the limit is ${limit}`,
   );
 
-  // they are idle, not gone
+  // idle segments must still work
   const held = new Map<string, Buffer[]>();
   for (let i = 0; i < 20; i++) {
     const n = Math.floor(trial.random.next() * count);
@@ -111,14 +117,18 @@ async function gather(trial: EngineTrial, engine: StorageEngine, clock?: Counted
   return { ids: writers.map((_, i) => idOf(i)), held };
 }
 
-async function rejoin(trial: EngineTrial, engine: StorageEngine, { ids, held }: Gathered): Promise<void> {
+async function verifyIdleSegments(
+  trial: EngineTrial,
+  engine: StorageEngine,
+  { ids, held }: IdleSegments,
+): Promise<void> {
   const listed: string[] = [];
   for (let page = ['']; page.length > 0; ) {
     const after = listed.at(-1);
     page = await engine.list({ prefix: 'idle-', limit: 1000, ...(after === undefined ? {} : { after }) });
     listed.push(...page);
   }
-  assert.deepEqual(listed, ids, 'all of them are in the list');
+  assert.deepEqual(listed, ids, 'all idle segments must be listed');
   if (!durable(trial.definition.capabilities, trial.harness)) return;
   for (const [id, bodies] of held) {
     const base = Number(id.slice('idle-'.length));

@@ -14,11 +14,11 @@ const COUNT = 200;
 const ROUNDS = 8;
 const BURST = 3;
 const [FENCED, FAILED, SEALED, DELETED, READ] = [0, 1, 2, 3, 4];
-const TROUBLED = 5;
+const DISRUPTED = 5;
 
 /**
- * 200 segments, appended to at once; something happens to five of them in the middle of it. The one that fails does so by a file of its own; what lies in
- * files that all share cannot fail for one alone, so there it is a copy that breaks off.
+ * Appends to 200 segments concurrently and disrupts five of them halfway through. The failing one gets I/O errors on
+ * its own file. A shared file cannot fail for one segment alone, so in that case only an ingest fails.
  */
 export async function oneOfMany(trial: EngineTrial): Promise<void> {
   const { workshop } = trial.harness;
@@ -42,7 +42,7 @@ export async function oneOfMany(trial: EngineTrial): Promise<void> {
           const hasOwn = plan.writtenBytes(own) > 0;
           const hits = hasOwn ? await eventually(count, (seen) => seen > 0) : count();
           plan.release();
-          assert.ok(hits > 0 || !hasOwn, `${idOf(FAILED)} has a file of its own, and nothing of it could be failed`);
+          assert.ok(hits > 0 || !hasOwn, `${idOf(FAILED)} has its own file, but no fault could be injected into it`);
           trial.note({ crowdFault: hits > 0 ? 'a file of one segment, and a copy' : COPY_ONLY });
         };
       });
@@ -57,36 +57,36 @@ export async function oneOfMany(trial: EngineTrial): Promise<void> {
 
 const COPY_ONLY = 'a copy alone: no file is named by one segment';
 
-/** `failOne` makes one of them fail, and gives back what ends that. */
+/** `failOne` makes one segment fail and returns a function that ends the fault. */
 async function run(engine: StorageEngine, failOne: () => () => Promise<void>): Promise<void> {
   const writers = await Promise.all(Array.from({ length: COUNT }, (_, i) => open(engine, { id: idOf(i), base: i })));
-  const logs = writers.map((writer, i) => new Growing(writer, i));
+  const logs = writers.map((writer, i) => new TrackedLog(writer, i));
   let heal = async (): Promise<void> => {};
   let halfway: () => void = () => {};
   const half = new Promise<void>((resolve) => {
     halfway = resolve;
   });
-  const trouble = half.then(async () => {
+  const disruption = half.then(async () => {
     heal = failOne();
     await Promise.all([
       engine.recover(idOf(FENCED), { epoch: 2 }),
       settled(at(writers, FAILED).seal()),
-      breakOff(engine),
+      failIngest(engine),
       at(writers, SEALED).seal(),
       engine.delete(idOf(DELETED)),
       readSlowly(at(writers, READ)),
     ]);
   });
-  trouble.catch(() => {});
+  disruption.catch(() => {});
   for (let round = 0; round < ROUNDS; round++) {
     if (round === ROUNDS >> 1) halfway();
-    await Promise.all(logs.map((log, i) => log.burst(i < TROUBLED && i !== READ)));
+    await Promise.all(logs.map((log, i) => log.burst(i < DISRUPTED && i !== READ)));
   }
-  await trouble;
-  // what happened to the five has not reached the others
-  for (const log of logs.slice(TROUBLED - 1)) await log.assertExact(ROUNDS * BURST);
-  for (const log of logs.slice(-10)) await log.assertGoesOn(engine);
-  // and of the five, each holds what it has acknowledged
+  await disruption;
+  // the other segments must be unaffected by the five
+  for (const log of logs.slice(DISRUPTED - 1)) await log.assertExact(ROUNDS * BURST);
+  for (const log of logs.slice(-10)) await log.assertStillWritable(engine);
+  // each of the five must keep what it acknowledged
   await logs[FENCED]?.assertHeld(engine);
   await logs[SEALED]?.assertHeld(engine);
   await heal();
@@ -94,31 +94,31 @@ async function run(engine: StorageEngine, failOne: () => () => Promise<void>): P
   await logs[FAILED]?.assertHeld(engine);
   assert.ok(
     !(await engine.list({ prefix: idOf(DELETED), limit: 1 })).includes(idOf(DELETED)),
-    'the deleted one is gone',
+    'the deleted segment is still listed',
   );
 }
 
-/** One segment, with what was acknowledged of it. */
-class Growing {
+/** One segment and the batches that were acknowledged on it. */
+class TrackedLog {
   readonly #writer: SegmentWriter;
   readonly #number: number;
   readonly #bodies: Buffer[] = [];
-  #over = false;
+  #failed = false;
 
   constructor(writer: SegmentWriter, number: number) {
     this.#writer = writer;
     this.#number = number;
   }
 
-  /** Appends that all come out well, unless something may have happened to the segment. */
+  /** Sends a burst of appends, which must all succeed unless `mayFail` is set. */
   async burst(mayFail: boolean): Promise<void> {
-    if (this.#over) return;
+    if (this.#failed) return;
     const base = this.#number + this.#bodies.length;
     const made = Array.from({ length: BURST }, (_, i) =>
       batch({
         base: base + i,
         tag: `${idOf(this.#number)}-${base + i}`,
-        // enough for an engine that gathers before it writes to a file of the segment
+        // large enough for an engine that buffers before it writes to the segment's file
         valueBytes: this.#number === FAILED ? 400_000 : 50 + ((this.#number * 31 + base + i) % 400),
       }),
     );
@@ -130,11 +130,14 @@ class Growing {
     for (const [i, result] of all.entries()) {
       if ('value' in result) {
         assert.equal(result.value.next, base + i + 1);
-        assert.ok(!this.#over, `${idOf(this.#number)}: the append at ${base + i} settled well behind one that failed`);
+        assert.ok(!this.#failed, `${idOf(this.#number)}: the append at ${base + i} succeeded after one that failed`);
         this.#bodies.push(bodyOf(result.value.bytes));
       } else {
-        assert.ok(mayFail, `nothing happened to ${idOf(this.#number)}, and its append failed: ${result.error.message}`);
-        this.#over = true;
+        assert.ok(
+          mayFail,
+          `an append to ${idOf(this.#number)} failed, although that segment was not disrupted: ${result.error.message}`,
+        );
+        this.#failed = true;
       }
     }
   }
@@ -146,13 +149,13 @@ class Growing {
     assertHolds(await readAll(logOf(this.#writer)), this.#number, this.#bodies);
   }
 
-  async assertGoesOn(engine: StorageEngine): Promise<void> {
+  async assertStillWritable(engine: StorageEngine): Promise<void> {
     await this.burst(false);
     assert.deepEqual(await this.#writer.seal(), { end: this.#number + this.#bodies.length });
     await this.assertHeld(engine);
   }
 
-  /** Sealed, by whomever: what was acknowledged comes first, whole appends that were not may follow. */
+  /** For a sealed or recovered segment: the acknowledged batches come first, and unacknowledged appends may follow. */
   async assertHeld(engine: StorageEngine): Promise<void> {
     const reader = await engine.openReader(idOf(this.#number));
     const found = await readAll(logOf(reader));
@@ -161,14 +164,14 @@ class Growing {
   }
 }
 
-/** A copy whose source fails in its middle. */
-async function breakOff(engine: StorageEngine): Promise<void> {
+/** Runs an ingest whose source fails halfway. */
+async function failIngest(engine: StorageEngine): Promise<void> {
   async function* source(): AsyncGenerator<Uint8Array> {
     for (const base of [0, 1]) yield batch({ base, tag: 'copy', valueBytes: 3000 });
     throw new Error('the source of the copy is gone');
   }
   const options = { base: 0, end: 3, epoch: 1, state: new Uint8Array(0), uid: 'u' };
-  await assert.rejects(engine.ingest('many-copy', options, source()), 'a copy whose source has failed was taken');
+  await assert.rejects(engine.ingest('many-copy', options, source()), 'an ingest succeeded although its source failed');
 }
 
 async function readSlowly(writer: SegmentWriter): Promise<void> {

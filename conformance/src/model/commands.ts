@@ -3,7 +3,10 @@ import fc from 'fast-check';
 import { bodyOf, NOON } from '../batches.ts';
 import type { Part } from './call.ts';
 
-/** Sizes are of the value: a share of the largest batch from a million on, so that a command is the same for every engine. */
+/**
+ * `size` is the value size. From a million up it encodes a fraction of the maximum batch size, so that the same command
+ * works for every engine.
+ */
 export interface BatchPlan {
   readonly records: number;
   readonly size: number;
@@ -12,7 +15,10 @@ export interface BatchPlan {
 
 export type Aborting = 'no' | 'before' | 'after';
 
-/** Commands are data, and mean something in any state: so any part of a sequence is a sequence, and shrinking finds the least. */
+/**
+ * Commands are data and are valid in any state. Any subsequence is therefore valid too, and shrinking can find a
+ * minimal one.
+ */
 export type Command =
   | {
       readonly do: 'append';
@@ -35,7 +41,7 @@ export type Command =
 
 export const SLOTS = 3;
 const WHOLE = 1_000_000;
-const MOST = 40;
+const MAX_COMMANDS = 40;
 
 const slot = fc.nat(SLOTS - 1);
 const at = fc.nat(1000);
@@ -56,7 +62,7 @@ const abort = fc.oneof(
   { weight: 1, arbitrary: fc.constantFrom<Aborting>('before', 'after') },
 );
 
-/** Usual for both. */
+/** Shared by engine and shard commands. */
 const append = fc.record({ do: fc.constant('append' as const), slot, batches, wait, abort });
 const read = fc.record({ do: fc.constant('read' as const), slot, at, maxBytes });
 const look = fc.record({ do: fc.constantFrom('settle' as const, 'offsets' as const), slot });
@@ -81,8 +87,8 @@ export function engineCommands(canCrash: boolean): fc.Arbitrary<readonly Command
 }
 
 /**
- * A shard has no word for a seal, a fence or a recovery: it rolls by the size of its segments, and is fenced when another owner takes it over. What a
- * recovery by one epoch or another finds is asked of the engine alone.
+ * A shard has no seal, fence or recover operation: it rolls by segment size and is fenced when another owner takes
+ * over. Recovery with different epochs is only tested on the engine.
  */
 export function shardCommands(canCrash: boolean): fc.Arbitrary<readonly Command[]> {
   return sequence(
@@ -98,29 +104,34 @@ export function shardCommands(canCrash: boolean): fc.Arbitrary<readonly Command[
 }
 
 function sequence(...options: fc.WeightedArbitrary<Command>[]): fc.Arbitrary<readonly Command[]> {
-  return fc.array(fc.oneof(...options), { minLength: 1, maxLength: MOST, size: 'max' });
+  return fc.array(fc.oneof(...options), { minLength: 1, maxLength: MAX_COMMANDS, size: 'max' });
 }
 
 function reopen(canCrash: boolean): fc.Arbitrary<Command> {
   return fc.record({ do: fc.constant('reopen' as const), crash: canCrash ? fc.boolean() : fc.constant(false) });
 }
 
-/** Makes what a plan says; `tag` makes each batch another one, also with values of no bytes. */
-export function make(plan: readonly BatchPlan[], tag: string, base: number, maxBatchBytes: number): Made {
+/** Builds the batches of a plan. `tag` makes each batch unique, even with empty values. */
+export function buildBatches(
+  plan: readonly BatchPlan[],
+  tag: string,
+  base: number,
+  maxBatchBytes: number,
+): BuiltBatches {
   const given: Uint8Array[] = [];
   const parts: Part[] = [];
   let next = base;
-  let room = maxBatchBytes;
+  let remaining = maxBatchBytes;
   for (const [i, { records, size, ms }] of plan.entries()) {
-    // one large batch in an append: two would only be slower
-    const most = Math.max(0, room - 200);
+    // at most one large batch per append; two would only be slower
+    const most = Math.max(0, remaining - 200);
     const whole = size >= WHOLE;
     const bytes = Math.min(
       most,
       whole ? Math.floor(((size - WHOLE) / WHOLE) * maxBatchBytes) : Math.floor(size / records),
     );
     const count = whole ? 1 : records;
-    if (whole) room = Math.min(room, 20_000);
+    if (whole) remaining = Math.min(remaining, 20_000);
     const made = encodeBatch(
       Array.from({ length: count }, (_, n) => ({
         key: Buffer.from(`${tag}-${i}-${n}`),
@@ -137,7 +148,7 @@ export function make(plan: readonly BatchPlan[], tag: string, base: number, maxB
   return { batches: given, parts, next, bytes: given.reduce((sum, { length }) => sum + length, 0) };
 }
 
-export interface Made {
+export interface BuiltBatches {
   readonly batches: readonly Uint8Array[];
   readonly parts: readonly Part[];
   readonly next: number;

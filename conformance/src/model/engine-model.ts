@@ -3,19 +3,19 @@ import { isStorageError, type SegmentWriter, type StorageCode } from '@robustmq/
 import { NOON } from '../batches.ts';
 import type { EngineTrial } from '../check.ts';
 import { refused } from '../expect.ts';
-import { type Command, make, SLOTS } from './commands.ts';
+import { buildBatches, type Command, SLOTS } from './commands.ts';
 import { ModelSegment } from './model-segment.ts';
 
 const GONE: readonly StorageCode[] = ['SEGMENT_UNKNOWN', 'SEGMENT_LOST'];
-/** Beyond it batches are small: an engine in memory has little more. */
-const MOST_BYTES = 48 * 1024 * 1024;
+/** After this many bytes, batches are kept small, since an in-memory engine cannot hold much more. */
+const MAX_BYTES = 48 * 1024 * 1024;
 
-/** Runs commands on one engine and a handful of segments, and holds every answer against their oracles. */
+/** Runs commands on one engine and a few segments, and checks every result against the segments' oracles. */
 export class EngineModel {
   readonly #trial: EngineTrial;
   readonly #prefix: string;
   readonly #slots: ModelSegment[][] = Array.from({ length: SLOTS }, () => []);
-  readonly #late: unknown[] = [];
+  readonly #asyncErrors: unknown[] = [];
   #made = 0;
   #bytes = 0;
 
@@ -25,11 +25,11 @@ export class EngineModel {
   }
 
   async run(command: Command): Promise<void> {
-    await this.#obey(command);
-    if (this.#late.length > 0) throw this.#late[0];
+    await this.#execute(command);
+    if (this.#asyncErrors.length > 0) throw this.#asyncErrors[0];
   }
 
-  /** Ends everything, reads all that is left, and leaves the engine as it was. */
+  /** Recovers and reads all remaining segments, then deletes them to leave the engine as it was. */
   async finish(): Promise<void> {
     for (const segment of this.#all()) {
       if (segment.standing === 'lost' || segment.standing === 'deleted') continue;
@@ -40,11 +40,11 @@ export class EngineModel {
     }
     await this.#list(1000);
     for (const segment of this.#all()) await this.#delete(segment);
-    if (this.#late.length > 0) throw this.#late[0];
-    assert.deepEqual(await this.#trial.engine.list({ prefix: this.#prefix, limit: 10 }), [], 'ids that are left');
+    if (this.#asyncErrors.length > 0) throw this.#asyncErrors[0];
+    assert.deepEqual(await this.#trial.engine.list({ prefix: this.#prefix, limit: 10 }), [], 'remaining ids');
   }
 
-  async #obey(command: Command): Promise<void> {
+  async #execute(command: Command): Promise<void> {
     const { engine } = this.#trial;
     switch (command.do) {
       case 'append':
@@ -70,7 +70,7 @@ export class EngineModel {
         const stale = this.#older(command.slot, 0)?.stale;
         if (stale === undefined) return;
         const { end } = stale.offsets();
-        const made = make([{ records: 1, size: 9, ms: 0 }], 'stale', end, 1000);
+        const made = buildBatches([{ records: 1, size: 9, ms: 0 }], 'stale', end, 1000);
         await refused(stale.append(made.batches, { base: end }), [
           'FENCED',
           'WRITER_FAILED',
@@ -85,10 +85,10 @@ export class EngineModel {
         if (segment === undefined) return;
         if (command.do === 'settle') return await segment.settle();
         const { standing, writer } = segment;
-        if (standing === 'open' && writer !== undefined) return await this.#ask(command, segment, writer);
+        if (standing === 'open' && writer !== undefined) return await this.#query(command, segment, writer);
         if (standing !== 'sealed') return;
         const reader = await engine.openReader(segment.id);
-        await this.#ask(command, segment, reader);
+        await this.#query(command, segment, reader);
         await reader.close();
       }
     }
@@ -96,8 +96,8 @@ export class EngineModel {
 
   async #append(command: Command & { readonly do: 'append' }): Promise<void> {
     const { segment, writer } = await this.#open(command.slot);
-    const most = this.#bytes > MOST_BYTES ? 20_000 : this.#trial.definition.capabilities.maxBatchBytes;
-    const made = make(command.batches, `${this.#prefix}${this.#made++}`, segment.oracle.next, most);
+    const most = this.#bytes > MAX_BYTES ? 20_000 : this.#trial.definition.capabilities.maxBatchBytes;
+    const made = buildBatches(command.batches, `${this.#prefix}${this.#made++}`, segment.oracle.next, most);
     this.#bytes += made.bytes;
     try {
       for (let wait = writer.ready(made.bytes); wait !== undefined; wait = writer.ready(made.bytes)) await wait;
@@ -106,28 +106,28 @@ export class EngineModel {
       segment.mustRoll = true;
       return;
     }
-    await segment.clearDoubt(writer);
-    // a refusal may have come while it waited
-    const now = make(command.batches, `${this.#prefix}${this.#made++}`, segment.oracle.next, most);
+    await segment.resolveUnknownOutcomes(writer);
+    // an append may have been rejected during the wait
+    const now = buildBatches(command.batches, `${this.#prefix}${this.#made++}`, segment.oracle.next, most);
     segment.append(writer, now, command.abort);
     if (command.wait) await segment.settle();
   }
 
-  /** The slot's segment that takes appends, another one when the last can't. */
+  /** Returns the slot's writable segment, and creates a new one if the last accepts no more appends. */
   async #open(slot: number): Promise<{ readonly segment: ModelSegment; readonly writer: SegmentWriter }> {
     const old = this.#older(slot, 0);
     if (old?.standing === 'open' && old.writer !== undefined && !old.mustRoll)
       return { segment: old, writer: old.writer };
     if (old?.standing === 'open') await old.seal();
     const id = `${this.#prefix}${slot}-${this.#slots[slot]?.length ?? 0}`;
-    const segment = new ModelSegment(id, old?.oracle.next ?? slot * 1000, (error) => this.#late.push(error));
+    const segment = new ModelSegment(id, old?.oracle.next ?? slot * 1000, (error) => this.#asyncErrors.push(error));
     await segment.create(this.#trial.engine);
     this.#slots[slot]?.unshift(segment);
     if (segment.writer === undefined) throw new Error(`no writer of ${id}`);
     return { segment, writer: segment.writer };
   }
 
-  async #ask(
+  async #query(
     command: Command,
     segment: ModelSegment,
     reader: Pick<SegmentWriter, 'offsets' | 'read' | 'offsetForTimestamp'>,
@@ -137,7 +137,7 @@ export class EngineModel {
     oracle.checkCommitted(committed);
     assert.equal(base, segment.base, 'base');
     assert.ok(end <= oracle.next, `the end is ${end}, appended up to ${oracle.next}`);
-    assert.ok(!sealed || segment.standing === 'sealed', 'nobody has sealed it');
+    assert.ok(!sealed || segment.standing === 'sealed', 'the segment is reported as sealed but was never sealed');
     if (command.do === 'read') {
       const { at, maxBytes } = command;
       // a little past both ends
@@ -155,10 +155,7 @@ export class EngineModel {
       const wanted = [committed, reader.offsets().committed].map((below) =>
         oracle.offsetForTime(NOON + command.ms, below),
       );
-      assert.ok(
-        wanted.includes(found),
-        `for time ${command.ms} the offset is ${wanted.join(' or ')}, it says ${found}`,
-      );
+      assert.ok(wanted.includes(found), `for time ${command.ms}, expected offset ${wanted.join(' or ')}, got ${found}`);
     }
   }
 

@@ -1,38 +1,38 @@
 import assert from 'node:assert/strict';
 import { isStorageError, type SegmentReader, type SegmentWriter, type StorageEngine } from '@robustmq/core';
 import type { Call } from './call.ts';
-import type { Aborting, Made } from './commands.ts';
+import type { Aborting, BuiltBatches } from './commands.ts';
 import { Oracle } from './oracle.ts';
 
-/** What a writer may refuse without being told why, and go on. */
+/** Errors with which a writer may reject an append and still continue. */
 const REFUSALS = ['SEGMENT_MUST_ROLL', 'DISK_FULL', 'OFFSET_MISMATCH', 'ABORTED', 'BACKPRESSURE'] as const;
 
-/** One segment as the model knows it, and what is in flight to it. */
+/** The model's view of one segment and its calls in flight. */
 export class ModelSegment {
   readonly id: string;
   readonly base: number;
   readonly state: Uint8Array;
   readonly oracle: Oracle;
-  /** `orphan`: open, and its writer is gone. `sealing`: nobody has waited for the seal. */
+  /** `orphan`: open, but its writer is gone. `sealing`: the seal has not completed yet. */
   standing: 'open' | 'sealing' | 'orphan' | 'sealed' | 'lost' | 'deleted' = 'open';
   writer: SegmentWriter | undefined;
-  /** Of a writer that has been fenced. */
+  /** The writer that was fenced. */
   stale: SegmentWriter | undefined;
   epoch = 1;
   mustRoll = false;
-  /** Something was done to it on purpose: appends may fail. */
+  /** The segment was disrupted on purpose, so appends may fail. */
   disturbed = false;
-  readonly #late: (error: unknown) => void;
+  readonly #onViolation: (error: unknown) => void;
   #flights: Promise<void>[] = [];
-  /** Grows when its process ends: a dead one tells nobody anything. */
-  #life = 0;
+  /** Incremented on a crash, so that results from the dead process are ignored. */
+  #generation = 0;
 
-  constructor(id: string, base: number, late: (error: unknown) => void) {
+  constructor(id: string, base: number, onViolation: (error: unknown) => void) {
     this.id = id;
     this.base = base;
     this.state = Buffer.from(`state of ${id}`);
     this.oracle = new Oracle(base);
-    this.#late = late;
+    this.#onViolation = onViolation;
   }
 
   async create(engine: StorageEngine): Promise<void> {
@@ -40,16 +40,16 @@ export class ModelSegment {
     this.writer = await engine.create(this.id, { base, epoch, config: {}, state });
   }
 
-  /** What became of appends that nobody waited for, or the next one would not know its place. */
-  async clearDoubt(writer: SegmentWriter): Promise<void> {
-    if (!this.oracle.doubtful) return;
+  /** Resolves the outcome of abandoned appends, which the next append needs for its offset. */
+  async resolveUnknownOutcomes(writer: SegmentWriter): Promise<void> {
+    if (!this.oracle.hasUnknownOutcomes) return;
     await this.settle();
     await writer.flush();
     this.oracle.settled(writer.offsets().end);
   }
 
-  /** Calls an append, and looks at its answer whenever that comes. */
-  append(writer: SegmentWriter, made: Made, abort: Aborting): void {
+  /** Starts an append and checks its result when it arrives. */
+  append(writer: SegmentWriter, made: BuiltBatches, abort: Aborting): void {
     const base = this.oracle.next;
     const stopped = new AbortController();
     if (abort === 'before') stopped.abort();
@@ -65,9 +65,9 @@ export class ModelSegment {
     if (writer === undefined) return Promise.resolve();
     return this.#watch(writer.seal(), (result) => {
       if ('error' in result) return assert.ok(this.disturbed, `seal failed: ${String(result.error)}`);
-      // recovery may have been faster, and given an end of its own
+      // a recovery may have finished first and set the end
       if (this.standing === 'sealing') {
-        if (!this.oracle.doubtful) assert.equal(result.value.end, this.oracle.next, 'the end of a seal');
+        if (!this.oracle.hasUnknownOutcomes) assert.equal(result.value.end, this.oracle.next, 'the end of a seal');
         this.oracle.cut(result.value.end);
         this.standing = 'sealed';
       } else if (this.standing === 'sealed') assert.equal(result.value.end, this.oracle.next, 'the end of a late seal');
@@ -80,10 +80,10 @@ export class ModelSegment {
     await Promise.all(flights);
   }
 
-  /** The process that wrote it is gone. */
+  /** Records that the process that wrote the segment is gone. */
   orphan({ crashed, lost }: { readonly crashed: boolean; readonly lost: boolean }): void {
     if (crashed) {
-      this.#life++;
+      this.#generation++;
       this.#flights = [];
     }
     this.writer = undefined;
@@ -96,7 +96,7 @@ export class ModelSegment {
   async recover(engine: StorageEngine, epoch: number): Promise<void> {
     this.disturbed = true;
     const { end } = await engine.recover(this.id, { epoch });
-    if (this.standing === 'sealed') assert.equal(end, this.oracle.next, 'recovered again, the end');
+    if (this.standing === 'sealed') assert.equal(end, this.oracle.next, 'the end after a repeated recovery');
     this.epoch = epoch;
     this.oracle.cut(end);
     this.standing = 'sealed';
@@ -104,7 +104,7 @@ export class ModelSegment {
     this.writer = undefined;
   }
 
-  /** Everything that a reader or the writer can be asked. */
+  /** Checks the offsets, state and all data of a reader or writer. */
   async checkAll(reader: SegmentReader, maxBytes: number): Promise<void> {
     const { base, committed, end, sealed } = reader.offsets();
     if (this.standing === 'sealed')
@@ -128,7 +128,7 @@ export class ModelSegment {
     result: { readonly value: { readonly next: number } } | { readonly error: unknown },
   ): void {
     if ('value' in result) {
-      assert.notEqual(abort, 'before', 'an append was taken though it had been given up');
+      assert.notEqual(abort, 'before', 'an append succeeded although it was already aborted');
       this.oracle.acknowledged(call, base, result.value.next);
       return;
     }
@@ -136,8 +136,8 @@ export class ModelSegment {
     assert.ok(isStorageError(error), `an append failed with ${String(error)}`);
     const refused = isStorageError(error, ...REFUSALS) && error.outcome === 'none';
     const asked = error.code === 'ABORTED' && abort !== 'no';
-    // whoever gave up waiting is not told that the append was refused, and what was called behind it has no place then
-    const behindDoubt = error.code === 'OFFSET_MISMATCH' && this.oracle.doubtful;
+    // an aborted append may have been rejected unnoticed, in which case later appends have the wrong offset
+    const behindDoubt = error.code === 'OFFSET_MISMATCH' && this.oracle.hasUnknownOutcomes;
     const mayRefuse =
       error.code === 'SEGMENT_MUST_ROLL' || error.code === 'DISK_FULL' || call.fate === 'none' || behindDoubt;
     if (error.code === 'SEGMENT_MUST_ROLL') this.mustRoll = true;
@@ -148,15 +148,15 @@ export class ModelSegment {
 
   #watch<T>(
     answer: Promise<T>,
-    look: (result: { readonly value: T } | { readonly error: unknown }) => void,
+    check: (result: { readonly value: T } | { readonly error: unknown }) => void,
   ): Promise<void> {
-    const life = this.#life;
+    const life = this.#generation;
     const verify = (result: { readonly value: T } | { readonly error: unknown }): void => {
-      if (life !== this.#life) return;
+      if (life !== this.#generation) return;
       try {
-        look(result);
+        check(result);
       } catch (violation) {
-        this.#late(violation);
+        this.#onViolation(violation);
       }
     };
     const flight = answer.then(

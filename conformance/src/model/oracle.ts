@@ -1,7 +1,7 @@
 /**
- * What must be true of a segment or a shard, known from what was called and answered and from nothing else. Each append is acknowledged,
- * certainly not applied, in flight, or in doubt (aborted, crashed, fenced). Every answer is held against that; what is in doubt
- * becomes certain when it is first seen, and may not change afterwards.
+ * The reference model of a segment or shard, built only from calls and their results. Each append is acknowledged,
+ * definitely not applied, in flight, or of unknown outcome (aborted, crashed, fenced). Every result is checked against
+ * that. An unknown outcome is fixed when it is first observed and must not change afterwards.
  */
 import assert from 'node:assert/strict';
 import { type Stored, stored } from '../batches.ts';
@@ -22,23 +22,23 @@ export class Oracle {
     this.#committed = start;
   }
 
-  /** One past what was called and may have been applied, as far as its place is known. */
+  /** The end of all appends that may have been applied and whose offset is known. */
   get next(): number {
     const last = this.#calls.findLast(({ fate, base }) => fate !== 'none' && base !== undefined);
     return last === undefined ? this.certain : Math.max(this.certain, endOf(last));
   }
 
-  /** True when there are appends whose place is not known. */
+  /** True if the offset of some append is not known. */
   get unplaced(): boolean {
     return this.#calls.some(({ fate, base }) => fate !== 'none' && base === undefined);
   }
 
-  /** True when something is in doubt: whether it was taken, or refused, nobody was told. */
-  get doubtful(): boolean {
+  /** True if the outcome of some append is unknown. */
+  get hasUnknownOutcomes(): boolean {
     return this.#calls.some(({ fate }) => fate === 'doubt');
   }
 
-  /** Ends of appends from which a place inside the log can be chosen. */
+  /** The start offset and the end of each append, for choosing a position in the log. */
   boundaries(): number[] {
     return [this.start, ...this.#placed().map(endOf)].filter((offset) => offset >= this.start);
   }
@@ -56,8 +56,8 @@ export class Oracle {
   }
 
   acknowledged(call: Call, base: number, next: number): void {
-    assert.notEqual(call.fate, 'none', `append ${call.index} was acknowledged after it was certain not to be there`);
-    assert.equal(next, base + call.records, `append ${call.index} of ${call.records} records at ${base} ends`);
+    assert.notEqual(call.fate, 'none', `append ${call.index} was acknowledged after it was known not to be applied`);
+    assert.equal(next, base + call.records, `end of append ${call.index}, with ${call.records} records at ${base}`);
     const before = this.#calls.find(({ index, fate }) => index < call.index && fate === 'flight');
     assert.equal(before, undefined, `append ${call.index} was acknowledged before append ${before?.index}`);
     this.#place(call, base);
@@ -65,24 +65,28 @@ export class Oracle {
     this.certain = Math.max(this.certain, next);
   }
 
-  /** `refused`: the writer goes on as if it had not been called, so what was called behind it has no place either. */
+  /**
+   * With `refused`, the writer continues as if the call had not been made, so later calls in flight are rejected too.
+   */
   failed(call: Call, outcome: 'none' | 'unknown', refused: boolean): void {
     if (outcome === 'unknown') {
       if (call.fate === 'flight') call.fate = 'doubt';
       return;
     }
-    assert.notEqual(call.fate, 'acknowledged', `append ${call.index} failed with outcome none, and is there`);
+    assert.notEqual(call.fate, 'acknowledged', `append ${call.index} failed with outcome none but was stored`);
     if (refused && call.base !== undefined)
       for (const behind of this.#calls) if (behind.index > call.index && behind.fate === 'flight') behind.fate = 'none';
     call.fate = 'none';
   }
 
-  /** Everything has settled, and what was taken ends at `end`: what is in doubt behind it had been refused. */
+  /**
+   * Records that everything has settled and the log ends at `end`. Appends of unknown outcome beyond it were rejected.
+   */
   settled(end: number): void {
     for (const call of this.#calls) if (call.fate === 'doubt' && (call.base ?? 0) >= end) call.fate = 'none';
   }
 
-  /** The log was recovered, and ends at `end`: what lies below is there, what does not will never be. */
+  /** Records a recovery to `end`. Appends below it are stored, and the others never will be. */
   cut(end: number): void {
     assert.ok(end >= this.certain, `recovered to ${end}, acknowledged up to ${this.certain}`);
     this.checkBoundary(end, 'the end after recovery');
@@ -92,16 +96,16 @@ export class Oracle {
     this.#committed = end;
   }
 
-  /** The medium is gone with all that it held, and the log goes on at `start`. */
+  /** Records that the storage lost all its data and the log continues at `start`. */
   lost(start: number): void {
-    assert.ok(start >= this.next, `offsets up to ${this.next} were given, it goes on at ${start}`);
+    assert.ok(start >= this.next, `offsets up to ${this.next} were assigned, but the log continues at ${start}`);
     for (const call of this.#calls) call.fate = 'none';
     this.start = start;
     this.certain = start;
     this.#committed = start;
   }
 
-  /** `certain`: what had been acknowledged when it was asked. */
+  /** `certain` is the acknowledged offset at the time of the call. */
   checkCommitted(committed: number, certain: number = this.certain): void {
     assert.ok(committed >= this.#committed, `committed went from ${this.#committed} to ${committed}`);
     assert.ok(committed >= certain, `committed is ${committed}, acknowledged up to ${certain}`);
@@ -115,7 +119,7 @@ export class Oracle {
     assert.ok(inside, `${what} ${offset} is not where an append ends (${this.boundaries().join(', ')})`);
   }
 
-  /** `before` and `after`: committed as it was when the read began, and when it had ended. */
+  /** `before` and `after` are the committed offsets when the read started and ended. */
   checkRead(
     from: number,
     maxBytes: number,
@@ -130,7 +134,7 @@ export class Oracle {
       this.#saw(batch);
       next = batch.next;
     }
-    assert.equal(read.next, next, `a read from ${from} says where to go on`);
+    assert.equal(read.next, next, `next offset of a read from ${from}`);
     assert.ok(next <= after, `a read from ${from} ends at ${next}, committed is ${after}`);
     assert.ok(found.length > 0 || from >= before, `a read from ${from} gives nothing, committed is ${before}`);
     assert.ok(
@@ -139,7 +143,7 @@ export class Oracle {
     );
   }
 
-  /** The base of the first batch below `end` with a time at or after. */
+  /** The base offset of the first batch below `end` whose timestamp is at or after `time`. */
   offsetForTime(time: number, end: number): number | undefined {
     for (const call of this.#placed()) {
       let base = call.base ?? 0;
@@ -156,7 +160,7 @@ export class Oracle {
     assert.ok(known !== undefined, `the batch at ${batch.base} was never appended, or has changed`);
     const { call, part, delta } = known;
     assert.ok(part.body.equals(batch.body), `the batch at ${batch.base} has changed`);
-    assert.notEqual(call.fate, 'none', `append ${call.index} was certain not to be there, and is at ${batch.base}`);
+    assert.notEqual(call.fate, 'none', `append ${call.index} was known not to be applied, but is at ${batch.base}`);
     assert.equal(batch.next - batch.base, part.records, `records of the batch at ${batch.base}`);
     this.#place(call, batch.base - delta);
   }
@@ -169,7 +173,7 @@ export class Oracle {
       const [first, second] = other.index < call.index ? [other, call] : [call, other];
       assert.ok(
         endOf(first) <= (second.base ?? 0),
-        `append ${first.index} ends at ${endOf(first)}, append ${second.index} behind it begins at ${second.base}`,
+        `append ${first.index} ends at ${endOf(first)}, but the later append ${second.index} begins at ${second.base}`,
       );
     }
   }
@@ -183,7 +187,7 @@ function endOf(call: Call): number {
   return (call.base ?? 0) + call.records;
 }
 
-/** Its CRC and length: enough to find what it may be, before it is compared. */
+/** CRC and length: enough to find the candidate batch before comparing it in full. */
 function keyOf(body: Buffer): string {
   return `${body.length}/${body.readUInt32BE(1)}`;
 }

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { FailedWithSeed } from '../check.ts';
 import type { Command } from './commands.ts';
 
-/** One world in which a sequence of commands is run. */
+/** The environment for running one sequence of commands. */
 export interface Model {
   run(command: Command): Promise<void>;
   /** Checks what can be checked only at the end. */
@@ -12,26 +12,27 @@ export interface Model {
 
 export interface ModelRun {
   readonly seed: number;
-  /** New runs begin for so long. */
+  /** Time budget for starting new runs. */
   readonly boxMs: number;
   readonly commands: fc.Arbitrary<readonly Command[]>;
   /** Opens a model for one run. */
   begin(): Model;
-  /** After a run that failed: whatever makes the next one begin afresh. */
+  /** Resets the environment after a failed run. */
   restore(): Promise<void>;
 }
 
-const MOST_RUNS = 100_000;
+const MAX_RUNS = 100_000;
 
 /**
- * Random sequences until the time is up. The first one is made from `seed`, each further one from a seed of its own; a failure is shrunk,
- * and names its own seed: the same number as `seed` makes that sequence again, as the first, and shrinks it the same way.
- * @returns how many commands were run
+ * Runs random sequences until time is up. The first is generated from `seed`, and each later one from its own seed. A
+ * failure is shrunk and reports its seed; passing that as `seed` reproduces the sequence as the first one and shrinks
+ * it the same way.
+ * @returns the number of commands run
  */
 export async function runModel(options: ModelRun): Promise<number> {
   const until = systemClock.monotonic() + options.boxMs;
   let ran = 0;
-  for (let run = 0; run < MOST_RUNS && (run === 0 || systemClock.monotonic() < until); run++) {
+  for (let run = 0; run < MAX_RUNS && (run === 0 || systemClock.monotonic() < until); run++) {
     const seed = (options.seed + Math.imul(run, 0x9e3779b1)) >>> 0;
     const failure = await runOnce(options, seed, (commands) => {
       ran += commands;
@@ -42,7 +43,7 @@ export async function runModel(options: ModelRun): Promise<number> {
 }
 
 async function runOnce(options: ModelRun, seed: number, count: (commands: number) => void): Promise<Error | undefined> {
-  // shrinking has a time of its own, or a slow engine would never come to an end of it
+  // shrinking has its own time budget, or it would never finish on a slow engine
   let until = Number.POSITIVE_INFINITY;
   let broken = false;
   const property = fc.asyncProperty(options.commands, async (commands) => {

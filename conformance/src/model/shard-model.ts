@@ -6,22 +6,25 @@ import { refused } from '../expect.ts';
 import { pause } from '../resources.ts';
 import { ShardLog } from '../shard-log.ts';
 import type { Call } from './call.ts';
-import { type Command, type Made, make } from './commands.ts';
+import { type BuiltBatches, buildBatches, type Command } from './commands.ts';
 import { Oracle } from './oracle.ts';
 
-const MOST_BYTES = 24 * 1024 * 1024;
+const MAX_BYTES = 24 * 1024 * 1024;
 const LONG_MS = 15_000;
 
-/** Runs commands on one shard, and holds every answer against the oracle. The shard gives the offsets, so places are learnt from its answers. */
+/**
+ * Runs commands on one shard and checks every result against the oracle. The shard assigns offsets, so the model learns
+ * them from its results.
+ */
 export class ShardModel {
   readonly #trial: ShardTrial;
   readonly #tag: string;
   readonly #log: ShardLog;
-  readonly #late: unknown[] = [];
+  readonly #asyncErrors: unknown[] = [];
   #oracle: Oracle | undefined;
   #flights: Promise<void>[] = [];
-  #life = 0;
-  /** How often the shard was taken over. */
+  #generation = 0;
+  /** Number of takeovers so far. */
   #owner = 0;
   #made = 0;
   #bytes = 0;
@@ -33,18 +36,18 @@ export class ShardModel {
   }
 
   async run(command: Command): Promise<void> {
-    // what earlier runs left behind is none of this one's
+    // ignore data from earlier runs
     this.#oracle ??= new Oracle((await this.#trial.shard.offsets()).committed);
-    await this.#obey(command, this.#oracle);
-    if (this.#late.length > 0) throw this.#late[0];
+    await this.#execute(command, this.#oracle);
+    if (this.#asyncErrors.length > 0) throw this.#asyncErrors[0];
   }
 
   async finish(): Promise<void> {
     const oracle = this.#oracle;
     if (oracle === undefined) return;
     await this.#settle();
-    if (this.#late.length > 0) throw this.#late[0];
-    // an append behind everything shows what became of all in front of it
+    if (this.#asyncErrors.length > 0) throw this.#asyncErrors[0];
+    // a final append reveals the outcome of all earlier ones
     const made = this.#make([{ records: 1, size: 0, ms: 0 }]);
     const { next } = await this.#log.append(made.batches);
     oracle.acknowledged(oracle.called(made.parts), next - 1, next);
@@ -53,7 +56,7 @@ export class ShardModel {
     await this.#trial.shard.trim(oracle.next);
   }
 
-  async #obey(command: Command, oracle: Oracle): Promise<void> {
+  async #execute(command: Command, oracle: Oracle): Promise<void> {
     const { shard, harness, definition } = this.#trial;
     switch (command.do) {
       case 'append':
@@ -73,7 +76,7 @@ export class ShardModel {
         await this.#readThrough(oracle, 50_000);
         const found = await this.#log.offsetForTimestamp(NOON + command.ms);
         const wanted = oracle.offsetForTime(NOON + command.ms, await this.#committed(oracle));
-        // what was there before this run may answer first, unless it has been trimmed
+        // data from before this run could match first if it had not been trimmed
         return assert.equal(found, wanted, `the offset for time ${command.ms}`);
       }
       case 'poll': {
@@ -81,13 +84,13 @@ export class ShardModel {
         const from = await this.#committed(oracle);
         const polled = shard.read(from, { maxBytes: 1000, maxWaitMs: LONG_MS });
         const made = this.#make(command.batches);
-        await this.#credit(made);
+        await this.#waitUntilReady(made);
         const call = oracle.called(made.parts);
         const { base, next } = await shard.append(made.batches);
         oracle.acknowledged(call, base, next);
         const read = await polled;
         const bytes = Buffer.concat(read.chunks);
-        assert.ok(bytes.length > 0, `a reader that waited at ${from} was given nothing`);
+        assert.ok(bytes.length > 0, `a reader that waited at ${from} received nothing`);
         return oracle.checkRead(from, 1000, { bytes, next: read.next }, [next, (await this.#log.offsets()).committed]);
       }
       case 'trim': {
@@ -103,7 +106,7 @@ export class ShardModel {
       case 'reopen': {
         const crash = command.crash && harness.canCrash;
         if (crash) {
-          this.#life++;
+          this.#generation++;
           this.#flights = [];
         }
         await harness.reopen({ crash });
@@ -121,7 +124,7 @@ export class ShardModel {
     }
   }
 
-  /** As much as a segment holds, and more behind it: that lies in the next one. */
+  /** Fills a segment and appends once more. The last append must be in the next segment. */
   async #roll(oracle: Oracle): Promise<void> {
     const { shard } = this.#trial;
     const { segment, maxMessageBytes } = shard.topic.settings;
@@ -130,36 +133,40 @@ export class ShardModel {
     const ends: number[] = [];
     for (const size of [segment.bytes, 0]) {
       const made = this.#make([{ records: 1, size, ms: 0 }]);
-      await this.#credit(made);
+      await this.#waitUntilReady(made);
       const call = oracle.called(made.parts);
       const { base, next } = await shard.append(made.batches);
       oracle.acknowledged(call, base, next);
       ends.push(base);
-      // a full segment goes on until Meta has the next one
+      // a full segment accepts appends until Meta has the next one
       await pause(1);
     }
     const { start } = await this.#log.offsets();
-    // of what was lost and trimmed, rows may stay in front of the start
+    // rows of lost or trimmed segments may remain before the start
     const segments = (await shard.segments()).filter(
       ({ state, end }) => state !== 'DELETING' && state !== 'PREPARED' && (end === undefined || end > start),
     );
     for (const [i, { base, end }] of segments.entries()) {
       const behind = segments[i + 1];
       if (behind !== undefined)
-        assert.equal(end, behind.base, `a segment from ${base} ends there, and the next one begins`);
+        assert.equal(end, behind.base, `the segment at ${base} must end where the next one begins`);
     }
     const [filled, last] = ends.map((at) => segments.findLast(({ base }) => base <= at)?.id);
-    assert.notEqual(filled, last, 'what comes behind a segment that is full lies in the next one');
+    assert.notEqual(filled, last, 'an append after a full segment must go to the next segment');
   }
 
-  /** The former owner goes on meanwhile: what it acknowledges is there, and once the next one serves it acknowledges nothing. */
+  /**
+   * The former owner keeps running. Whatever it acknowledges must be stored, and once the new owner serves it must
+   * acknowledge nothing.
+   */
   async #takeOver(oracle: Oracle): Promise<void> {
     const { harness, shard } = this.#trial;
     if (harness.takeOver === undefined) return;
     await this.#settle();
-    // what a former owner has open is fenced. Where it has nothing open it may begin a segment that nobody knows of: no engine can keep it from that
+    // Make sure the former owner has an open segment to fence. Without one it could create a segment that nobody else
+    // knows of, which no engine can prevent.
     const opening = this.#make([{ records: 1, size: 0, ms: 0 }]);
-    await this.#credit(opening);
+    await this.#waitUntilReady(opening);
     const opened = oracle.called(opening.parts);
     const { base, next } = await shard.append(opening.batches);
     oracle.acknowledged(opened, base, next);
@@ -167,7 +174,7 @@ export class ShardModel {
       { do: 'append', slot: 0, batches: [{ records: 1, size: 0, ms: 0 }], wait: false, abort: 'no' },
       oracle,
     );
-    // it may never be answered what it was asked for last
+    // the former owner's last calls may never settle
     this.#flights = [];
     this.#owner++;
     const former = await harness.takeOver();
@@ -175,7 +182,7 @@ export class ShardModel {
     const made = this.#make([{ records: 1, size: 0, ms: 0 }]);
     const late = new Error('an append of a former owner was acknowledged after the next one had taken over');
     former.append(made.batches).then(
-      () => this.#late.push(late),
+      () => this.#asyncErrors.push(late),
       () => {},
     );
     oracle.failed(oracle.called(made.parts), 'none', false);
@@ -185,26 +192,26 @@ export class ShardModel {
 
   async #append(command: Command & { readonly do: 'append' }, oracle: Oracle): Promise<void> {
     const made = this.#make(command.batches);
-    await this.#credit(made);
+    await this.#waitUntilReady(made);
     const stopped = new AbortController();
     if (command.abort === 'before') stopped.abort();
     const call = oracle.called(made.parts);
     const options = command.abort === 'no' ? {} : { signal: stopped.signal };
-    const life = this.#life;
+    const life = this.#generation;
     const owner = this.#owner;
-    const verify = (look: () => void): void => {
-      if (life !== this.#life) return;
+    const verify = (check: () => void): void => {
+      if (life !== this.#generation) return;
       try {
-        look();
+        check();
       } catch (violation) {
-        this.#late.push(violation);
+        this.#asyncErrors.push(violation);
       }
     };
     const flight = this.#log.append(made.batches, options).then(
       ({ base, next }) => verify(() => this.#acknowledged(oracle, call, command.abort, base, next)),
       (error: unknown) =>
         verify(() => {
-          // a former owner may say so of anything
+          // a former owner may fail any call
           if (owner === this.#owner) this.#failed(oracle, call, command.abort, error);
           else if (isStorageError(error)) oracle.failed(call, error.outcome, false);
         }),
@@ -215,7 +222,7 @@ export class ShardModel {
   }
 
   #acknowledged(oracle: Oracle, call: Call, abort: string, base: number, next: number): void {
-    assert.notEqual(abort, 'before', 'an append was taken though it had been given up');
+    assert.notEqual(abort, 'before', 'an append succeeded although it was already aborted');
     oracle.acknowledged(call, base, next);
   }
 
@@ -227,7 +234,7 @@ export class ShardModel {
   }
 
   async #committed(oracle: Oracle): Promise<number> {
-    // an append may be acknowledged while the answer is on its way
+    // an append may be acknowledged while this call is in flight
     const { certain } = oracle;
     const { start, committed } = await this.#log.offsets();
     assert.ok(start <= oracle.start, `the log begins at ${start}, trimmed to ${oracle.start}`);
@@ -244,13 +251,18 @@ export class ShardModel {
     }
   }
 
-  async #credit(made: Made): Promise<void> {
+  async #waitUntilReady(made: BuiltBatches): Promise<void> {
     for (let wait = this.#log.ready(made.bytes); wait !== undefined; wait = this.#log.ready(made.bytes)) await wait;
   }
 
-  #make(batches: Parameters<typeof make>[0]): Made {
+  #make(batches: Parameters<typeof buildBatches>[0]): BuiltBatches {
     const { maxMessageBytes } = this.#trial.shard.topic.settings;
-    const made = make(batches, `${this.#tag}${this.#made++}`, 0, this.#bytes > MOST_BYTES ? 20_000 : maxMessageBytes);
+    const made = buildBatches(
+      batches,
+      `${this.#tag}${this.#made++}`,
+      0,
+      this.#bytes > MAX_BYTES ? 20_000 : maxMessageBytes,
+    );
     this.#bytes += made.bytes;
     return made;
   }

@@ -1,6 +1,6 @@
 /**
- * Runs an engine under load until it is killed, and tells its parent of each call before it makes it and of each answer when it has it. What it says goes
- * through a pipe synchronously: what was said before the end is read after it.
+ * Runs an engine under load until it is killed, reporting each call to its parent before making it and each result on
+ * arrival. Reports are written synchronously to a pipe, so the parent can still read them after the kill.
  */
 import { writeSync } from 'node:fs';
 import {
@@ -18,10 +18,12 @@ import {
   unreadMetrics,
 } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
-import type { Print, Told } from './history.ts';
+import type { ChildEvent, Fingerprint } from './history.ts';
 import { type MetaReply, RemoteMeta } from './remote-meta.ts';
 
-/** The first message of the parent. The engine's module is the first argument, and is loaded before that. */
+/**
+ * The parent's first message. The engine's module is the first command-line argument and is loaded before this arrives.
+ */
 export interface ChildStart {
   readonly dir: string;
   readonly config: unknown;
@@ -34,8 +36,8 @@ export interface ChildStart {
 const PIPE = 3;
 const LOGS = 5;
 const IN_FLIGHT = 8;
-/** Left alone by a parent that hangs, it ends. */
-const LIFE_MS = 120_000;
+/** The child exits after this long, in case its parent hangs. */
+const MAX_LIFETIME_MS = 120_000;
 
 // what an engine's module exports
 const loading = import(process.argv[2] ?? '') as Promise<{ readonly default: EngineDefinition }>;
@@ -43,13 +45,13 @@ const meta = new RemoteMeta((message) => process.send?.(message));
 process.once('disconnect', () => process.exit(0));
 process.once('message', (start: ChildStart) => {
   process.on('message', (reply: MetaReply) => meta.heard(reply));
-  void live(start);
+  void runUnderLoad(start);
 });
 
-async function live(start: ChildStart): Promise<void> {
-  systemClock.timer(LIFE_MS, () => process.exit(3));
+async function runUnderLoad(start: ChildStart): Promise<void> {
+  systemClock.timer(MAX_LIFETIME_MS, () => process.exit(3));
   const { default: definition } = await loading;
-  tell({ tell: 'opening' });
+  report({ tell: 'opening' });
   const { engine } = await openInstance(definition, {
     instance: 'proven',
     dir: start.dir,
@@ -63,11 +65,11 @@ async function live(start: ChildStart): Promise<void> {
     meta,
     signal: new AbortController().signal,
   });
-  tell({ tell: 'open' });
+  report({ tell: 'open' });
   const random = new SeededRandom(start.seed);
   const load = new Load(engine, start.round, random);
   const recovered = Promise.all(start.recover.map((id) => load.recover(id)));
-  // half of the time new segments are written while the old ones are recovered
+  // half of the time, new segments are written while the old ones are being recovered
   if (random.next() < 0.5) await recovered;
   await Promise.all([recovered, ...Array.from({ length: LOGS }, (_, log) => load.write(log))]);
 }
@@ -86,32 +88,32 @@ class Load {
   }
 
   async recover(id: string): Promise<void> {
-    tell({ tell: 'recover', id });
+    report({ tell: 'recover', id });
     try {
       const { end } = await this.#engine.recover(id, { epoch: this.#round * 100_000 + 2 + this.#epochs++ });
-      tell({ tell: 'ended', id, end });
+      report({ tell: 'ended', id, end });
     } catch (error) {
       if (!isStorageError(error, 'SEGMENT_UNKNOWN', 'SEGMENT_LOST')) throw error;
-      tell({ tell: 'gone', id });
+      report({ tell: 'gone', id });
     }
   }
 
-  /** One segment after the other, until it is killed. */
+  /** Writes one segment after another until the process is killed. */
   async write(log: number): Promise<void> {
     for (let generation = 0; ; generation++) {
       const id = `r${this.#round}-${log}-${generation}`;
       const base = log * 1000 + generation;
-      tell({ tell: 'create', id });
+      report({ tell: 'create', id });
       const writer = await this.#engine.create(id, {
         base,
         epoch: this.#round * 100_000 + 1,
         config: {},
         state: Buffer.from(id),
       });
-      tell({ tell: 'created', id });
+      report({ tell: 'created', id });
       const flights = await this.#fill(id, writer, base);
       const fate = this.#random.next();
-      if (fate < 0.6) tell({ tell: 'ended', id, end: (await writer.seal()).end });
+      if (fate < 0.6) report({ tell: 'ended', id, end: (await writer.seal()).end });
       else if (fate < 0.85) await this.recover(id);
       await Promise.all(flights);
       await writer.close();
@@ -127,13 +129,13 @@ class Load {
       const { batches, prints, bytes, next } = this.#make(base);
       for (let wait = writer.ready(bytes); wait !== undefined; wait = writer.ready(bytes)) await wait;
       const at = base;
-      tell({ tell: 'call', id, base: at, prints });
+      report({ tell: 'call', id, base: at, prints });
       const flight = writer.append(batches, { base: at }).then(
-        (appended) => tell({ tell: 'acknowledged', id, base: at, next: appended.next }),
+        (appended) => report({ tell: 'acknowledged', id, base: at, next: appended.next }),
         (error: unknown) => {
           failed = true;
           if (!isStorageError(error)) throw error;
-          tell({ tell: 'failed', id, base: at, outcome: error.outcome, code: error.code });
+          report({ tell: 'failed', id, base: at, outcome: error.outcome, code: error.code });
         },
       );
       flights.push(flight);
@@ -146,9 +148,9 @@ class Load {
     return flights;
   }
 
-  #make(base: number): { batches: Uint8Array[]; prints: Print[]; bytes: number; next: number } {
+  #make(base: number): { batches: Uint8Array[]; prints: Fingerprint[]; bytes: number; next: number } {
     const batches: Uint8Array[] = [];
-    const prints: Print[] = [];
+    const prints: Fingerprint[] = [];
     let next = base;
     for (let left = this.#random.next() < 0.7 ? 1 : 4; left > 0; left--) {
       const records = 1 + Math.floor(this.#random.next() * 3);
@@ -170,8 +172,8 @@ class Load {
   }
 }
 
-function tell(told: Told): void {
-  const line = Buffer.from(`${JSON.stringify(told)}\n`);
+function report(event: ChildEvent): void {
+  const line = Buffer.from(`${JSON.stringify(event)}\n`);
   for (let at = 0; at < line.length; ) {
     try {
       at += writeSync(PIPE, line, at);

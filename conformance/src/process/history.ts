@@ -1,23 +1,23 @@
 /**
- * What processes that were killed had called and been answered, held against what was found afterwards. Pure: it is told, it opens nothing.
- * An append without an answer may be there or not, whole; one that was acknowledged must be, where it was called.
+ * Compares the calls and results of killed processes with what is found afterwards. This module does no I/O. An append
+ * without a result may be missing or complete; an acknowledged one must be stored at its offset.
  */
 export type Anomaly =
-  /** Acknowledged, and not there; or a whole segment. */
+  /** An acknowledged append, or a whole segment, is missing. */
   | 'lost'
-  /** There twice. */
+  /** Stored twice. */
   | 'duplicated'
-  /** A later one lies before it. */
+  /** Stored after a later append. */
   | 'reordered'
-  /** There, and never appended to this segment, or certainly not applied. */
+  /** Stored, but never appended to this segment, or failed with outcome none. */
   | 'phantom'
-  /** Other bytes than were appended at this offset. */
+  /** Different bytes than were appended at this offset. */
   | 'changed'
-  /** At another offset than it was appended at. */
+  /** Stored at a different offset than it was appended at. */
   | 'renumbered'
-  /** A part of one append. */
+  /** Only part of an append is stored. */
   | 'torn'
-  /** The end of a segment that was settled before is another one now. */
+  /** The end of a segment changed after it was final. */
   | 'moved';
 
 export interface Violation {
@@ -25,14 +25,14 @@ export interface Violation {
   readonly detail: string;
 }
 
-/** A batch, by what tells it from all others. */
-export interface Print {
+/** Identifies a batch uniquely. */
+export interface Fingerprint {
   readonly crc: number;
   readonly records: number;
 }
 
-/** What a process says before and after each call. */
-export type Told = Opening | Doing | Calling | Answer | Ending;
+/** What a child process reports before and after each call. */
+export type ChildEvent = Opening | Doing | Calling | Answer | Ending;
 
 interface Opening {
   readonly tell: 'opening' | 'open';
@@ -45,7 +45,7 @@ interface Calling {
   readonly tell: 'call';
   readonly id: string;
   readonly base: number;
-  readonly prints: readonly Print[];
+  readonly prints: readonly Fingerprint[];
 }
 type Answer = { readonly id: string; readonly base: number } & (
   | { readonly tell: 'acknowledged'; readonly next: number }
@@ -61,7 +61,7 @@ interface Call {
   readonly order: number;
   readonly base: number;
   readonly next: number;
-  readonly prints: readonly Print[];
+  readonly prints: readonly Fingerprint[];
   fate: 'unknown' | 'acknowledged' | 'none';
 }
 
@@ -71,14 +71,14 @@ interface Segment {
   end: number | undefined;
 }
 
-const MOST_VIOLATIONS = 20;
+const MAX_VIOLATIONS = 20;
 
 export class History {
   readonly violations: Violation[] = [];
   readonly counts = { calls: 0, acknowledged: 0, read: 0 };
   readonly #segments = new Map<string, Segment>();
 
-  /** Segments that nobody has given an end yet: to be recovered. */
+  /** Segments whose end is not known yet and that need recovery. */
   get open(): string[] {
     return [...this.#segments].flatMap(([id, { end }]) => (end === undefined ? [id] : []));
   }
@@ -87,7 +87,7 @@ export class History {
     return [...this.#segments.keys()];
   }
 
-  tell(told: Told): void {
+  tell(told: ChildEvent): void {
     if (!('id' in told)) return;
     const segment = this.#segment(told.id);
     if (told.tell === 'created') segment.created = true;
@@ -97,8 +97,8 @@ export class History {
     else if (told.tell === 'acknowledged' || told.tell === 'failed') this.#answered(told, segment);
   }
 
-  /** All that a reader finds in a segment, and where it says that the segment ends. */
-  read(id: string, found: readonly (Print & { readonly base: number })[], end: number): void {
+  /** Checks the batches that a reader found in a segment, and the end that it reported. */
+  read(id: string, found: readonly (Fingerprint & { readonly base: number })[], end: number): void {
     const segment = this.#segment(id);
     this.counts.read += found.length;
     this.#ended(id, segment, end);
@@ -112,7 +112,7 @@ export class History {
         const called = segment.calls.some((call) => call.base <= base && base < call.next && call.fate !== 'none');
         this.#violate(
           called ? 'changed' : 'phantom',
-          `${where}: ${called ? 'not the bytes that were appended there' : 'nobody appended it'}`,
+          `${where}: ${called ? 'not the bytes that were appended there' : 'this batch was never appended'}`,
         );
         continue;
       }
@@ -120,10 +120,10 @@ export class History {
       const parts = seen.get(call) ?? new Set();
       seen.set(call, parts);
       if (parts.has(part))
-        this.#violate('duplicated', `${where}: it is there more than once, it was appended at ${at}`);
+        this.#violate('duplicated', `${where}: the batch appended at ${at} is stored more than once`);
       else if (call.fate === 'none') this.#violate('phantom', `${where}: its append had failed with outcome none`);
       else if (call.order < last.order || (call.order === last.order && part < last.part))
-        this.#violate('reordered', `${where}: it was appended before the one in front of it`);
+        this.#violate('reordered', `${where}: it was appended before the batch that precedes it`);
       else if (base !== at) this.#violate('renumbered', `${where}: it was appended at ${at}`);
       else if (records !== call.prints[part]?.records) this.#violate('changed', `${where}: ${records} records`);
       parts.add(part);
@@ -152,7 +152,7 @@ export class History {
 
   #answered(told: Answer, segment: Segment): void {
     const call = segment.calls.findLast(({ base, fate }) => base === told.base && fate === 'unknown');
-    if (call === undefined) throw new Error(`an answer for ${told.id} at ${told.base}, and no call`);
+    if (call === undefined) throw new Error(`a result for ${told.id} at ${told.base} has no matching call`);
     if (told.tell === 'failed') {
       if (told.outcome === 'none') call.fate = 'none';
       return;
@@ -164,22 +164,22 @@ export class History {
     if (segment.end !== undefined && call.next > segment.end)
       this.#violate(
         'lost',
-        `${told.id} at ${told.base}: acknowledged past the end ${segment.end}, after that was settled`,
+        `${told.id} at ${told.base}: acknowledged past the end ${segment.end} after that end was final`,
       );
   }
 
   #ended(id: string, segment: Segment, end: number): void {
     if (segment.end !== undefined && segment.end !== end)
-      this.#violate('moved', `${id} ended at ${segment.end}, it ends at ${end} now`);
+      this.#violate('moved', `${id} ended at ${segment.end}, but now ends at ${end}`);
     segment.end = end;
     for (const { fate, base, next } of segment.calls)
       if (fate === 'acknowledged' && next > end)
         this.#violate('lost', `${id} at ${base} to ${next}: acknowledged, it ends at ${end}`);
   }
 
-  /** The engine knows of no such segment. */
+  /** Records that the engine does not know the segment. */
   #gone(id: string, segment: Segment): void {
-    if (segment.created) this.#violate('lost', `${id}: it had been created, and is unknown`);
+    if (segment.created) this.#violate('lost', `${id}: it was created but is now unknown`);
     else this.#segments.delete(id);
   }
 
@@ -191,7 +191,8 @@ export class History {
     for (const call of segment.calls) {
       let at = call.base;
       for (const [part, { crc, records }] of call.prints.entries()) {
-        if (places.has(crc)) throw new Error(`two batches of ${id} with one checksum: the load must not do that`);
+        if (places.has(crc))
+          throw new Error(`two batches of ${id} have the same checksum; the load generator must not produce that`);
         places.set(crc, { call, part, at });
         at += records;
       }
@@ -209,6 +210,6 @@ export class History {
   }
 
   #violate(anomaly: Anomaly, detail: string): void {
-    if (this.violations.length < MOST_VIOLATIONS) this.violations.push({ anomaly, detail });
+    if (this.violations.length < MAX_VIOLATIONS) this.violations.push({ anomaly, detail });
   }
 }

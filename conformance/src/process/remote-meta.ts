@@ -1,6 +1,8 @@
 import { type Meta, StorageError } from '@robustmq/core';
 
-/** What a child asks its parent for, and what it is answered: plain data, so that it crosses between processes. */
+/**
+ * A Meta call from a child to its parent. Requests and replies are plain data, so they can be sent between processes.
+ */
 export interface MetaRequest {
   readonly request: number;
   readonly call: 'get' | 'list' | 'commit' | 'commitEach';
@@ -11,7 +13,7 @@ export type MetaReply = { readonly request: number } & ({ readonly value: unknow
 
 type Send = (message: MetaRequest) => void;
 
-/** Meta as a process reaches it that may be killed at any moment: it lives with the parent. */
+/** Meta client for a process that may be killed at any moment. The data is kept by the parent. */
 export class RemoteMeta implements Meta {
   readonly #send: Send;
   readonly #waiting = new Map<number, { resolve(value: never): void; reject(error: Error): void }>();
@@ -21,13 +23,13 @@ export class RemoteMeta implements Meta {
     this.#send = send;
   }
 
-  get: Meta['get'] = (key) => this.#ask('get', key);
-  list: Meta['list'] = (options) => this.#ask('list', options);
-  commit: Meta['commit'] = (mutation) => this.#ask('commit', mutation);
-  commitEach: Meta['commitEach'] = (mutations) => this.#ask('commitEach', mutations);
+  get: Meta['get'] = (key) => this.#call('get', key);
+  list: Meta['list'] = (options) => this.#call('list', options);
+  commit: Meta['commit'] = (mutation) => this.#call('commit', mutation);
+  commitEach: Meta['commitEach'] = (mutations) => this.#call('commitEach', mutations);
 
   async *watch(options: Parameters<Meta['watch']>[0]): ReturnType<Meta['watch']> {
-    // the only one who writes under this prefix is this process itself
+    // only this process writes under this prefix, so there is nothing to report
     await new Promise<void>((resolve) => {
       if (options.signal.aborted) resolve();
       else options.signal.addEventListener('abort', () => resolve(), { once: true });
@@ -39,10 +41,10 @@ export class RemoteMeta implements Meta {
     const waiting = this.#waiting.get(reply.request);
     this.#waiting.delete(reply.request);
     if ('error' in reply) waiting?.reject(new StorageError('META_UNAVAILABLE', reply.error));
-    else waiting?.resolve(reply.value as never); // what the same call of the parent's Meta gave
+    else waiting?.resolve(reply.value as never); // the result of the same call on the parent's Meta
   }
 
-  #ask<T>(call: MetaRequest['call'], argument: unknown): Promise<T> {
+  #call<T>(call: MetaRequest['call'], argument: unknown): Promise<T> {
     const request = this.#requests++;
     return new Promise<T>((resolve, reject) => {
       this.#waiting.set(request, { resolve, reject });
@@ -54,9 +56,9 @@ export class RemoteMeta implements Meta {
 /** The parent's side. */
 export async function serveMeta(meta: Meta, { request, call, argument }: MetaRequest): Promise<MetaReply> {
   try {
-    // the child's `RemoteMeta` gave each call its own argument
-    const ask = meta[call].bind(meta) as (argument: unknown) => Promise<unknown>;
-    return { request, value: await ask(argument) };
+    // the child's `RemoteMeta` sends the matching argument for each call
+    const method = meta[call].bind(meta) as (argument: unknown) => Promise<unknown>;
+    return { request, value: await method(argument) };
   } catch (error) {
     return { request, error: error instanceof Error ? error.message : String(error) };
   }

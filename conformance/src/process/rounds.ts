@@ -3,7 +3,7 @@ import { createInterface } from 'node:readline';
 import { Readable } from 'node:stream';
 import { forEachBatch, isStorageError, type Meta, type Random, type StorageEngine, systemClock } from '@robustmq/core';
 import type { ChildStart } from './child.ts';
-import type { History, Print, Told } from './history.ts';
+import type { ChildEvent, Fingerprint, History } from './history.ts';
 import { type MetaRequest, serveMeta } from './remote-meta.ts';
 
 export interface RoundOptions extends Pick<ChildStart, 'dir' | 'config'> {
@@ -11,20 +11,23 @@ export interface RoundOptions extends Pick<ChildStart, 'dir' | 'config'> {
   readonly meta: Meta;
   readonly random: Random;
   readonly rounds: number;
-  /** New rounds begin for so long. */
+  /** Time budget for starting new rounds. */
   readonly boxMs: number;
 }
 
-/** How long one process is left alone after it has opened, and how long it may take to open. */
+/** How long a process may run after opening, and how long it may take to open. */
 const LOAD_MS = 1500;
 const OPEN_MS = 30_000;
 const READ_BYTES = 256 * 1024;
 const CHILD = new URL(import.meta.url.endsWith('.ts') ? './child.ts' : './child.js', import.meta.url);
 
-/** Processes one after the other on one medium, each killed at a moment of its own: while it opens, while it recovers, under load. */
+/**
+ * Runs successive processes on the same storage and kills each at a random moment: while opening, while recovering or
+ * under load.
+ */
 export async function killRounds(options: RoundOptions, history: History): Promise<number> {
   const until = systemClock.monotonic() + options.boxMs;
-  // the next one loads its code while this one works
+  // the next process loads its code while this one runs
   let next = new Child(options.module);
   let round = 0;
   try {
@@ -45,7 +48,7 @@ export async function killRounds(options: RoundOptions, history: History): Promi
   return round;
 }
 
-/** Recovers what is left and reads all there is. */
+/** Recovers the remaining open segments and reads everything. */
 export async function readBack(engine: StorageEngine, history: History): Promise<void> {
   for (const id of history.open) {
     try {
@@ -59,7 +62,7 @@ export async function readBack(engine: StorageEngine, history: History): Promise
   for (const id of history.ids) {
     const reader = await engine.openReader(id);
     const { base, end } = reader.offsets();
-    const found: (Print & { base: number })[] = [];
+    const found: (Fingerprint & { base: number })[] = [];
     for (let from = base; from < end; ) {
       const { bytes, next } = await reader.read(from, { maxBytes: READ_BYTES });
       forEachBatch(bytes, (header) => {
@@ -81,52 +84,52 @@ async function killOne(options: RoundOptions, history: History, round: number, c
     killed = true;
     child.kill();
   };
-  const moment = new Moment(random, kill);
+  const moment = new KillTrigger(random, kill);
   const late = systemClock.timer(OPEN_MS, kill);
   const seed = Math.floor(random.next() * 2 ** 32);
   child.start({ dir, config, round, seed, recover: history.open }, meta);
   for await (const line of child.lines()) {
-    // the last one may have been cut by the kill; what it spoke of was not called yet, or is in doubt
-    const told = parse(line);
-    if (told === undefined) continue;
-    if (told.tell === 'open') {
+    // the kill may truncate the last line; its call was either not made yet or has an unknown outcome
+    const event = parse(line);
+    if (event === undefined) continue;
+    if (event.tell === 'open') {
       opened = true;
       late.cancel();
     }
-    history.tell(told);
-    moment.saw(told);
+    history.tell(event);
+    moment.saw(event);
   }
   await child.gone;
   late.cancel();
   moment.over();
-  const how = `in round ${round}: ${child.complaint}`;
+  const how = `in round ${round}: ${child.stderrTail}`;
   if (!killed) throw new Error(`the process ended by itself ${how}`);
   if (!opened && !moment.wasOpening) throw new Error(`the engine did not open within ${OPEN_MS} ms ${how}`);
 }
 
-/** A process that has loaded the engine, or is about to, and waits to be told to begin. */
+/** A process that loads the engine and waits for the start message. */
 class Child {
   readonly gone: Promise<void>;
-  /** The last that it wrote to stderr. */
-  complaint = '';
+  /** The tail of its stderr. */
+  stderrTail = '';
   readonly #process: ChildProcess;
 
   constructor(module: string) {
     this.#process = fork(CHILD, [module], {
       stdio: ['ignore', 'ignore', 'pipe', 'pipe', 'ipc'],
       serialization: 'advanced',
-      // flags of this process (a test runner's, a debugger's) are not for it
+      // do not pass on this process's flags, such as a test runner's or a debugger's
       execArgv: [],
     });
     this.gone = new Promise<void>((resolve) => this.#process.once('close', () => resolve()));
     this.#process.stderr?.setEncoding('utf8').on('data', (text: string) => {
-      this.complaint = (this.complaint + text).slice(-4000);
+      this.stderrTail = (this.stderrTail + text).slice(-4000);
     });
   }
 
   start(start: ChildStart, meta: Meta): void {
     this.#process.on('message', (message) => {
-      // what a dead one asked for is done all the same
+      // a request is executed even if the child has died since
       void serveMeta(meta, message as MetaRequest).then((reply) => {
         if (this.#process.connected) this.#process.send(reply, () => {});
       });
@@ -142,14 +145,14 @@ class Child {
 
   kill(): void {
     this.#process.kill('SIGKILL');
-    // nobody may ever read what it said
+    // drain the pipe, since it may never be read otherwise
     const pipe = this.#process.stdio[3];
     if (pipe instanceof Readable && !pipe.readableFlowing) pipe.resume();
   }
 }
 
-/** When to kill: chosen before the process begins, in what it does, and a moment behind that. */
-class Moment {
+/** When to kill the process: a short delay after an event that is chosen before it starts. */
+class KillTrigger {
   readonly #at: 'opening' | 'recover' | 'acknowledged';
   readonly #kill: () => void;
   readonly #delayMs: number;
@@ -168,7 +171,7 @@ class Moment {
     return this.#at === 'opening';
   }
 
-  saw({ tell }: Told): void {
+  saw({ tell }: ChildEvent): void {
     if (tell === 'open') this.#timer ??= systemClock.timer(LOAD_MS, this.#kill);
     if (tell !== this.#at || --this.#left !== 0) return;
     this.over();
@@ -180,9 +183,9 @@ class Moment {
   }
 }
 
-function parse(line: string): Told | undefined {
+function parse(line: string): ChildEvent | undefined {
   try {
-    return JSON.parse(line) as Told; // written by `child.ts`
+    return JSON.parse(line) as ChildEvent; // written by `child.ts`
   } catch {
     return undefined;
   }

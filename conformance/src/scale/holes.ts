@@ -2,8 +2,8 @@ const BLOCK = 64 * 1024;
 const ZEROS = Buffer.alloc(BLOCK);
 
 /**
- * The parts of `bytes` that have to be written at `position` of a file that has `size` bytes: past its end zeros are there anyway. The last block is always
- * among them, since it makes the file as long as it should be.
+ * The parts of `bytes` that must be written at `position` in a file of `size` bytes. Zeros past the end of the file are
+ * skipped, except for the last block, which sets the file's length.
  */
 export function worthWriting(bytes: Uint8Array, position: number, size: number): readonly Part[] {
   if (position + bytes.length <= size || bytes.length < BLOCK) return [{ from: 0, to: bytes.length }];

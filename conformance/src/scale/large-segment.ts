@@ -5,31 +5,31 @@ import { encodeBatch, isStorageError, nodeFileSystem, type StorageEngine, system
 import { MemoryMeta } from '@robustmq/core/testing';
 import { at, NOON, stored } from '../batches.ts';
 import { durable, type EngineTrial, NotClaimed } from '../check.ts';
-import { answersOf, assertWhole, writeOneOfEach } from '../checks/one-of-each.ts';
+import { assertAllPresent, summarizeSegments, writeOneOfEach } from '../checks/one-of-each.ts';
 import { withScratch } from '../faults/scratch.ts';
-import { inTime } from '../faults-io/ledger.ts';
+import { withTimeout } from '../faults-io/ledger.ts';
 import { sparseFileSystem } from './sparse-files.ts';
 
 const MiB = 1024 * 1024;
-/** Above what 32 bits count. */
+/** More than 32 bits can address. */
 const LARGE = 4112 * MiB;
-/** Above what 28 bits count: for an engine whose zeros take room. */
-const SOLID = 300 * MiB;
-const LEAST = 16 * MiB;
+/** More than 28 bits can address. Used for an engine that does not store zeros sparsely. */
+const NON_SPARSE_BYTES = 300 * MiB;
+const MIN_BYTES = 16 * MiB;
 const BATCH = 4 * MiB;
-/** For those; and for all, where they take none: as much as a machine needs that is busy with other things. */
-const SOLID_BOX_MS = 45_000;
-const BOX_MS = 180_000;
-const PATIENCE_MS = 300_000;
-/** The first offset is as far out as the bytes are. */
+/** Time budgets for non-sparse and for sparse storage, generous enough for a busy machine. */
+const NON_SPARSE_BUDGET_MS = 45_000;
+const TIME_BUDGET_MS = 180_000;
+const TIMEOUT_MS = 300_000;
+/** The offsets exceed 32 bits too. */
 const BASE = 2 ** 33;
 const SAMPLES = 10;
-/** So many batches in a row have the same time. */
+/** This many consecutive batches share a timestamp. */
 const SAME_TIME = 64;
 
 /**
- * A segment of zeros: gigabytes of them where they are a hole in a file and take neither room nor minutes; with others behind it, and all of them again after a
- * restart.
+ * Ingests a segment of zeros, gigabytes of them if they are stored as file holes and so cost little space or time. Then
+ * writes more segments and verifies all of them after a restart.
  */
 export async function largeSegment(trial: EngineTrial): Promise<void> {
   const { workshop } = trial.harness;
@@ -42,15 +42,15 @@ export async function largeSegment(trial: EngineTrial): Promise<void> {
       trial.note({ largestSegment: { mebibytes: Math.floor(large.bytes / MiB) } });
       await writeOneOfEach(trial, instance.engine, 'behind');
       if (durable(trial.definition.capabilities, trial.harness)) {
-        await inTime('close', instance.close(), PATIENCE_MS);
-        ({ instance } = await inTime('open', workshop.open(world), PATIENCE_MS));
+        await withTimeout('close', instance.close(), TIMEOUT_MS);
+        ({ instance } = await withTimeout('open', workshop.open(world), TIMEOUT_MS));
       }
       await assertLarge(trial, instance.engine, large);
-      assertWhole(trial, await answersOf(instance.engine, 2), 'behind');
-      // the room of a service is not ours
-      await inTime('delete', instance.engine.delete('large'), PATIENCE_MS);
+      assertAllPresent(trial, await summarizeSegments(instance.engine, 2), 'behind');
+      // free the space, which may belong to a shared service
+      await withTimeout('delete', instance.engine.delete('large'), TIMEOUT_MS);
     } finally {
-      await inTime('close', instance.close(), PATIENCE_MS);
+      await withTimeout('close', instance.close(), TIMEOUT_MS);
     }
   });
 }
@@ -60,18 +60,18 @@ interface Large {
   readonly bytes: number;
 }
 
-/** As large as it should be, or as the engine has room for. */
+/** Ingests the full size, or as much as the engine has space for. */
 async function ingestLarge(trial: EngineTrial, engine: StorageEngine, dir: string): Promise<Large> {
-  for (let most = LARGE * Math.min(1, trial.effort); ; ) {
-    const source = new Zeros(trial, most, dir);
-    const options = { base: BASE, end: 2 * BASE, epoch: 1, state: new Uint8Array(0), uid: `${most}` };
+  for (let maxBytes = LARGE * Math.min(1, trial.effort); ; ) {
+    const source = new Zeros(trial, maxBytes, dir);
+    const options = { base: BASE, end: 2 * BASE, epoch: 1, state: new Uint8Array(0), uid: `${maxBytes}` };
     try {
       await engine.ingest('large', options, source.chunks());
       return source;
     } catch (error) {
       const isFull = isStorageError(error, 'DISK_FULL') || isStorageError(error, 'BACKPRESSURE');
-      most = source.bytes / 2;
-      if (!isFull || most < LEAST) throw error;
+      maxBytes = source.bytes / 2;
+      if (!isFull || maxBytes < MIN_BYTES) throw error;
     }
   }
 }
@@ -79,13 +79,13 @@ async function ingestLarge(trial: EngineTrial, engine: StorageEngine, dir: strin
 class Zeros implements Large {
   batches = 0;
   bytes = 0;
-  readonly #most: number;
+  readonly #maxBytes: number;
   readonly #dir: string;
   readonly #batchBytes: number;
   readonly #effort: number;
 
-  constructor({ definition, effort }: EngineTrial, most: number, dir: string) {
-    this.#most = most;
+  constructor({ definition, effort }: EngineTrial, maxBytes: number, dir: string) {
+    this.#maxBytes = maxBytes;
     this.#dir = dir;
     this.#batchBytes = Math.min(BATCH, definition.capabilities.maxBatchBytes);
     this.#effort = effort;
@@ -95,9 +95,9 @@ class Zeros implements Large {
     const from = systemClock.monotonic();
     let isSparse = false;
     let template: Uint8Array = new Uint8Array(0);
-    while (this.bytes < this.#most) {
-      const isLate = systemClock.monotonic() - from > (isSparse ? BOX_MS : SOLID_BOX_MS) * this.#effort;
-      if (!isSparse && (isLate || this.bytes >= SOLID * this.#effort)) {
+    while (this.bytes < this.#maxBytes) {
+      const isLate = systemClock.monotonic() - from > (isSparse ? TIME_BUDGET_MS : NON_SPARSE_BUDGET_MS) * this.#effort;
+      if (!isSparse && (isLate || this.bytes >= NON_SPARSE_BYTES * this.#effort)) {
         isSparse = await isMostlyHoles(this.#dir, this.bytes);
         if (!isSparse) return;
       } else if (isLate) return;
@@ -119,28 +119,28 @@ function timeOf(batch: number): number {
   return NOON + Math.floor(batch / SAME_TIME);
 }
 
-/** Whether so many bytes lie in files below `dir`, and take little room there. */
+/** Whether the files under `dir` hold about this many bytes but use little disk space. */
 async function isMostlyHoles(dir: string, bytes: number): Promise<boolean> {
-  let [length, room] = [0, 0];
+  let [length, allocated] = [0, 0];
   for (const entry of await readdir(dir, { recursive: true, withFileTypes: true })) {
     if (!entry.isFile()) continue;
     // it may just have been removed
     const { size, blocks } = await stat(join(entry.parentPath, entry.name)).catch(() => ({ size: 0, blocks: 0 }));
     length += size;
-    room += blocks * 512;
+    allocated += blocks * 512;
   }
-  return length > bytes / 2 && room < length / 2;
+  return length > bytes / 2 && allocated < length / 2;
 }
 
 async function assertLarge({ random }: EngineTrial, engine: StorageEngine, { batches, bytes }: Large): Promise<void> {
-  const reader = await inTime('to open a reader', engine.openReader('large'), PATIENCE_MS);
+  const reader = await withTimeout('opening a reader', engine.openReader('large'), TIMEOUT_MS);
   const some = Array.from({ length: SAMPLES }, () => Math.floor(random.next() * batches));
   for (const n of [0, ...some, batches - 1]) {
     const where = `batch ${n} of ${batches}, ${bytes} bytes in all`;
     const read = await reader.read(BASE + n, { maxBytes: 1 });
     assert.equal(stored(read.bytes)[0]?.base, BASE + n, where);
     const first = n - (n % SAME_TIME);
-    assert.equal(await reader.offsetForTimestamp(timeOf(n)), BASE + first, `the batch for a time, ${where}`);
+    assert.equal(await reader.offsetForTimestamp(timeOf(n)), BASE + first, `timestamp lookup, ${where}`);
   }
   assert.deepEqual(reader.offsets(), { base: BASE, committed: 2 * BASE, end: 2 * BASE, sealed: true });
   await reader.close();

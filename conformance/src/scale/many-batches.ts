@@ -3,23 +3,26 @@ import { forEachBatch, isStorageError, type SegmentReader, systemClock } from '@
 import { batch, NOON, stored } from '../batches.ts';
 import { durable, type EngineTrial } from '../check.ts';
 import { open } from '../checks/segments.ts';
-import { inTime } from '../faults-io/ledger.ts';
+import { withTimeout } from '../faults-io/ledger.ts';
 
-/** Above what 16 bits count, and what one call takes as arguments. */
+/** More than fit in 16 bits or in the arguments of one call. */
 const COUNT = 200_000;
-/** In one append, where so many fit into one. */
+/** Batches in the first append, if that many fit. */
 const AT_ONCE = 150_000;
-/** Through a connection of this process: while so many are checked nobody reads it, and its time runs out. */
+/**
+ * The same over a link. The proxy runs in this process and is not served while a large append is validated, so the
+ * connection would time out.
+ */
 const AT_ONCE_BY_LINK = 5000;
 const PART = 1000;
 const CHUNK = 5000;
-/** A slow engine is shown with fewer; these always. */
-const LEAST = 70_000;
-const BOX_MS = 20_000;
-const PATIENCE_MS = 60_000;
+/** A slow engine is tested with fewer batches, but at least this many. */
+const MIN_BATCHES = 70_000;
+const TIME_BUDGET_MS = 20_000;
+const TIMEOUT_MS = 60_000;
 const SAMPLES = 100;
 
-/** A segment that was ingested and one that was appended to, each of so many small batches; then both again after a restart. */
+/** Writes many small batches to an ingested segment and to an appended one, and verifies both after a restart. */
 export async function manyBatches(trial: EngineTrial): Promise<void> {
   const { capabilities } = trial.definition;
   const made = Array.from({ length: Math.ceil(COUNT * Math.min(1, trial.effort)) }, (_, n) =>
@@ -28,20 +31,20 @@ export async function manyBatches(trial: EngineTrial): Promise<void> {
   const ends = new Map([['copied', await ingest(trial, made)]]);
   if (capabilities.append) ends.set('appended', await append(trial, made));
   trial.note({ largestSegment: { batches: Math.max(...ends.values()) } });
-  const look = async (when: string): Promise<void> => {
+  const verifyAll = async (when: string): Promise<void> => {
     for (const [id, end] of ends) {
-      const reader = await inTime(`to open a reader ${when}`, trial.engine.openReader(id), PATIENCE_MS);
+      const reader = await withTimeout(`opening a reader ${when}`, trial.engine.openReader(id), TIMEOUT_MS);
       await assertThere(trial, reader, made.slice(0, end), `${id}, ${when}`);
       await reader.close();
     }
   };
   const restarts = durable(capabilities, trial.harness);
-  if (restarts) await inTime('a restart', trial.harness.reopen({ crash: trial.harness.canCrash }), PATIENCE_MS);
+  if (restarts) await withTimeout('a restart', trial.harness.reopen({ crash: trial.harness.canCrash }), TIMEOUT_MS);
   if (capabilities.append) {
-    const { end } = await inTime('recover', trial.engine.recover('appended', { epoch: 2 }), PATIENCE_MS);
+    const { end } = await withTimeout('recover', trial.engine.recover('appended', { epoch: 2 }), TIMEOUT_MS);
     assert.equal(end, ends.get('appended'), 'the end that a recovery found');
   }
-  await look(restarts ? 'after a restart' : 'sealed');
+  await verifyAll(restarts ? 'after a restart' : 'sealed');
 }
 
 function timeOf(n: number): number {
@@ -49,10 +52,10 @@ function timeOf(n: number): number {
 }
 
 async function ingest({ engine, effort }: EngineTrial, made: readonly Uint8Array[]): Promise<number> {
-  const until = systemClock.monotonic() + BOX_MS * effort;
+  const until = systemClock.monotonic() + TIME_BUDGET_MS * effort;
   let given = 0;
   async function* parts(): AsyncGenerator<Uint8Array> {
-    while (given < made.length && (given < LEAST || systemClock.monotonic() < until)) {
+    while (given < made.length && (given < MIN_BATCHES || systemClock.monotonic() < until)) {
       const part = made.slice(given, given + CHUNK);
       given += part.length;
       yield Buffer.concat(part);
@@ -60,7 +63,7 @@ async function ingest({ engine, effort }: EngineTrial, made: readonly Uint8Array
   }
   const options = { base: 0, epoch: 1, state: new Uint8Array(0), uid: 'many' };
   const copying = engine.ingest('copied', { ...options, end: made.length }, parts());
-  await inTime('an ingest', copying, PATIENCE_MS + BOX_MS * effort);
+  await withTimeout('an ingest', copying, TIMEOUT_MS + TIME_BUDGET_MS * effort);
   return given;
 }
 
@@ -68,19 +71,19 @@ async function append(
   { engine, harness, definition, effort }: EngineTrial,
   made: readonly Uint8Array[],
 ): Promise<number> {
-  const until = systemClock.monotonic() + BOX_MS * effort;
+  const until = systemClock.monotonic() + TIME_BUDGET_MS * effort;
   const writer = await open(engine, { id: 'appended' });
-  const most = definition.capabilities.maxBatchBytes;
+  const maxBytes = definition.capabilities.maxBatchBytes;
   const first = harness.link === undefined ? AT_ONCE : AT_ONCE_BY_LINK;
   let base = 0;
-  while (base < made.length && (base < LEAST || systemClock.monotonic() < until)) {
-    const part = fitting(made.slice(base, base + (base === 0 ? first : PART)), most);
+  while (base < made.length && (base < MIN_BATCHES || systemClock.monotonic() < until)) {
+    const part = fitting(made.slice(base, base + (base === 0 ? first : PART)), maxBytes);
     const bytes = part.reduce((sum, { length }) => sum + length, 0);
-    await inTime('credit', writer.ready(bytes) ?? Promise.resolve());
+    await withTimeout('credit', writer.ready(bytes) ?? Promise.resolve());
     try {
-      await inTime('an append', writer.append(part, { base }), PATIENCE_MS);
+      await withTimeout('an append', writer.append(part, { base }), TIMEOUT_MS);
     } catch (error) {
-      // it may have its share
+      // the segment may be full
       if (base > 0 && isStorageError(error, 'SEGMENT_MUST_ROLL')) break;
       throw error;
     }
@@ -89,16 +92,16 @@ async function append(
   return base;
 }
 
-function fitting(batches: readonly Uint8Array[], most: number): readonly Uint8Array[] {
+function fitting(batches: readonly Uint8Array[], maxBytes: number): readonly Uint8Array[] {
   let bytes = 0;
   const end = batches.findIndex(({ length }) => {
     bytes += length;
-    return bytes > most;
+    return bytes > maxBytes;
   });
   return end < 0 ? batches : batches.slice(0, end);
 }
 
-/** All of them in a row; then some by their offsets, and by their times. */
+/** Reads all batches in order, then looks up a sample by offset and by timestamp. */
 async function assertThere(
   { random }: EngineTrial,
   reader: SegmentReader,
@@ -114,11 +117,14 @@ async function assertThere(
       assert.equal(header.baseOffset, next, `offset of batch ${next} of ${made.length} (${where})`);
       assert.ok(
         wanted !== undefined && Buffer.compare(found, wanted.subarray(16)) === 0,
-        `batch ${next} of ${made.length} is another one (${where})`,
+        `batch ${next} of ${made.length} has the wrong content (${where})`,
       );
       next++;
     });
-    assert.ok(read.bytes.length > 0, `nothing is read at offset ${next}, where ${made.length} were written (${where})`);
+    assert.ok(
+      read.bytes.length > 0,
+      `a read at offset ${next} returned nothing, but ${made.length} batches were written (${where})`,
+    );
   }
   const some = Array.from({ length: SAMPLES }, () => Math.floor(random.next() * made.length));
   for (const n of [...some, made.length - 1]) {
@@ -127,7 +133,7 @@ async function assertThere(
     assert.equal(
       await reader.offsetForTimestamp(timeOf(n)),
       n,
-      `the batch for a time, ${n} of ${made.length} (${where})`,
+      `timestamp lookup, batch ${n} of ${made.length} (${where})`,
     );
   }
 }

@@ -1,7 +1,9 @@
 import type { FileHandle, FileSystem } from '@robustmq/core';
 import { worthWriting } from './holes.ts';
 
-/** A file system on which zeros at the end of a file take no room and no time: gigabytes of them are a hole. */
+/**
+ * A file system that turns zeros written at the end of a file into a hole, so gigabytes of them cost no space or time.
+ */
 export function sparseFileSystem(under: FileSystem): FileSystem {
   return {
     open: async (path, flags) => new SparseFile(await under.open(path, flags)),

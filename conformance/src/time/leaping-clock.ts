@@ -3,8 +3,9 @@ import { type Clock, systemClock, type Timer } from '@robustmq/core';
 const machine = { Date, setTimeout, setInterval, clearTimeout, clearInterval, now: performance.now.bind(performance) };
 
 /**
- * A clock that goes as the machine's does, and can leap: days pass at once, and whoever waited for a moment in them is called. `Date`, `performance.now` and the timers of the
- * language leap with it, for engines that use those in place of `ctx.clock`, until {@link LeapingClock.end}.
+ * A clock that follows the machine's but can jump ahead by days, firing the timers that fall due. Until
+ * {@link LeapingClock.end}, `Date`, `performance.now` and the global timers jump with it, for engines that use them
+ * instead of `ctx.clock`.
  */
 export class LeapingClock implements Clock {
   readonly #waiting = new Map<unknown, Waiting>();
@@ -58,15 +59,18 @@ export class LeapingClock implements Clock {
     return systemClock.timer(delayMs, run);
   }
 
-  /** Timers that are set meanwhile wait from its end on: a day of one that is set every second is not played. */
+  /**
+   * Jumps ahead. Timers set during the jump count from its end, so a timer that repeats every second fires once, not a
+   * day's worth of times.
+   */
   leap(ms: number): void {
     this.#ahead += ms;
     const due = [...this.#waiting].filter(([, { due }]) => due <= this.monotonic());
-    // one of them may cancel another
+    // one timer may cancel another
     for (const [timer, { fire }] of due.sort(([, a], [, b]) => a.due - b.due)) if (this.#waiting.has(timer)) fire();
   }
 
-  /** What somebody does to the time of a machine: nobody is called for it. */
+  /** Sets the wall clock back, as an administrator might. No timer fires. */
   setBack(ms: number): void {
     this.#back += ms;
   }

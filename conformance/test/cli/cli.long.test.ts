@@ -27,7 +27,7 @@ describe('robust-conformance', { timeout: 120_000 }, () => {
     expect(stdout).toMatch(/read in order +[\d,]+ MiB\/s/);
     expect(stdout).toMatch(/versions +engine \S+, contract \S+, suite \S+/);
     expect(stdout).toMatch(/seed +1\n/);
-    expect(stdout).toMatch(/All MUST of this run passed\. It is a part of the suite: \d+ checks were left out/);
+    expect(stdout).toMatch(/All MUST of this run passed\. This was a partial run: \d+ checks were left out/);
     // not a terminal: a line for each check
     expect(stderr).toMatch(/^\[ *\d+\/\d+\] engine SHARD-001 passed$/m);
     expect(stderr).not.toContain('keeps the process alive');
@@ -40,8 +40,8 @@ describe('robust-conformance', { timeout: 120_000 }, () => {
     const { code, stdout } = await node(words, { cwd: place.dir });
     expect(code).toBe(1);
     expect(stdout).toContain('FAILED engine SHARD-102 MUST list ids in order');
-    expect(stdout).toContain('  why   Sweepers delete what a listing does not explain');
-    expect(stdout).toMatch(/ {2}seen {2}IO_ERROR: .*broke its contract: list gave/);
+    expect(stdout).toContain('  why   Sweepers rely on listings to find orphans');
+    expect(stdout).toMatch(/ {2}seen {2}IO_ERROR: .*broke its contract: list returned/);
     expect(stdout).toContain('  run   npx @robustmq/conformance ./engine.mjs --only SHARD-102 --seed 7');
     expect(stdout).toContain('A MUST failed');
     expect(stdout).not.toContain('in flight');
@@ -82,7 +82,7 @@ describe('robust-conformance', { timeout: 120_000 }, () => {
       expect(stdout).toMatch(
         /^!\[.*: partial, (\d+) passed, (\d+) left out\]\(.*-partial%2C%20\1%20passed%2C%20\2%20left%20out-lightgrey\)/,
       );
-      expect(stdout).toMatch(/\| left out \| \d+: this is a part of the suite/);
+      expect(stdout).toMatch(/\| left out \| \d+: this was a partial run/);
       expect(stdout).not.toContain('green');
     },
   );
@@ -129,11 +129,11 @@ describe('robust-conformance', { timeout: 120_000 }, () => {
   });
 
   it.each([
-    ['no engine', [], 'which engine'],
-    ['two engines', ['a', 'b'], 'one engine at a time'],
+    ['no engine', [], 'no engine was given'],
+    ['two engines', ['a', 'b'], 'expected one engine'],
     ['an option that does not exist', [MEMORY, '--fast'], "Unknown option '--fast'"],
     ['a check that does not exist', [MEMORY, '--only', 'SHARD-9'], 'there is no check "SHARD-9"'],
-    ['a seed that is none', [MEMORY, '--seed', 'x'], 'is not a whole number'],
+    ['a seed that is none', [MEMORY, '--seed', 'x'], 'is not a non-negative whole number'],
     ['a service that is no address', [MEMORY, '--service', 'localhost'], 'is not an address such as 127.0.0.1:9000'],
     ['a service that no setting names', [MEMORY, '--service', 'localhost:9', '--config', 'good.yaml'], '{port}'],
     ['a service without settings', [MEMORY, '--service', '[::1]:9'], '--service needs a --config file'],
@@ -203,7 +203,7 @@ describe('robust-conformance', { timeout: 120_000 }, () => {
       env: { TMPDIR: scratch },
     });
     expect({ code, stdout }, stderr).toEqual({ code: 2, stdout: '' });
-    expect(stderr).toContain('ended before there was a card');
+    expect(stderr).toContain('exited before the scorecard was ready');
     expect(readdirSync(scratch).filter((name) => name.startsWith('robust'))).toEqual([]);
   });
 
@@ -218,7 +218,7 @@ describe('robust-conformance', { timeout: 120_000 }, () => {
   it('ends with 2 and one plain message where nothing can be written', async () => {
     const { code, stderr } = await node([BIN, MEMORY], { env: { TMPDIR: '/no/such/folder' } });
     expect(code).toBe(2);
-    expect(stderr).toContain('nothing can be written below /no/such/folder');
+    expect(stderr).toContain('cannot write to /no/such/folder');
     expect(stderr).not.toMatch(/^ {4}at /m);
   });
 

@@ -49,7 +49,7 @@ describe('the card', () => {
     expect(cardWith({}, all)).toContain('\nAll MUST passed.\n');
     expect(formatMarkdown(whole, judge(whole))).toContain(`-${all.length}%20passed-brightgreen)`);
     const part = proofOf({}, all.slice(1));
-    expect(cardWith({}, all.slice(1))).toContain('a part of the suite: 1 checks were left out');
+    expect(cardWith({}, all.slice(1))).toContain('a partial run: 1 checks were left out');
     expect(formatMarkdown(part, judge(part))).toContain('1%20left%20out-lightgrey)');
   });
 

@@ -33,7 +33,7 @@ test.each([
           return found === undefined ? undefined : Math.max(found, writer.offsets().committed - 1);
         };
       }),
-    /for time \d+ the offset is/,
+    /for time \d+, expected offset/,
   ],
   [
     'forgets a deletion',
@@ -43,7 +43,7 @@ test.each([
         if (!id.endsWith('.1-0')) await remove.call(engine, id);
       };
     },
-    /ids in the list|SEGMENT_UNKNOWN or SEGMENT_LOST was wanted|ids that are left/,
+    /ids in the list|expected SEGMENT_UNKNOWN or SEGMENT_LOST|remaining ids/,
   ],
   [
     'takes an append that had been given up for one that failed',
@@ -88,7 +88,8 @@ test('the model of a shard sees an engine under which a former owner goes on', a
 test('the model of a shard rolls it by size, and the next owner of a sound one goes on', async () => {
   const harness = await openShardWorld(sound, { config });
   const trial = { definition: sound, harness, random: new SeededRandom(1), seed: 1, effort: 1, note: () => {} };
-  const shardTrial = Object.defineProperty(trial, 'shard', { get: () => harness.shard }) as typeof trial & ShardHarness; // as just added
+  // as just added
+  const shardTrial = Object.defineProperty(trial, 'shard', { get: () => harness.shard }) as typeof trial & ShardHarness;
   const model = new ShardModel(shardTrial, 't');
   const before = harness.shard;
   const small = {

@@ -41,7 +41,7 @@ test.each([
   ['committed below what was acknowledged', /acknowledged up to 2/, (oracle: Oracle) => oracle.checkCommitted(1)],
   [
     'an append that was cut off by a recovery',
-    /certain not to be there/,
+    /known not to be applied/,
     (oracle: Oracle) => {
       oracle.cut(2);
       look(oracle, 2, 'c');
@@ -56,18 +56,18 @@ test('an append that failed with outcome none is not there, nor what was called 
   const behind = oracle.called([part('d')], 3);
   oracle.failed(open, 'none', true);
   expect(oracle.next).toBe(2);
-  expect(() => oracle.acknowledged(behind, 3, 4)).toThrow(/certain not to be there/);
-  expect(() => look(oracle, 2, 'c')).toThrow(/certain not to be there/);
+  expect(() => oracle.acknowledged(behind, 3, 4)).toThrow(/known not to be applied/);
+  expect(() => look(oracle, 2, 'c')).toThrow(/known not to be applied/);
 });
 
 test('an append of unknown outcome may be there, and is decided by the recovery', () => {
   for (const [end, message] of [
-    [3, /failed with outcome none, and is there/],
+    [3, /failed with outcome none but was stored/],
     [2, undefined],
   ] as const) {
     const { oracle, open } = begin();
     oracle.failed(open, 'unknown', false);
-    expect(oracle.doubtful).toBe(true);
+    expect(oracle.hasUnknownOutcomes).toBe(true);
     oracle.cut(end);
     const late = () => oracle.failed(open, 'none', false);
     if (message === undefined) late();

@@ -1,8 +1,9 @@
 /**
- * A probe of the contract: many segments in objects of a store that is slow, reorders and loses replies. Appends of all segments share one
- * object; several are uploaded at once and arrive in any order. Data first, pointer second: what an object holds of each segment is a row
- * in Meta, guarded by the segment's head row, all rows of an object in one `commitEach`, objects in order. Whoever rewrites the head
- * (recovery, seal, deletion) makes every later pointer of the former writer fail.
+ * A probe of the contract: many segments in objects of a store that is slow, reorders and loses replies. Appends of all
+ * segments share one object; several are uploaded at once and arrive in any order. Data first, pointer second: what an
+ * object holds of each segment is a row in Meta, guarded by the segment's head row, all rows of an object in one
+ * `commitEach`, objects in order. Whoever rewrites the head (recovery, seal, deletion) makes every later pointer of the
+ * former writer fail.
  */
 import {
   type CreateOptions,

@@ -1,7 +1,9 @@
 import { type Place, Shelf } from './shelf.ts';
 import { Weather } from './weather.ts';
 
-/** A fake object store: conditional puts, ranged reads, lists; calls overtake each other, requests and replies get lost. */
+/**
+ * A fake object store: conditional puts, ranged reads, lists; calls overtake each other, requests and replies get lost.
+ */
 export class ObjectStore {
   readonly objects: Map<string, Place> = new Map();
   readonly #shelf: Shelf;

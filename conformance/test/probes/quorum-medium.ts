@@ -2,7 +2,10 @@ import { type Caller, Replica } from './replica.ts';
 import { Shelf } from './shelf.ts';
 import { Weather } from './weather.ts';
 
-/** `calm`: all are there. `slow`: one lags far behind. `lossy`: one after the other goes away for a while and comes back. */
+/**
+ * `calm`: all are there. `slow`: one lags far behind. `lossy`: one after the other goes away for a while and comes
+ * back.
+ */
 export type Climate = 'calm' | 'slow' | 'lossy';
 
 const TRIES = 4;

@@ -1,8 +1,9 @@
 /**
- * A probe of the contract: three replicas in one process, two of which must hold an append before it is acknowledged. A replica may be slow, go
- * away, come back without what it missed, or without its disk. When one has missed something the writer asks for a new segment. Recovery makes two
- * replicas promise to take nothing of former writers, takes the longest copy among them (or the end that one of them had accepted), makes
- * two replicas hold it, and only then says so: any two of three share one.
+ * A probe of the contract: three replicas in one process, two of which must hold an append before it is acknowledged. A
+ * replica may be slow, go away, come back without what it missed, or without its disk. When one has missed something
+ * the writer asks for a new segment. Recovery makes two replicas promise to take nothing of former writers, takes the
+ * longest copy among them (or the end that one of them had accepted), makes two replicas hold it, and only then says
+ * so: any two of three share one.
  */
 import {
   type CreateOptions,
@@ -229,7 +230,10 @@ class QuorumEngine implements StorageEngine {
   }
 }
 
-/** Decided is final; accepted may have been decided, by the highest ballot; else everything that may have been acknowledged. */
+/**
+ * Decided is final; accepted may have been decided, by the highest ballot; else everything that may have been
+ * acknowledged.
+ */
 function chooseEnd(copies: readonly Copy[]): number {
   const decided = copies.find((copy) => copy.decided !== undefined)?.decided;
   if (decided !== undefined) return decided;

@@ -9,7 +9,10 @@ export interface Run {
   readonly place: Place;
 }
 
-/** One segment as one replica holds it. Ballots order writers and recoveries: a recovery's is above that of a writer of the same epoch. */
+/**
+ * One segment as one replica holds it. Ballots order writers and recoveries: a recovery's is above that of a writer of
+ * the same epoch.
+ */
 export interface Copy {
   readonly uid: string;
   readonly base: number;

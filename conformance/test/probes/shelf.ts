@@ -7,7 +7,10 @@ export interface Place {
   readonly bytes: number;
 }
 
-/** What a medium holds lies in a file, so that the memory of the process is the engine's alone. Always answers at once: the weather is elsewhere. */
+/**
+ * What a medium holds lies in a file, so that the memory of the process is the engine's alone. Always answers at once:
+ * the weather is elsewhere.
+ */
 export class Shelf {
   readonly #path: string;
   #end = 0;

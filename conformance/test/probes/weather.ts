@@ -1,6 +1,9 @@
 import { SeededRandom } from '@robustmq/core/testing';
 
-/** What goes wrong between a probe and its medium: how long a call takes, and whether it or its reply is lost. Replayed from a seed. */
+/**
+ * What goes wrong between a probe and its medium: how long a call takes, and whether it or its reply is lost. Replayed
+ * from a seed.
+ */
 export class Weather {
   readonly #random: SeededRandom;
   readonly #lossy: number;

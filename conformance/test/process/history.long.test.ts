@@ -1,7 +1,10 @@
 import { expect, test } from 'vitest';
-import { History, type Print } from '../../src/process/history.ts';
+import { type Fingerprint, History } from '../../src/process/history.ts';
 
-/** Three appends of one segment: at 10 (acknowledged, two batches), at 13 (acknowledged), at 14 (no answer, two batches). */
+/**
+ * Three appends of one segment: at 10 (acknowledged, two batches), at 13 (acknowledged), at 14 (no answer, two
+ * batches).
+ */
 function history(): History {
   const told = new History();
   told.tell({ tell: 'create', id: 'a' });
@@ -86,10 +89,10 @@ test('renumbered is an acknowledgement that covers other offsets than were calle
   expect(told.violations.map(({ anomaly }) => anomaly)).toEqual(['renumbered']);
 });
 
-function print(crc: number, records: number): Print {
+function print(crc: number, records: number): Fingerprint {
   return { crc, records };
 }
 
-function at(base: number, crc: number, records: number): Print & { readonly base: number } {
+function at(base: number, crc: number, records: number): Fingerprint & { readonly base: number } {
   return { base, crc, records };
 }

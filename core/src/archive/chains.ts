@@ -1,4 +1,4 @@
-/** The chains in Meta, as far as they lie on one instance. */
+/** Reads from Meta the parts of segment chains that are stored on one instance. */
 import type { ArchivePlace, ArchiveShelf } from '../engine.ts';
 import { isStorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
@@ -6,8 +6,8 @@ import { rowsOf } from '../meta/rows-of.ts';
 import { chainPrefix, type HeadRow, headCodec, type SegmentRow, segmentCodec } from '../shard/chain.ts';
 import type { ArchivedSegment } from './manifest.ts';
 
-/** Swaps are rarer than that; what still overlaps then is for `archive verify` to report. */
-const MOST_LOOKS = 5;
+/** Swaps are rare enough for this many attempts. Any remaining overlap is reported by `archive verify`. */
+const MAX_ATTEMPTS = 5;
 
 /** `<topic id>/<shard>` of a key such as `chain/<topic id>/<shard>/<seq>`. */
 export function shardNameOf(key: string): string {
@@ -33,8 +33,8 @@ export async function headsOf(meta: Meta): Promise<Map<string, HeadRow>> {
 }
 
 /**
- * The sealed segments of a shard on an instance, in order, with where they lie: those in `known` lie where they did. One that
- * has gone meanwhile is left out.
+ * The sealed segments of a shard on an instance, in order, with their locations. Locations in `known` are reused. A
+ * segment that has been deleted in the meantime is left out.
  */
 export async function segmentsOn(
   meta: Meta,
@@ -55,13 +55,13 @@ async function placeOf(shelf: ArchiveShelf, id: string): Promise<ArchivePlace | 
   try {
     return await shelf.place(id);
   } catch (error) {
-    // dropped since its row was read, or lost: then it is nothing that could be restored
+    // deleted since its row was read, or lost: either way it cannot be restored
     if (isStorageError(error, 'SEGMENT_UNKNOWN', 'SEGMENT_LOST')) return undefined;
     throw error;
   }
 }
 
-/** A swap may come between two pages of the list, so that what was replaced and what replaced it are both seen: then once more. */
+/** Retries if rows overlap: a swap between two pages of the listing can show both a segment and its replacement. */
 async function sealedRows(meta: Meta, name: string, instance: string): Promise<SegmentRow[]> {
   const [topicId = '', shard = ''] = name.split('/');
   for (let attempt = 1; ; attempt++) {
@@ -72,7 +72,7 @@ async function sealedRows(meta: Meta, name: string, instance: string): Promise<S
     }
     rows.sort((a, b) => a.base - b.base);
     const isWithoutGap = rows.every((row, index) => row.base >= (rows[index - 1]?.end ?? 0));
-    if (isWithoutGap || attempt === MOST_LOOKS) return rows;
+    if (isWithoutGap || attempt === MAX_ATTEMPTS) return rows;
   }
 }
 

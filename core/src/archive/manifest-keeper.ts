@@ -1,7 +1,8 @@
 /**
- * Keeps the manifests of one instance up with its segments. Before a document is put its number is taken in Meta, so that no two processes ever put different
- * bytes under one number; afterwards Meta is told that it is there. A segment may be deleted only when the newest manifest that may be in the store
- * does not list it: so a restore from that manifest finds all that it names.
+ * Keeps the manifests of one instance in sync with its segments. A document's number is reserved in Meta before the
+ * document is written, so that two processes never write different bytes under one number. The completed write is then
+ * recorded in Meta. A segment may be deleted only if the newest manifest that may be in the store does not list it, so
+ * that a restore from that manifest finds every segment it lists.
  */
 import { createHash } from 'node:crypto';
 import type { Topic } from '../adapter.ts';
@@ -28,7 +29,7 @@ export interface ManifestKeeperOptions {
   readonly meta: Meta;
   readonly clock: Clock;
   readonly random: Random;
-  /** At most one document in so long. */
+  /** At most one document is written per interval. */
   readonly intervalMs: number;
   /** 4 MiB by default. */
   readonly pageBytes?: number;
@@ -37,74 +38,74 @@ export interface ManifestKeeperOptions {
   topics(): Iterable<Topic>;
 }
 
-/** For people. */
+/** Shown to operators. */
 export interface ManifestStatus {
   readonly instance: string;
-  /** The newest one that is known to be in the store; 0: there is none. */
+  /** The number of the newest manifest known to be in the store; 0: none. */
   readonly number: number;
   readonly writtenAt: number;
-  /** What it lists. */
+  /** Totals of the segments that it lists. */
   readonly segments: number;
   readonly bytes: number;
-  /** Something has changed since. */
+  /** True if something has changed since it was written. */
   readonly isBehind: boolean;
-  /** Why the last try failed. */
+  /** Why the last attempt failed. */
   readonly error?: ToldError;
 }
 
-/** Manifests that stay, the newest included: for an operator who looks what an older one says. */
-const KEPT = 10;
-/** Documents deleted in one round. */
-const MOST_DELETED = 100;
+/** How many manifests are kept, including the newest, so that an operator can inspect older ones. */
+const MANIFESTS_KEPT = 10;
+/** The maximum number of documents deleted in one round. */
+const MAX_DELETES_PER_ROUND = 100;
 
 export class ManifestKeeper {
   readonly #options: ManifestKeeperOptions;
-  /** Segments of each shard, as they were when it was last looked at. */
+  /** The segments of each shard, as last read from Meta. */
   readonly #shards = new Map<string, readonly ArchivedSegment[]>();
-  /** Where the logs of those that the last manifest names begin. */
+  /** The log start offsets of the shards in the last manifest. */
   readonly #starts = new Map<string, number>();
-  /** Shards that have changed since; `all` before the first look, or when changes were missed. */
+  /** Shards changed since they were last read; `all` before the first read, or when changes were missed. */
   #touched: Set<string> | 'all' = 'all';
   /** Topics or their settings have changed. */
-  #retold = false;
-  /** Segments that a manifest lists which may be the newest in the store; `undefined`: not known yet. */
+  #topicsChanged = false;
+  /** The segments listed by any manifest that may be the newest in the store; `undefined`: not known yet. */
   #listed: Set<string> | undefined;
   #writing = false;
   #newest: DurableManifest | undefined;
   #error: StorageError | undefined;
-  /** Monotonic ms from which the next may be written. */
+  /** The earliest time for the next manifest, in monotonic ms. */
   #dueAt = 0;
 
   constructor(options: ManifestKeeperOptions) {
     this.#options = options;
   }
 
-  /** A shard has another segment on the instance, or one less. */
+  /** Call when a shard has gained or lost a segment on the instance. */
   touch(shard: string): void {
     if (this.#touched !== 'all') this.#touched.add(shard);
   }
 
-  /** The log of a shard begins elsewhere now, perhaps in the middle of a segment. */
+  /** Call when a shard's log start has moved, possibly into the middle of a segment. */
   trimmed(shard: string, logStart: number): void {
-    if (this.#shards.has(shard) && this.#starts.get(shard) !== logStart) this.#retold = true;
+    if (this.#shards.has(shard) && this.#starts.get(shard) !== logStart) this.#topicsChanged = true;
   }
 
-  /** Changes may have been missed. */
+  /** Call when changes may have been missed. */
   touchAll(): void {
     this.#touched = 'all';
   }
 
-  retell(): void {
-    this.#retold = true;
+  markTopicsChanged(): void {
+    this.#topicsChanged = true;
   }
 
-  /** A topic is gone. */
+  /** Call when a topic has been deleted. */
   forget(topicId: string): void {
     for (const name of this.#shards.keys()) if (name.startsWith(`${topicId}/`)) this.#shards.delete(name);
-    this.#retold = true;
+    this.#topicsChanged = true;
   }
 
-  /** No manifest that may be the newest one lists it, nor the one that is being written. */
+  /** True if no manifest is being written and none that may be the newest lists the segment. */
   mayDelete(id: string): boolean {
     return !this.#writing && this.#listed !== undefined && !this.#listed.has(id);
   }
@@ -122,26 +123,29 @@ export class ManifestKeeper {
     };
   }
 
-  /** How old the newest manifest is while something has changed since, ms; 0: it says all. */
+  /** The age of the newest manifest in ms if it is out of date, otherwise 0. */
   get ageMs(): number {
     const writtenAt = this.#newest?.writtenAt;
     return this.#isBehind && writtenAt !== undefined ? Math.max(0, this.#options.clock.wall() - writtenAt) : 0;
   }
 
-  /** Writes a manifest if there is something new to say, and it is time or `now` asks for it. @throws why it could not */
+  /**
+   * Writes a manifest if something has changed, and either one is due or `now` is set.
+   * @throws the reason why the write failed
+   */
   async round({ now = false }: { readonly now?: boolean } = {}): Promise<void> {
     const { clock, failures } = this.#options;
     if (!this.#isBehind || (!now && clock.monotonic() < this.#dueAt)) return;
     const touched = this.#touched;
-    const retold = this.#retold;
+    const topicsChanged = this.#topicsChanged;
     this.#touched = new Set();
-    this.#retold = false;
+    this.#topicsChanged = false;
     this.#writing = true;
     try {
       await this.#write(touched);
       this.#error = undefined;
     } catch (error) {
-      this.#missed(touched, retold);
+      this.#restorePending(touched, topicsChanged);
       this.#error = asStorageError(error, `manifest of ${this.#options.instance}`);
       failures.value++;
       throw error;
@@ -151,11 +155,11 @@ export class ManifestKeeper {
   }
 
   get #isBehind(): boolean {
-    return this.#retold || this.#touched === 'all' || this.#touched.size > 0;
+    return this.#topicsChanged || this.#touched === 'all' || this.#touched.size > 0;
   }
 
-  #missed(touched: ReadonlySet<string> | 'all', retold: boolean): void {
-    this.#retold ||= retold;
+  #restorePending(touched: ReadonlySet<string> | 'all', topicsChanged: boolean): void {
+    this.#topicsChanged ||= topicsChanged;
     if (touched === 'all') this.#touched = 'all';
     else for (const shard of touched) this.touch(shard);
   }
@@ -163,13 +167,13 @@ export class ManifestKeeper {
   async #write(touched: ReadonlySet<string> | 'all'): Promise<void> {
     const { meta, clock, instance, cluster, shelf, written } = this.#options;
     const writtenAt = Math.floor(clock.wall());
-    await this.#look(touched);
-    const topics = await this.#gather();
+    await this.#readChains(touched);
+    const topics = await this.#collectTopics();
     const digest = digestOf(topics);
     const found = await meta.get(manifestKey(instance));
     const row = found === undefined ? NEW_MANIFESTS : manifestRowCodec.decode(found.value, found.key);
     const newest = row.durable.at(-1);
-    // a number behind the newest may have been put without anybody knowing
+    // a document after the newest known manifest may have been written without being recorded
     const isKnown = newest !== undefined && row.next === newest.number + 1 && newest.digest === digest;
     if (isKnown || (newest === undefined && row.next === 1 && topics.length === 0)) {
       this.#newest = newest;
@@ -179,7 +183,7 @@ export class ManifestKeeper {
     const pages = paginate(topics, this.#options.pageBytes);
     const number = row.next + pages.length - 1;
     const taken = await this.#commit({ ...row, next: number + 1 }, found?.revision ?? 0);
-    // from now on that may be the newest one, whether its arrival is heard of or not
+    // from here on this manifest may be the newest, whether or not its write is acknowledged
     if (this.#listed !== undefined) for (const id of idsOf(topics)) this.#listed.add(id);
     for (const [index, page] of pages.entries()) {
       const isLast = index === pages.length - 1;
@@ -194,8 +198,8 @@ export class ManifestKeeper {
       await shelf.putManifest(document.number, encodeDocument({ ...document, kind: isLast ? 'manifest' : 'page' }));
     }
     const made: DurableManifest = { number, pages: pages.length - 1, writtenAt, digest };
-    const durable = [...row.durable, made].slice(-KEPT);
-    const cleared = await this.#clear(row.cleared, durable);
+    const durable = [...row.durable, made].slice(-MANIFESTS_KEPT);
+    const cleared = await this.#deleteOldManifests(row.cleared, durable);
     await this.#commit({ next: number + 1, durable, cleared }, taken);
     this.#newest = made;
     this.#listed = idsOf(topics);
@@ -204,7 +208,7 @@ export class ManifestKeeper {
   }
 
   /** Reads the chains of shards that have changed. */
-  async #look(touched: ReadonlySet<string> | 'all'): Promise<void> {
+  async #readChains(touched: ReadonlySet<string> | 'all'): Promise<void> {
     const { meta, instance, shelf } = this.#options;
     const names = touched === 'all' ? await shardsOn(meta, instance) : touched;
     if (touched === 'all') for (const name of this.#shards.keys()) if (!names.has(name)) this.#shards.delete(name);
@@ -216,8 +220,8 @@ export class ManifestKeeper {
     }
   }
 
-  /** Topics with something on the instance, and those that are archived there. */
-  async #gather(): Promise<ArchivedTopic[]> {
+  /** The topics that have segments on the instance or are configured to archive to it. */
+  async #collectTopics(): Promise<ArchivedTopic[]> {
     const { meta, instance, topics } = this.#options;
     const heads = await headsOf(meta);
     const gathered: ArchivedTopic[] = [];
@@ -236,15 +240,18 @@ export class ManifestKeeper {
     return gathered.sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  /** Deletes documents of manifests that need not stay any longer, as far as the store lets it. @returns all below are gone */
-  async #clear(from: number, durable: readonly DurableManifest[]): Promise<number> {
-    const oldest = durable[0] as DurableManifest; // the one just made, at least
-    const to = Math.min(oldest.number - oldest.pages, from + MOST_DELETED);
+  /**
+   * Deletes the documents of manifests that are no longer kept, stopping at the first failure.
+   * @returns the number below which all are deleted
+   */
+  async #deleteOldManifests(from: number, durable: readonly DurableManifest[]): Promise<number> {
+    const oldest = durable[0] as DurableManifest; // there is at least the one just written
+    const to = Math.min(oldest.number - oldest.pages, from + MAX_DELETES_PER_ROUND);
     for (let number = from; number < to; number++) {
       try {
         await this.#options.shelf.deleteManifest(number);
       } catch {
-        return number; // with the next manifest again
+        return number; // retried with the next manifest
       }
     }
     return Math.max(from, to);
@@ -260,7 +267,7 @@ export class ManifestKeeper {
       puts: [{ key, value: manifestRowCodec.encode(row) }],
     });
     if (result.ok) return result.revision;
-    throw new StorageError('META_GUARD_FAILED', 'another node writes manifests of this instance', {
+    throw new StorageError('META_GUARD_FAILED', 'another node is writing manifests for this instance', {
       where: key,
       retryable: true,
     });
@@ -271,7 +278,7 @@ function idsOf(topics: readonly ArchivedTopic[]): Set<string> {
   return new Set(topics.flatMap(({ shards }) => shards.flatMap(({ segments }) => segments.map(({ id }) => id))));
 }
 
-/** Of what changes only when there is something new to say: heads grow all the time. */
+/** Hashes only the fields that warrant a new manifest, since shard heads change constantly. */
 function digestOf(topics: readonly ArchivedTopic[]): string {
   const hash = createHash('sha256');
   for (const { name, id, shardCount, settings, shards } of topics) {

@@ -1,21 +1,21 @@
-/** What Meta remembers about the manifests of an instance: `manifests/<instance>`. */
+/** The Meta row `manifests/<instance>`, which tracks the manifests of an instance. */
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 
 export interface ManifestRow {
   /** Every number that was ever used is below this. */
   readonly next: number;
-  /** The newest ones that are known to be in the store, in order. */
+  /** The newest manifests known to be in the store, in order. */
   readonly durable: readonly DurableManifest[];
-  /** Documents below this, but for those of `durable`, have been deleted. */
+  /** Documents below this number have been deleted, except those of `durable`. */
   readonly cleared: number;
 }
 
 export interface DurableManifest {
   readonly number: number;
-  /** Documents before it that belong to it. */
+  /** The number of preceding documents that are its pages. */
   readonly pages: number;
   readonly writtenAt: number;
-  /** Of what it lists, to tell whether the next one would say anything new. */
+  /** A hash of its contents, used to skip writing an identical manifest. */
   readonly digest: string;
 }
 
@@ -24,7 +24,7 @@ export const NEW_MANIFESTS: ManifestRow = { next: 1, durable: [], cleared: 1 };
 export const manifestRowCodec: RowCodec<ManifestRow> = rowCodec('A', 1, ({ next, durable, cleared }) => {
   if (!Number.isSafeInteger(next) || !Number.isSafeInteger(cleared) || !Array.isArray(durable))
     throw new Error('a field is missing');
-  return { next, durable, cleared } as ManifestRow; // every field was looked at
+  return { next, durable, cleared } as ManifestRow; // every field was checked above
 });
 
 export function manifestKey(instance: string): string {

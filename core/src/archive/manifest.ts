@@ -1,7 +1,7 @@
 /**
- * What an archive holds, as JSON in the store itself, so that it can be read without the cluster that wrote it. A manifest is a document and as many
- * pages before it as it needs: `pages` documents with the numbers right below its own. Each is a line of JSON and a line with the CRC of the first;
- * docs/archive-format.md says the rest.
+ * An archive's table of contents, stored as JSON in the store itself so that it can be read without the cluster that
+ * wrote it. A manifest consists of one document, preceded by `pages` documents with the numbers immediately below its
+ * own. Each document is a line of JSON followed by a line with its CRC. See docs/archive-format.md.
  */
 
 import { crc32c } from '@node-rs/crc32';
@@ -13,13 +13,13 @@ import type { AbortedTransaction } from '../transactions/aborted.ts';
 
 export interface ArchiveManifest {
   readonly number: number;
-  /** Documents before it that belong to it. */
+  /** The number of preceding documents that are its pages. */
   readonly pages: number;
-  /** Wall time, ms, before anything in it was looked up. */
+  /** Wall time in ms, taken before its contents were collected. */
   readonly writtenAt: number;
-  /** Of the cluster that wrote it. */
+  /** The cluster that wrote it. */
   readonly cluster: string;
-  /** The instance's name in its config. */
+  /** The instance's name in that cluster's configuration. */
   readonly instance: string;
   readonly topics: readonly ArchivedTopic[];
 }
@@ -28,9 +28,9 @@ export interface ArchivedTopic {
   readonly name: string;
   readonly id: string;
   readonly shardCount: number;
-  /** As they were in force. */
+  /** The effective settings at the time. */
   readonly settings: TopicSettings;
-  /** Those with something to say. */
+  /** Only the shards that have ever had a segment. */
   readonly shards: readonly ArchivedShard[];
 }
 
@@ -38,10 +38,10 @@ export interface ArchivedShard {
   readonly shard: number;
   readonly epoch: number;
   readonly logStart: number;
-  /** Every offset that had ever been given out was below this. */
+  /** Every offset ever assigned was below this. */
   readonly reserved: number;
   readonly nextSeq: number;
-  /** Those on this instance, in order of their offsets. */
+  /** The segments on this instance, in offset order. */
   readonly segments: readonly ArchivedSegment[];
 }
 
@@ -51,7 +51,7 @@ export interface ArchivedSegment
     'seq' | 'id' | 'base' | 'end' | 'epoch' | 'bytes' | 'crc' | 'minTs' | 'maxTs' | 'appendMaxTs' | 'uncommitted'
   > {
   readonly epochs?: readonly EpochStart[];
-  /** Transactions whose end, an abort, lies in it. */
+  /** Transactions whose abort marker is in this segment. */
   readonly aborted?: readonly AbortedTransaction[];
   readonly compacted?: true;
   readonly place: ArchivePlace;
@@ -59,7 +59,7 @@ export interface ArchivedSegment
 
 export const MANIFEST_MAGIC = 'robustmq archive';
 export const MANIFEST_VERSION = 1;
-/** A document that has grown to this is ended. */
+/** The size at which a new page is started. */
 export const PAGE_BYTES: number = 4 * 1024 * 1024;
 
 interface Document {
@@ -72,7 +72,7 @@ interface Document {
   readonly instance: string;
 }
 
-/** Splits what a manifest says into as many documents as its size asks for. The last one is for the manifest itself. */
+/** Splits a manifest's contents into pages. The last element goes into the manifest document itself. */
 export function paginate(topics: readonly ArchivedTopic[], pageBytes: number = PAGE_BYTES): ArchivedTopic[][] {
   const pages: ArchivedTopic[][] = [];
   let page: ArchivedTopic[] = [];
@@ -93,7 +93,7 @@ export function paginate(topics: readonly ArchivedTopic[], pageBytes: number = P
   return [...pages, page];
 }
 
-/** `topics` of one document; `pages` documents with the numbers below this one's belong to a manifest. */
+/** Encodes one document. For a manifest, `pages` is the number of preceding documents that belong to it. */
 export function encodeDocument(document: Document): Uint8Array {
   const { kind, number, topics, pages, writtenAt, cluster, instance } = document;
   const head = { magic: MANIFEST_MAGIC, version: MANIFEST_VERSION, kind, number };
@@ -111,15 +111,15 @@ export function decodeDocument(bytes: Uint8Array, number: number): Document {
     new StorageError('CORRUPT', `the manifest ${what}`, {
       where,
       cause,
-      hint: 'Name an older one with --manifest; what was deleted since it was written cannot be read',
+      hint: 'Select an older manifest with --manifest; segments deleted since it was written cannot be read',
     });
   let json: Record<string, unknown>;
   try {
-    // an object, or what is asked of it below fails
+    // if it is not an object, the check below fails
     json = JSON.parse(text.toString('utf8', 0, ends)) as Record<string, unknown>;
-    if (json.magic !== MANIFEST_MAGIC) throw new Error('the magic is another');
+    if (json.magic !== MANIFEST_MAGIC) throw new Error('wrong magic value');
   } catch (cause) {
-    throw damaged('is no manifest', cause);
+    throw damaged('has an invalid format', cause);
   }
   if (typeof json.version === 'number' && json.version > MANIFEST_VERSION)
     throw new StorageError(
@@ -131,13 +131,13 @@ export function decodeDocument(bytes: Uint8Array, number: number): Document {
       },
     );
   const sum = JSON.stringify({ crc32c: hex(crc32c(text.subarray(0, ends))) });
-  if (text.toString('utf8', ends).trim() !== sum) throw damaged('does not have the CRC that it says it has');
-  if (json.number !== number) throw damaged(`says that it is number ${String(json.number)}`);
-  // with magic, version and CRC right it is as this file wrote it
+  if (text.toString('utf8', ends).trim() !== sum) throw damaged('does not match its CRC');
+  if (json.number !== number) throw damaged(`contains the wrong number, ${String(json.number)}`);
+  // magic, version and CRC are valid, so encodeDocument wrote it
   return json as unknown as Document;
 }
 
-/** What several documents say together: a topic and a shard may go on in the next one. */
+/** Merges the topics of several documents. A topic or a shard may continue in the next document. */
 export function joinTopics(documents: readonly (readonly ArchivedTopic[])[]): ArchivedTopic[] {
   const topics = new Map<string, { topic: ArchivedTopic; shards: Map<number, ArchivedShard> }>();
   for (const topic of documents.flat()) {
@@ -151,7 +151,7 @@ export function joinTopics(documents: readonly (readonly ArchivedTopic[])[]): Ar
   return [...topics.values()].map(({ topic, shards }) => ({ ...topic, shards: [...shards.values()] }));
 }
 
-/** Runs of a topic's shards, each not much larger than a page; a shard with many segments is cut. */
+/** Splits a topic's shards into groups of about one page each. A shard with many segments spans several groups. */
 function piecesOf(
   topic: ArchivedTopic,
   pageBytes: number,

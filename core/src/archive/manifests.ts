@@ -1,4 +1,7 @@
-/** The manifests of a node: a keeper for each instance whose store can be read by itself, told of changes by a watch of the chains. */
+/**
+ * The manifests of a node: one keeper for each instance whose store can be read without the cluster. A watch on the
+ * chains notifies the keepers of changes.
+ */
 import type { Topic } from '../adapter.ts';
 import { isStorageError } from '../errors.ts';
 import type { Meta, MetaEvent } from '../meta/port.ts';
@@ -21,7 +24,7 @@ export interface ManifestsOptions {
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly intervalMs: number;
-  /** Between two tries to reach Meta. */
+  /** Waits between attempts to reach Meta. */
   pause(): Promise<void>;
 }
 
@@ -47,29 +50,29 @@ export class Manifests {
         random,
         intervalMs,
         topics: () => table.all(),
-        written: metrics.counter('robust_archive_manifests_total', 'Manifests written into the store', labels),
+        written: metrics.counter('robust_archive_manifests_total', 'Manifests written to the store', labels),
         failures: metrics.counter(
           'robust_archive_manifest_failures_total',
-          'Manifests that could not be written; each is tried again',
+          'Failed manifest writes; each is retried',
           labels,
         ),
       });
       this.#keepers.set(name, keeper);
       metrics.gauge(
         'robust_archive_manifest_age_seconds',
-        'Time since the newest manifest was written, while something has changed since; 0: nothing has',
+        'Age of the newest manifest while it is out of date; 0 when it is current',
         () => keeper.ageMs / 1000,
         labels,
       );
     }
   }
 
-  /** Follows topics and chains from now on. */
+  /** Starts watching topics and chains. */
   async start(signal: AbortSignal): Promise<void> {
     if (this.#keepers.size === 0) return;
     const { meta, table } = this.#options;
-    this.#stopListening = table.listen(({ type, topic }) => this.#tell(type, topic));
-    // what came before is read by the first round
+    this.#stopListening = table.listen(({ type, topic }) => this.#topicChanged(type, topic));
+    // the first round reads everything before this revision
     const { revision } = await meta.list({ prefix: 'chain/', limit: 1 });
     this.#watching = Promise.all([
       this.#follow('chain/', revision, signal, (event) => this.#segmentChanged(event)),
@@ -83,12 +86,12 @@ export class Manifests {
     await this.#watching;
   }
 
-  /** True unless a manifest names the segment: what one names stays until a newer one is in the store. */
+  /** False while a manifest lists the segment. It must then be kept until a newer manifest is in the store. */
   mayDelete({ instance, id }: { readonly instance: string; readonly id: string }): boolean {
     return this.#keepers.get(instance)?.mayDelete(id) ?? true;
   }
 
-  /** Those that have manifests. */
+  /** The instances that have manifests. */
   get instances(): readonly string[] {
     return [...this.#keepers.keys()];
   }
@@ -99,13 +102,13 @@ export class Manifests {
       await this.#keepers.get(instance)?.round(options);
     } catch (error) {
       if (!isStorageError(error, 'CLOSED'))
-        this.#options.logger.warn({ engine: instance, err: error }, 'a manifest could not be written yet');
+        this.#options.logger.warn({ engine: instance, err: error }, 'could not write a manifest; will retry');
     }
   }
 
   /** Writes whatever has changed. */
   async drain(): Promise<void> {
-    // the watch may not have told of the last changes yet
+    // the watch may not have delivered the latest changes yet
     for (const keeper of this.#keepers.values()) keeper.touchAll();
     await Promise.all(this.instances.map((instance) => this.round(instance, { now: true })));
   }
@@ -114,10 +117,10 @@ export class Manifests {
     return [...this.#keepers.values()].map((keeper) => keeper.status());
   }
 
-  #tell(type: 'created' | 'altered' | 'deleted', topic: Topic): void {
+  #topicChanged(type: 'created' | 'altered' | 'deleted', topic: Topic): void {
     for (const keeper of this.#keepers.values()) {
       if (type === 'deleted') keeper.forget(topic.id);
-      else keeper.retell();
+      else keeper.markTopicsChanged();
     }
   }
 
@@ -136,19 +139,19 @@ export class Manifests {
         if (!isStorageError(error, 'META_COMPACTED'))
           logger.error({ err: error }, 'the watch of chains for manifests failed');
         await pause();
-        at = await this.#lookAgain(at);
+        at = await this.#resync(at);
       }
     }
   }
 
-  /** @returns the revision to watch from: what came before is read by the next round */
-  async #lookAgain(at: number): Promise<number> {
+  /** @returns the revision to watch from; the next round reads everything before it */
+  async #resync(at: number): Promise<number> {
     try {
       const { revision } = await this.#options.meta.list({ prefix: 'chain/', limit: 1 });
       for (const keeper of this.#keepers.values()) keeper.touchAll();
       return revision;
     } catch {
-      return at; // the watch will say the same again
+      return at; // the watch will fail in the same way again
     }
   }
 

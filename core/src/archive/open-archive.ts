@@ -1,4 +1,7 @@
-/** An archive without its cluster: the engine's reader of the store, with everything that it gives checked. */
+/**
+ * Opens an archive without its cluster. Wraps the engine's archive reader and validates the segment data that it
+ * returns.
+ */
 
 import type { ArchiveContext, ArchiveReader, EngineDefinition } from '../engine.ts';
 import { RobustError, StorageError } from '../errors.ts';
@@ -18,7 +21,7 @@ export async function openArchive(
   if (definition.openArchive === undefined)
     throw new StorageError(
       'NOT_SUPPORTED',
-      `engine ${definition.name} keeps no manifests: it cannot be read without its cluster`,
+      `engine ${definition.name} writes no manifests, so it cannot be read without its cluster`,
       {
         where: `engine instance ${instance}`,
       },
@@ -47,27 +50,27 @@ export async function openArchive(
   };
 }
 
-/** The newest whole manifest, or that with `number`. @throws ARCHIVE_EMPTY, CORRUPT, FORMAT_TOO_NEW */
+/** Reads the manifest with `number`, or else the newest complete one. @throws ARCHIVE_EMPTY, CORRUPT, FORMAT_TOO_NEW */
 export async function readManifest(reader: ArchiveReader, number?: number): Promise<ArchiveManifest> {
   if (number !== undefined) {
     const found = await manifestAt(reader, number);
     if (found !== undefined) return found;
     throw new StorageError('INVALID_ARGUMENT', `document ${number} is a page of a manifest`, {
-      hint: 'archive ls --manifests shows which there are',
+      hint: 'archive ls --manifests lists the available manifests',
     });
   }
   const numbers = await manifestNumbers(reader);
-  // pages behind the newest one are of a manifest that was never finished
+  // pages after the newest manifest belong to one that was never finished
   for (const newest of numbers.reverse()) {
     const found = await manifestAt(reader, newest);
     if (found !== undefined) return found;
   }
   throw new RobustError('ARCHIVE_EMPTY', `the store holds no manifest of cluster ${reader.cluster}`, {
-    hint: 'Look at endpoint, bucket and prefix, and at --cluster, which names a folder below the prefix and is not the id in the file CLUSTER; a cluster writes the first one within a minute after it has archived something',
+    hint: 'Check the endpoint, bucket, prefix and --cluster, which names a folder below the prefix and is not the id in the file CLUSTER; a cluster writes its first manifest within a minute of archiving something',
   });
 }
 
-/** Numbers of all documents in the store, pages among them. */
+/** The numbers of all documents in the store, including pages. */
 export async function manifestNumbers(reader: ArchiveReader): Promise<number[]> {
   const numbers: number[] = [];
   for (let more = true; more; ) {

@@ -1,4 +1,4 @@
-/** Records of an archive, read from its store alone. */
+/** Reads the records of an archive directly from its store. */
 import { forEachBatch } from '../batch/check.ts';
 import type { ArchiveReader, SegmentReader } from '../engine.ts';
 import { isStorageError, StorageError } from '../errors.ts';
@@ -8,7 +8,10 @@ import type { ArchivedSegment } from './manifest.ts';
 
 const READ_BYTES: number = 1024 * 1024;
 
-/** Whole batches of the segments from `from` on, in order; what lies between segments is not in the archive and is passed over. */
+/**
+ * Yields the segments' batches in order, starting at `from`. Gaps between segments are not in the archive and are
+ * skipped.
+ */
 export async function* archivedBatches(
   reader: ArchiveReader,
   segments: readonly ArchivedSegment[],
@@ -20,12 +23,13 @@ export async function* archivedBatches(
   }
 }
 
-/** They say nothing about the segment. */
-const OF_THE_STORE = ['STORE_UNAVAILABLE', 'STORE_DENIED', 'STORE_MISCONFIGURED', 'CLOSED', 'ABORTED'] as const;
+/** Errors of the store, which do not indicate a damaged segment. */
+const STORE_ERRORS = ['STORE_UNAVAILABLE', 'STORE_DENIED', 'STORE_MISCONFIGURED', 'CLOSED', 'ABORTED'] as const;
 
 /**
- * Reads a whole segment and holds it against what the manifest says.
- * @returns what is wrong with it, if anything. @throws STORE_UNAVAILABLE and the like when nothing can be told
+ * Reads a whole segment and compares it with its manifest entry.
+ * @returns what is wrong with it, if anything.
+ * @throws STORE_UNAVAILABLE or a similar error if the segment cannot be checked
  */
 export async function checkSegment(reader: ArchiveReader, segment: ArchivedSegment): Promise<StorageError | undefined> {
   const stats = new SegmentStats();
@@ -33,11 +37,11 @@ export async function checkSegment(reader: ArchiveReader, segment: ArchivedSegme
     for await (const chunk of batchesOf(reader, segment, segment.base))
       forEachBatch(chunk, (header, at) => stats.add(header, chunk, at, 0));
   } catch (error) {
-    if (isStorageError(error, ...OF_THE_STORE)) throw error;
+    if (isStorageError(error, ...STORE_ERRORS)) throw error;
     return asStorageError(error, segment.id);
   }
   if (stats.bytes === segment.bytes && stats.crc === segment.crc) return undefined;
-  return unlike(
+  return manifestMismatch(
     segment,
     `it has ${stats.bytes} bytes with digest ${stats.crc}, the manifest says ${segment.bytes} and ${segment.crc}`,
   );
@@ -48,7 +52,10 @@ async function* batchesOf(reader: ArchiveReader, segment: ArchivedSegment, from:
   try {
     const { base, end } = opened.offsets();
     if (base !== segment.base || end !== segment.end)
-      throw unlike(segment, `it holds ${base} to ${end}, the manifest says ${segment.base} to ${segment.end}`);
+      throw manifestMismatch(
+        segment,
+        `it holds ${base} to ${end}, the manifest says ${segment.base} to ${segment.end}`,
+      );
     for (let at = from; at < segment.end; ) {
       const { bytes, next } = await opened.read(at, { maxBytes: READ_BYTES });
       if (bytes.length > 0) yield bytes;
@@ -60,8 +67,8 @@ async function* batchesOf(reader: ArchiveReader, segment: ArchivedSegment, from:
   }
 }
 
-/** The segment is not what the manifest says it is. */
-export function unlike({ id }: ArchivedSegment, what: string): StorageError {
-  const hint = 'Bring what the manifest names back from a version or a copy of the store';
+/** The error for a segment that does not match its manifest entry. */
+export function manifestMismatch({ id }: ArchivedSegment, what: string): StorageError {
+  const hint = 'Restore the objects that the manifest lists from an earlier version or a backup of the store';
   return new StorageError('CORRUPT', what, { where: id, hint });
 }

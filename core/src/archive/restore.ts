@@ -1,7 +1,8 @@
 /**
- * Topics and chains from the store of an archive, into a Meta that does not know them. Nothing is copied: the segments stay where they lie, and the
- * instance has them from then on. The steps, in this order, so that one that is interrupted can be done again: a note in Meta that a restore has begun ->
- * the engine's own rows -> chains -> each topic's row, by which it comes to be -> the note goes. A node does not start on a Meta with the note.
+ * Restores topics and chains from an archive's store into a Meta that does not have them. Nothing is copied: the
+ * instance adopts the segments in place. The steps are ordered so that an interrupted restore can be repeated: write
+ * the restore marker to Meta -> the engine's own rows -> chains -> each topic's row, which makes the topic visible ->
+ * delete the marker. A node refuses to start while the marker exists.
  */
 import { NO_ARCHIVE, type TopicSettings } from '../adapter.ts';
 import type { ArchiveReader } from '../engine.ts';
@@ -15,7 +16,12 @@ import type { Clock, Random } from '../world.ts';
 import type { ArchivedSegment, ArchivedTopic, ArchiveManifest } from './manifest.ts';
 import { type ManifestRow, manifestKey, manifestRowCodec } from './manifest-row.ts';
 import { manifestNumbers } from './open-archive.ts';
-import { NOTE_KEY, type Note, noteCodec, unfinished } from './restore-note.ts';
+import {
+  RESTORE_MARKER_KEY,
+  type RestoreMarker,
+  restoreMarkerCodec,
+  restoreUnfinishedError,
+} from './restore-marker.ts';
 import { type RestoredChain, restoredChain } from './restored-chain.ts';
 import { compareObjects, type StrayObject } from './verify.ts';
 
@@ -25,15 +31,18 @@ export interface RestoreOptions {
   readonly random: Random;
   readonly reader: ArchiveReader;
   readonly manifest: ArchiveManifest;
-  /** As the archive's instance is named in the new cluster. */
+  /** The name of the archive's instance in the new cluster. */
   readonly instance: string;
-  /** Names of all its instances, */
+  /** The names of all instances of the new cluster. */
   readonly engines: ReadonlySet<string>;
-  /** and the one for topics whose own is not among them. */
+  /** The instance for topics whose original instance is not in `engines`. */
   readonly defaultEngine: string;
-  /** Told of each object that holds segments and is not in the manifest, later than it or not: it is in no topic. */
+  /**
+   * Called for each segment object that the manifest does not list, whether older or newer than the manifest. Such an
+   * object is not restored to any topic.
+   */
   readonly stray?: (object: StrayObject) => void;
-  /** First segments are taken over, then topics made. */
+  /** Segments are adopted first, then topics are created. */
   readonly progress?: (what: 'segments' | 'topics', done: number, of: number) => void;
 }
 
@@ -50,7 +59,7 @@ export interface RestoredTopic {
 export interface RestoredShard {
   readonly shard: number;
   readonly logStart: number;
-  /** Where new records go on. */
+  /** The offset of the next new record. */
   readonly next: number;
   readonly segments: number;
   readonly bytes: number;
@@ -58,30 +67,30 @@ export interface RestoredShard {
   readonly holes: readonly { readonly base: number; readonly end: number }[];
 }
 
-/** Rows of one commit. */
+/** The maximum number of rows per commit. */
 const MAX_ROWS = 100;
-const ADOPTED_AT_ONCE = 1000;
-const OPENED_AT_ONCE = 16;
+const ADOPT_BATCH_SIZE = 1000;
+const OPEN_CONCURRENCY = 16;
 
 /** @throws RESTORE_UNFINISHED */
 export async function refuseHalfRestored(meta: Meta): Promise<void> {
-  const found = await meta.get(NOTE_KEY);
-  if (found !== undefined) throw unfinished(noteCodec.decode(found.value, found.key));
+  const found = await meta.get(RESTORE_MARKER_KEY);
+  if (found !== undefined) throw restoreUnfinishedError(restoreMarkerCodec.decode(found.value, found.key));
 }
 
 /** @throws TOPIC_EXISTS, INSTANCE_CHANGED, RESTORE_UNFINISHED, IO_ERROR, CORRUPT */
 export async function restoreArchive(options: RestoreOptions): Promise<RestoreReport> {
   const { meta, random, reader, manifest, instance } = options;
   const isAgain = await begin(options);
-  // the store is ours before it is looked at: its former cluster deletes nothing behind our back
+  // take over the store before listing it, so that its former cluster can no longer delete anything
   await reader.adopt(metaOfInstance(meta, instance), []);
   const { strays, missing } = compareObjects(reader, manifest);
   for await (const object of strays) options.stray?.(object);
-  const gone = await goneOf(options, missing);
+  const gone = await findLostSegments(options, missing);
   const isThere = ({ id }: ArchivedSegment): boolean => !gone.has(id);
   const incarnation = await adoptAll(options, isThere);
   const elapsedMs = options.clock.wall() - manifest.writtenAt;
-  await putNumbers(options);
+  await putManifestRow(options);
   const topics: RestoredTopic[] = [];
   for (const topic of manifest.topics) {
     options.progress?.('topics', topics.length, manifest.topics.length);
@@ -93,53 +102,57 @@ export async function restoreArchive(options: RestoreOptions): Promise<RestoreRe
     );
     const engine = settingsFor(topic, options).engine;
     topics.push({ name: topic.name, engine, shards: chains.map(reportOf) });
-    if (isAgain && (await meta.get(topicKey(topic.name))) !== undefined) continue; // it came to be the last time
+    if (isAgain && (await meta.get(topicKey(topic.name))) !== undefined) continue; // created by the previous attempt
     for (const [shard, chain] of chains.entries()) await putChain(options, topic.id, shard, chain);
     await putTopic(options, topic);
   }
-  await meta.commit({ id: random.uuid(), deletes: [NOTE_KEY] });
+  await meta.commit({ id: random.uuid(), deletes: [RESTORE_MARKER_KEY] });
   return { topics };
 }
 
-/** @returns whether the same restore was begun before. */
+/** @returns whether this resumes an earlier attempt at the same restore. */
 async function begin({ meta, random, manifest, instance, reader }: RestoreOptions): Promise<boolean> {
-  const note: Note = { cluster: reader.cluster, manifest: manifest.number, instance };
-  const found = await meta.get(NOTE_KEY);
+  const note: RestoreMarker = { cluster: reader.cluster, manifest: manifest.number, instance };
+  const found = await meta.get(RESTORE_MARKER_KEY);
   if (found !== undefined) {
-    const before = noteCodec.decode(found.value, found.key);
+    const before = restoreMarkerCodec.decode(found.value, found.key);
     if (before.cluster !== note.cluster || before.manifest !== note.manifest || before.instance !== instance)
-      throw unfinished(before);
+      throw restoreUnfinishedError(before);
     return true;
   }
   for (const { name } of manifest.topics)
     if ((await meta.get(topicKey(name))) !== undefined)
-      throw new StorageError('TOPIC_EXISTS', `there is a topic ${name} already`, {
-        hint: 'A restore goes into a new data directory: name one with --data',
+      throw new StorageError('TOPIC_EXISTS', `topic ${name} already exists`, {
+        hint: 'Restore into a new data directory, specified with --data',
       });
   const result = await meta.commit({
     id: random.uuid(),
-    guards: [{ key: NOTE_KEY, revision: 0 }],
-    puts: [{ key: NOTE_KEY, value: noteCodec.encode(note) }],
+    guards: [{ key: RESTORE_MARKER_KEY, revision: 0 }],
+    puts: [{ key: RESTORE_MARKER_KEY, value: restoreMarkerCodec.encode(note) }],
   });
-  if (!result.ok) throw new StorageError('META_GUARD_FAILED', 'another restore has begun', { where: NOTE_KEY });
+  if (!result.ok)
+    throw new StorageError('META_GUARD_FAILED', 'another restore has begun', { where: RESTORE_MARKER_KEY });
   return false;
 }
 
-/** A listing may lag: what it does not show is `missing`, and gone only when it cannot be opened either. */
-async function goneOf({ reader, manifest }: RestoreOptions, missing: ReadonlySet<string>): Promise<Set<string>> {
-  const doubtful = segmentsIn(manifest).filter(({ place }) => missing.has(reader.objectOf(place)));
+/** A listing may lag, so an object in `missing` counts as lost only if it cannot be opened either. */
+async function findLostSegments(
+  { reader, manifest }: RestoreOptions,
+  missing: ReadonlySet<string>,
+): Promise<Set<string>> {
+  const unlisted = segmentsIn(manifest).filter(({ place }) => missing.has(reader.objectOf(place)));
   const gone = new Set<string>();
-  const look = async ({ id, place }: ArchivedSegment): Promise<void> => {
+  const probe = async ({ id, place }: ArchivedSegment): Promise<void> => {
     try {
       await (await reader.openReader(place)).close();
     } catch (error) {
       if (isStorageError(error, 'SEGMENT_LOST')) gone.add(id);
-      // damaged, it is there: whoever reads it is told
+      // a corrupt segment still exists; its readers get the error
       else if (!isStorageError(error, 'CORRUPT')) throw error;
     }
   };
-  for (let at = 0; at < doubtful.length; at += OPENED_AT_ONCE)
-    await Promise.all(doubtful.slice(at, at + OPENED_AT_ONCE).map(look));
+  for (let at = 0; at < unlisted.length; at += OPEN_CONCURRENCY)
+    await Promise.all(unlisted.slice(at, at + OPEN_CONCURRENCY).map(probe));
   return gone;
 }
 
@@ -149,21 +162,21 @@ async function adoptAll(
 ): Promise<string> {
   const scoped = metaOfInstance(meta, instance);
   const segments = segmentsIn(manifest).filter(isThere);
-  let { incarnation } = await reader.adopt(scoped, segments.slice(0, ADOPTED_AT_ONCE));
-  for (let at = ADOPTED_AT_ONCE; at < segments.length; at += ADOPTED_AT_ONCE) {
+  let { incarnation } = await reader.adopt(scoped, segments.slice(0, ADOPT_BATCH_SIZE));
+  for (let at = ADOPT_BATCH_SIZE; at < segments.length; at += ADOPT_BATCH_SIZE) {
     progress?.('segments', at, segments.length);
-    ({ incarnation } = await reader.adopt(scoped, segments.slice(at, at + ADOPTED_AT_ONCE)));
+    ({ incarnation } = await reader.adopt(scoped, segments.slice(at, at + ADOPT_BATCH_SIZE)));
   }
   return incarnation;
 }
 
-/** The next manifest is a newer one than all that lie there, finished or not. */
-async function putNumbers({ meta, random, reader, manifest, instance }: RestoreOptions): Promise<void> {
+/** Makes the next manifest's number higher than that of any document in the store, finished or not. */
+async function putManifestRow({ meta, random, reader, manifest, instance }: RestoreOptions): Promise<void> {
   const numbers = await manifestNumbers(reader);
   const { number, pages, writtenAt } = manifest;
   const row: ManifestRow = {
     next: Math.max(number, ...numbers.slice(-1)) + 1,
-    // its digest is that of nothing, so that the new cluster says at once what it has
+    // an empty digest makes the new cluster write a manifest immediately
     durable: [{ number, pages, writtenAt, digest: '' }],
     cleared: numbers[0] ?? number,
   };
@@ -200,10 +213,13 @@ async function putTopic(options: RestoreOptions, topic: ArchivedTopic): Promise<
     ],
   };
   const result = await meta.commit(mutation);
-  if (!result.ok) throw new StorageError('TOPIC_EXISTS', `there is a topic ${name} already`);
+  if (!result.ok) throw new StorageError('TOPIC_EXISTS', `topic ${name} already exists`);
 }
 
-/** As they were in force: what the rules of the new cluster say, a shorter retention for instance, must not touch what was restored. */
+/**
+ * Keeps the settings that were in effect, so that the new cluster's rules (a shorter retention, for instance) do not
+ * affect restored data.
+ */
 function settingsFor({ settings }: ArchivedTopic, options: RestoreOptions): TopicSettings {
   const { manifest, instance, engines, defaultEngine } = options;
   const renamed = (name: string): string | undefined => {
@@ -212,7 +228,7 @@ function settingsFor({ settings }: ArchivedTopic, options: RestoreOptions): Topi
   };
   const known = renamed(settings.engine);
   const engine = known ?? defaultEngine;
-  // what is in the archive stays there until somebody says otherwise
+  // archived data stays in the archive until the setting is changed
   const to = renamed(settings.archive.to) ?? instance;
   return {
     ...settings,

@@ -1,11 +1,13 @@
-/** The chain of a shard as an archive alone can tell it. Pure. */
+/** Rebuilds a shard's chain from an archive alone. Pure. */
 import { MAX_OFFSET } from '../batch/check.ts';
 import { type HeadRow, NEW_HEAD, type SegmentRow, segmentId } from '../shard/chain.ts';
 import type { ArchivedSegment, ArchivedShard } from './manifest.ts';
 
 export interface RestoredChain {
   readonly head: HeadRow;
-  /** They tile `head.logStart` to `head.reserved`: what is not in the archive is lost. */
+  /**
+   * The rows cover `head.logStart` to `head.reserved` without gaps. Ranges that are not in the archive are marked lost.
+   */
   readonly rows: readonly SegmentRow[];
 }
 
@@ -14,21 +16,21 @@ export interface RestoredChainOptions {
   readonly shard: number;
   readonly instance: string;
   readonly incarnation: string;
-  /** Time from the manifest until now, ms: in it more may have been appended. */
+  /** Time since the manifest was written, in ms. More records may have been appended during it. */
   readonly elapsedMs: number;
   isThere(segment: ArchivedSegment): boolean;
 }
 
-/** No shard takes more in a millisecond. */
+/** An upper bound on a shard's append rate. */
 const OFFSETS_PER_MS = 1000;
 const STEP: number = 1 << 20;
-/** Owners and segments that may have come after the manifest. */
+/** Headroom for epochs and segments that may have been created after the manifest. */
 const EPOCH_GAP = 10_000;
 const SEQ_GAP: number = 1 << 20;
 
 /**
- * New offsets, epochs and segments are numbered above all that the cluster may have given out before it was gone, so that no client takes one for another. In
- * between is an offset gap.
+ * New offsets, epochs and segments are numbered above anything the old cluster may have assigned, so that no client
+ * confuses old and new. The skipped range becomes an offset gap.
  */
 export function restoredChain(found: ArchivedShard | undefined, options: RestoredChainOptions): RestoredChain {
   const { shard, epoch, reserved, nextSeq, logStart, segments } = found ?? { ...NEW_HEAD, ...options, segments: [] };

@@ -1,16 +1,16 @@
-/** What waits to be moved, what is on its way, what lies in archives: for people and for metrics. */
+/** Archiving status for operators and metrics: segments that are waiting, being moved or archived. */
 import { NO_ARCHIVE } from '../adapter.ts';
 import { type ToldError, toldError } from '../errors.ts';
 import type { SegmentRow } from '../shard/chain.ts';
-import { homeOf } from '../shard/homes.ts';
 import type { ShardLog } from '../shard/log.ts';
 import { type Moving, mayMove } from '../shard/moves.ts';
+import { targetInstanceOf } from '../shard/tiering.ts';
 import type { Metrics } from '../world.ts';
 import type { ManifestStatus } from './manifest-keeper.ts';
 
 export interface ArchiveStatus {
   readonly shards: readonly ShardArchiveStatus[];
-  /** Shards that nobody has used since the start are not in memory; those with work come there by themselves. */
+  /** Shards not used since startup are not in memory. Those with pending work are opened automatically. */
   readonly shardsNotOpen: number;
   readonly manifests: readonly ManifestStatus[];
 }
@@ -18,16 +18,16 @@ export interface ArchiveStatus {
 export interface ShardArchiveStatus {
   readonly topic: string;
   readonly shard: number;
-  /** `none`: what was archived comes back. */
+  /** `none`: archived segments are moved back. */
   readonly to: string;
-  /** Segments that lie elsewhere than they belong. */
+  /** Segments that are not yet on their target instance. */
   readonly waiting: Amount;
   /** How long the oldest of them has been due for the archive, ms. */
   readonly lagMs: number;
   readonly moving?: Moving;
   readonly failed?: ToldError & { readonly to: string; readonly retryInMs: number };
   readonly archived: Amount;
-  /** Copies that stay near for readers. */
+  /** Local copies kept for readers. */
   readonly copies: Amount;
 }
 
@@ -36,33 +36,33 @@ export interface Amount {
   readonly bytes: number;
 }
 
-/** Of the shards that are archived, or have something in an archive or on its way. */
+/** The status of each shard that has archiving enabled, or has segments that are archived or waiting to move. */
 export function archiveStatusOf(logs: Iterable<ShardLog>): ShardArchiveStatus[] {
-  const told: ShardArchiveStatus[] = [];
+  const statuses: ShardArchiveStatus[] = [];
   for (const log of logs) {
     const status = shardStatus(log);
-    if (status !== undefined) told.push(status);
+    if (status !== undefined) statuses.push(status);
   }
-  return told;
+  return statuses;
 }
 
 function shardStatus(log: ShardLog): ShardArchiveStatus | undefined {
   const { environment, topic, moves } = log;
   const { archive, engine } = topic.settings;
-  // most shards, and this is asked of all at each scrape
+  // fast path for most shards, since every scrape visits all of them
   if (archive.to === NO_ARCHIVE && log.rows.every((row) => row.instance === engine && row.archived !== true))
     return undefined;
   const wall = environment.clock.wall();
   const waits = (row: SegmentRow): boolean => {
     if (row.state !== 'SEALED') return false;
-    const home = homeOf(row, topic.settings, wall);
+    const home = targetInstanceOf(row, topic.settings, wall);
     return home !== row.instance && mayMove(environment.engines, topic.settings, row, home);
   };
   const waiting = log.rows.filter(waits);
   const archived = log.rows.filter((row) => row.archived === true && row.state === 'SEALED');
   if (archive.to === NO_ARCHIVE && waiting.length === 0 && archived.length === 0) return undefined;
   const due = waiting.filter((row) => row.archived !== true).map((row) => row.appendMaxTs + archive.after);
-  const { moving, trouble } = moves;
+  const { moving, failure: trouble } = moves;
   return {
     topic: topic.name,
     shard: log.index,
@@ -87,17 +87,17 @@ function shardStatus(log: ShardLog): ShardArchiveStatus | undefined {
   };
 }
 
-/** A scrape reads several gauges in a row: one look at the shards does for all. */
-const LOOK_MS = 1000;
+/** A scrape reads several gauges in a row, so one scan of the shards is cached for all of them. */
+const CACHE_MS = 1000;
 
-export function watchArchives(metrics: Metrics, now: () => number, look: () => readonly ShardArchiveStatus[]): void {
+export function watchArchives(metrics: Metrics, now: () => number, collect: () => readonly ShardArchiveStatus[]): void {
   let at = Number.NEGATIVE_INFINITY;
   let shards: readonly ShardArchiveStatus[] = [];
   const gauge = (name: string, help: string, read: (found: readonly ShardArchiveStatus[]) => number): void =>
     metrics.gauge(name, help, () => {
-      if (now() - at >= LOOK_MS) {
+      if (now() - at >= CACHE_MS) {
         at = now();
-        shards = look();
+        shards = collect();
       }
       return read(shards);
     });
@@ -107,32 +107,32 @@ export function watchArchives(metrics: Metrics, now: () => number, look: () => r
     found.reduce((highest, shard) => Math.max(highest, read(shard)), 0);
   gauge(
     'robust_archive_waiting_segments',
-    'Sealed segments that wait to be archived or moved',
+    'Sealed segments waiting to be archived or moved',
     sum(({ waiting }) => waiting.segments),
   );
   gauge(
     'robust_archive_waiting_bytes',
-    'Bytes of sealed segments that wait to be archived or moved',
+    'Bytes of sealed segments waiting to be archived or moved',
     sum(({ waiting }) => waiting.bytes),
   );
   gauge(
     'robust_archive_moving_bytes',
-    'Bytes of moves that are on their way, as far as they have been copied',
+    'Bytes copied so far by moves in progress',
     sum(({ moving }) => moving?.bytes ?? 0),
   );
   gauge(
     'robust_archive_failing_shards',
-    'Shards whose last move failed and is tried again',
+    'Shards whose last move failed and is being retried',
     sum(({ failed }) => (failed === undefined ? 0 : 1)),
   );
   gauge(
     'robust_archive_archived_bytes',
-    'Bytes in archives, of shards in memory',
+    'Archived bytes of the shards that are open',
     sum(({ archived }) => archived.bytes),
   );
   gauge(
     'robust_archive_lag_seconds',
-    'How long the oldest segment that waits has been due for its archive',
+    'How long the oldest waiting segment has been due for archiving',
     most(({ lagMs }) => lagMs / 1000),
   );
 }

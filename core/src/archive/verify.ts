@@ -1,8 +1,11 @@
-/** Is everything there that the newest manifest names, and as it says? Reads every byte; changes nothing. */
+/**
+ * Verifies that every segment in the newest manifest exists and matches its entry. Reads every byte and changes
+ * nothing.
+ */
 import type { ArchiveReader } from '../engine.ts';
 import type { StorageError } from '../errors.ts';
 import type { ArchivedSegment, ArchiveManifest } from './manifest.ts';
-import { checkSegment, unlike } from './read-segments.ts';
+import { checkSegment, manifestMismatch } from './read-segments.ts';
 
 export type Finding =
   /** A segment was read; `error` when something is wrong with it. */
@@ -13,28 +16,31 @@ export type Finding =
       readonly segment: ArchivedSegment;
       readonly error: StorageError | undefined;
     }
-  /** No manifest lists it: nothing that anybody should rely upon. */
+  /** An object that the manifest does not list. Do not rely on it. */
   | { readonly kind: 'unlisted'; readonly object: StrayObject };
 
 export interface StrayObject {
   readonly name: string;
   readonly bytes: number;
   readonly putAt: number;
-  /** It may have been put after the manifest was written: then its segment is in no manifest yet. */
+  /** True if it may have been written after the manifest, in which case no manifest lists its segment yet. */
   readonly isLater: boolean;
 }
 
-/** `putAt` is the store's clock, the manifest's the node's. S3 serves nobody whose clock is further from its own than this. */
-const CLOCKS_APART_MS = 15 * 60_000;
+/**
+ * `putAt` comes from the store's clock, and the manifest's time from the node's. S3 rejects clients whose clock skew
+ * exceeds this.
+ */
+const MAX_CLOCK_SKEW_MS = 15 * 60_000;
 
-/** @throws STORE_UNAVAILABLE and the like when the store does not let it look */
+/** @throws STORE_UNAVAILABLE or a similar error if the store cannot be read */
 export async function* verifyArchive(reader: ArchiveReader, manifest: ArchiveManifest): AsyncGenerator<Finding> {
   for (const { name: topic, shards } of manifest.topics)
     for (const { shard, segments } of shards)
       for (const [index, segment] of segments.entries()) {
         const overlaps = segment.base < (segments[index - 1]?.end ?? 0);
         const error = overlaps
-          ? unlike(segment, 'it begins before the one in front of it ends')
+          ? manifestMismatch(segment, 'it overlaps the previous segment')
           : await checkSegment(reader, segment);
         yield { kind: 'segment', topic, shard, segment, error };
       }
@@ -43,8 +49,8 @@ export async function* verifyArchive(reader: ArchiveReader, manifest: ArchiveMan
 }
 
 /**
- * What lies in the store against what the manifest names. `strays` must be read to its end; then `missing` are the names that were not
- * found.
+ * Compares the objects in the store with the manifest. `missing` holds the names that were not found, and is valid only
+ * after `strays` has been read to its end.
  */
 export function compareObjects(
   reader: ArchiveReader,
@@ -59,7 +65,7 @@ export function compareObjects(
   async function* strays(): AsyncGenerator<StrayObject> {
     for await (const { name, bytes, putAt } of reader.objects()) {
       missing.delete(name);
-      if (!named.has(name)) yield { name, bytes, putAt, isLater: putAt + CLOCKS_APART_MS > manifest.writtenAt };
+      if (!named.has(name)) yield { name, bytes, putAt, isLater: putAt + MAX_CLOCK_SKEW_MS > manifest.writtenAt };
     }
   }
   return { strays: strays(), missing };

@@ -29,26 +29,30 @@ export function checkBatch(bytes: Uint8Array, at = 0): BatchHeader {
 /** As {@link checkBatch} without the CRC. */
 export function checkShape(bytes: Uint8Array, at = 0): BatchHeader {
   if (bytes.length - at < BATCH_HEADER_BYTES)
-    throw invalid(`${bytes.length - at} bytes are less than a batch header`, at);
+    throw invalid(`${bytes.length - at} bytes are too few for a batch header`, at);
   const magic = bytes[at + 16];
-  if (magic !== BATCH_MAGIC) throw invalid(`magic is ${magic}, only version 2 batches are kept`, at);
+  if (magic !== BATCH_MAGIC) throw invalid(`magic is ${magic}, only version 2 batches are supported`, at);
   const header = readHeader(bytes, at);
   if (header.bytes < BATCH_HEADER_BYTES || header.bytes > bytes.length - at)
-    throw invalid(`batch length says ${header.bytes - BATCH_LOG_OVERHEAD}, ${bytes.length - at} bytes are there`, at);
+    throw invalid(
+      `batch length is ${header.bytes - BATCH_LOG_OVERHEAD}, but ${bytes.length - at} bytes are available`,
+      at,
+    );
   if (header.recordCount < 0 || header.lastOffsetDelta < 0 || header.lastOffsetDelta < header.recordCount - 1)
     throw invalid(`${header.recordCount} records but a last offset delta of ${header.lastOffsetDelta}`, at);
-  // 64-bit fields that a number can't hold exactly are nobody's clock or id, and would not come back from a Meta row
+  // 64-bit values that a number can't hold exactly are not realistic timestamps or ids, and would not survive a round
+  // trip through a Meta row
   const { baseTimestamp, maxTimestamp, producerId } = header;
   if (!Number.isSafeInteger(baseTimestamp) || !Number.isSafeInteger(maxTimestamp))
-    throw invalid(`timestamps of about ${baseTimestamp} and ${maxTimestamp}`, at);
-  if (!Number.isSafeInteger(producerId)) throw invalid(`producer id of about ${producerId}`, at);
+    throw invalid(`timestamps of about ${baseTimestamp} and ${maxTimestamp} are out of range`, at);
+  if (!Number.isSafeInteger(producerId)) throw invalid(`producer id of about ${producerId} is out of range`, at);
   if (CODECS[header.attributes & 0x7] === undefined)
     throw invalid(`codec ${header.attributes & 0x7} does not exist`, at);
   return header;
 }
 
 /**
- * Calls `visit` with the header of each batch in `bytes`, which must be whole batches one behind the other.
+ * Calls `visit` with the header of each batch in `bytes`, which must contain whole, consecutive batches.
  * @throws BATCH_INVALID
  */
 export function forEachBatch(
@@ -63,7 +67,7 @@ export function forEachBatch(
   }
 }
 
-/** CRC32C over the headers of batches in order, begun with `crc` 0: the digest of a segment. */
+/** Adds a batch header to a segment's digest, which is the CRC32C of its batch headers in order. Start with `crc` 0. */
 export function headerDigest(crc: number, bytes: Uint8Array, at = 0): number {
   return crc32cSmall(bytes, at, at + BATCH_HEADER_BYTES, crc);
 }

@@ -31,7 +31,7 @@ export type Codec = (typeof CODECS)[number];
 
 export interface BatchHeader {
   readonly baseOffset: number;
-  /** Of the whole batch, header included. */
+  /** The size of the whole batch, including the header. */
   readonly bytes: number;
   readonly leaderEpoch: number;
   readonly crc: number;
@@ -46,8 +46,8 @@ export interface BatchHeader {
 }
 
 /**
- * Reads the header at `at`; the caller has made sure that {@link BATCH_HEADER_BYTES} are there. Nothing is checked. Byte by byte: faster
- * than a DataView, which would be made for each batch anew.
+ * Reads the header at `at` without validating it. The caller must ensure that {@link BATCH_HEADER_BYTES} bytes are
+ * available. Reading byte by byte is faster than creating a DataView for each batch.
  */
 export function readHeader(bytes: Uint8Array, at = 0): BatchHeader {
   return {
@@ -88,19 +88,22 @@ export function isControl(header: BatchHeader): boolean {
   return (header.attributes & 0x20) !== 0;
 }
 
-/** True when compaction has written into `baseTimestamp` when the batch's tombstones may go. */
+/** True if compaction has stored in `baseTimestamp` the time after which the batch's tombstones may be removed. */
 export function hasDeleteHorizon(header: BatchHeader): boolean {
   return (header.attributes & 0x40) !== 0;
 }
 
-/** Writes base offset and leader epoch into the batch at `at`; neither is under its CRC. */
+/** Writes the base offset and leader epoch into the batch at `at`. The CRC covers neither. */
 export function patchOffsetAndEpoch(bytes: Uint8Array, baseOffset: number, leaderEpoch: number, at = 0): void {
   putInt32(bytes, at, Math.floor(baseOffset / 2 ** 32));
   putInt32(bytes, at + 4, baseOffset | 0);
   putInt32(bytes, at + 12, leaderEpoch);
 }
 
-/** Makes the one batch in `bytes` that of an idempotent producer. All of it is under the CRC, which has to be written again. */
+/**
+ * Writes an idempotent producer's id, epoch and sequence into the single batch in `bytes`. The caller must then
+ * recompute the CRC.
+ */
 export function patchProducer(
   bytes: Uint8Array,
   { id, epoch, sequence }: { readonly id: number; readonly epoch: number; readonly sequence: number },
@@ -111,14 +114,14 @@ export function patchProducer(
   view.setInt32(53, sequence);
 }
 
-/** With `isAppendTime` readers take it for the time of each record. Under the CRC, which has to be written again. */
+/** With `isAppendTime`, readers use the timestamp for every record. The caller must then recompute the CRC. */
 export function patchMaxTimestamp(bytes: Uint8Array, timestamp: number, isAppendTime: boolean): void {
   const view = viewOf(bytes);
   setInt64(view, 35, timestamp);
   if (isAppendTime) view.setInt16(21, view.getInt16(21) | 0x08);
 }
 
-/** Writes a whole header at `at`, the CRC as it is given. */
+/** Writes a whole header at `at`. The CRC is written as given, not computed. */
 export function writeHeader(bytes: Uint8Array, header: BatchHeader, at = 0): void {
   const view = viewOf(bytes);
   patchOffsetAndEpoch(bytes, header.baseOffset, header.leaderEpoch, at);

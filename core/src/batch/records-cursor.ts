@@ -1,6 +1,6 @@
 import { StorageError } from '../errors.ts';
 import { checkShape } from './check.ts';
-import { decompressAside } from './codec/aside.ts';
+import { decompressAsync } from './codec/async.ts';
 import { decompress, MAX_DECOMPRESSED_BYTES } from './codec/codec.ts';
 import { BATCH_HEADER_BYTES, type BatchHeader, type Codec, codecOf, isLogAppendTime } from './header.ts';
 import { decodedHeaders } from './limits.ts';
@@ -10,22 +10,23 @@ import { VarintReader } from './varint.ts';
 const NO_HEADERS: readonly RecordHeader[] = [];
 
 /**
- * Walks the records of a batch in order. Stands on no record until `next()` has said true; a record is checked whole before it is
- * shown, and the batch, its count and its last byte, before `next()` says false. Costs nothing a record but the views asked for.
+ * Iterates over the records of a batch. There is no current record until `next()` has returned true. Each record is
+ * fully validated before it is exposed, and the batch's record count and length are validated before `next()` returns
+ * false. Allocates nothing per record except the views that are requested.
  *
  *     length varint | attributes int8 | timestampDelta varlong | offsetDelta varint | keyLength varint (-1: null) | key
  *       | valueLength varint (-1: null) | value | headerCount varint | { keyLength varint | key | valueLength varint (-1: null) | value }*
  */
 export class RecordCursor {
   readonly header: BatchHeader;
-  /** The plain records: the batch's own bytes, or what they were decompressed to. */
+  /** The uncompressed records: a view of the batch, or the decompressed data. */
   readonly bytes: Uint8Array;
   offset = -1;
   timestamp = -1;
-  /** Where the record begins (its length) and ends in `bytes`. */
+  /** Where the current record starts (at its length field) and ends in `bytes`. */
   start = 0;
   end = 0;
-  /** Where its attributes begin, and where what follows its timestamp does. */
+  /** The positions of its attributes and its offset delta. */
   attributesAt = 0;
   offsetDeltaAt = 0;
   readonly #appendTime: boolean;
@@ -56,20 +57,20 @@ export class RecordCursor {
     this.#reader = new VarintReader(this.bytes, 0, this.bytes.length, (what) => this.#invalid(what));
   }
 
-  /** As the constructor; a slow codec does not hold up the event loop. @throws BATCH_INVALID */
+  /** Like the constructor, but a slow codec does not block the event loop. @throws BATCH_INVALID */
   static async open(batch: Uint8Array, at: number, maxDecompressedBytes: number): Promise<RecordCursor> {
     const header = checkShape(batch, at);
     const stored = batch.subarray(at + BATCH_HEADER_BYTES, at + header.bytes);
-    const plain = await decompressAside(packedWith(header, stored), stored, maxDecompressedBytes);
+    const plain = await decompressAsync(packedWith(header, stored), stored, maxDecompressedBytes);
     return new RecordCursor(batch, at, maxDecompressedBytes, () => plain);
   }
 
-  /** Moves on to the next record, if there is one. @throws BATCH_INVALID */
+  /** Advances to the next record, if there is one. @throws BATCH_INVALID */
   next(): boolean {
     const reader = this.#reader;
     if (this.#seen === this.header.recordCount) {
       if (this.end !== this.bytes.length)
-        throw this.#invalid(`${this.bytes.length - this.end} bytes behind the last record`);
+        throw this.#invalid(`${this.bytes.length - this.end} bytes after the last record`);
       return false;
     }
     this.start = this.end;
@@ -84,7 +85,7 @@ export class RecordCursor {
     this.timestamp = this.#appendTime ? this.header.maxTimestamp : this.header.baseTimestamp + timestampDelta;
     const offsetDelta = reader.int32();
     if (offsetDelta <= this.#lastDelta || offsetDelta > this.header.lastOffsetDelta)
-      throw this.#invalid(`an offset delta of ${offsetDelta} behind ${this.#lastDelta}`);
+      throw this.#invalid(`an offset delta of ${offsetDelta} after ${this.#lastDelta}`);
     this.#lastDelta = offsetDelta;
     this.offset = this.header.baseOffset + offsetDelta;
     this.#keyLength = this.#length();
@@ -94,12 +95,12 @@ export class RecordCursor {
     this.#valueAt = reader.at;
     reader.at += Math.max(0, this.#valueLength);
     this.#skipHeaders();
-    if (reader.at !== this.end) throw this.#invalid('not as long as it says');
+    if (reader.at !== this.end) throw this.#invalid('its length does not match its contents');
     this.#seen++;
     return true;
   }
 
-  /** Back to before the first record. */
+  /** Moves back to before the first record. */
   rewind(): void {
     this.#seen = 0;
     this.#lastDelta = -1;
@@ -119,7 +120,7 @@ export class RecordCursor {
     return this.#keyLength >= 0;
   }
 
-  /** True for a record without a value: the mark of a deleted key. */
+  /** True for a record with a null value, which marks its key as deleted. */
   get isTombstone(): boolean {
     return this.#valueLength < 0;
   }
@@ -132,7 +133,7 @@ export class RecordCursor {
     return this.#view(this.#valueAt, this.#valueLength);
   }
 
-  /** Of a record with more than 11,000 headers, the first 10,000. */
+  /** If the record has more than 11,000 headers, returns only the first 10,000. */
   headers(): readonly RecordHeader[] {
     if (this.#headerCount === 0) return NO_HEADERS;
     const reader = this.#reader;
@@ -151,7 +152,7 @@ export class RecordCursor {
   #skipHeaders(): void {
     const reader = this.#reader;
     const count = reader.int32();
-    // each is two lengths at least: a lying count can't make this loop long
+    // each header takes at least two bytes, so a false count can't make this loop long
     if (count < 0 || count * 2 > this.end - reader.at) throw this.#invalid(`${count} headers`);
     this.#headersAt = reader.at;
     this.#headerCount = count;
@@ -166,7 +167,7 @@ export class RecordCursor {
     if (decoded < count) reader.at = this.end;
   }
 
-  /** A length that lies inside the record; -1 stands for null. */
+  /** Reads a length and checks that it fits inside the record; -1 means null. */
   #length(): number {
     const length = this.#reader.int32();
     if (length < -1 || length > this.end - this.#reader.at) throw this.#invalid(`a field of ${length} bytes`);

@@ -14,28 +14,31 @@ import {
 import type { RecordToWrite } from './records.ts';
 import { sizeOfInt32, sizeOfInt64, writeInt32, writeInt64 } from './varint.ts';
 
-/** Records and headers that are encoded between two chances to yield. */
+/** The number of records and headers encoded between yield points. */
 const STEP = 128;
 
 export interface EncodeOptions {
   readonly codec?: Codec;
-  /** Of the first record; 0 unless said otherwise, core writes the real one at admission. */
+  /** The offset of the first record, 0 by default. Core writes the real offset when it admits the batch. */
   readonly baseOffset?: number;
-  /** When given, readers see this time in every record, and not the records' own. */
+  /** If set, readers see this time in every record instead of the record's own. */
   readonly logAppendTime?: number;
-  /** Of an idempotent producer; `sequence` is the first record's. */
+  /** Set for an idempotent producer. `sequence` is that of the first record. */
   readonly producer?: { readonly id: number; readonly epoch: number; readonly sequence: number };
   readonly transactional?: boolean;
   readonly control?: boolean;
 }
 
-/** One batch of these records, dense from the base offset. Copies the payloads once; more than once only to compress them. */
+/**
+ * Encodes the records as one batch, with consecutive offsets from the base offset. Copies the payloads once, and again
+ * only to compress them.
+ */
 export function encodeBatch(records: readonly RecordToWrite[], options: EncodeOptions = {}): Uint8Array {
   const steps = encodeInSteps(records, options);
   for (let step = steps.next(); ; step = steps.next()) if (step.done === true) return step.value;
 }
 
-/** The same for many thousand records, without holding up the event loop. */
+/** Like `encodeBatch`, but thousands of records do not block the event loop. */
 export function encodeBatchPaced(
   records: readonly RecordToWrite[],
   pace: Pace,
@@ -46,7 +49,7 @@ export function encodeBatchPaced(
 
 function* encodeInSteps(records: readonly RecordToWrite[], options: EncodeOptions): Generator<undefined, Uint8Array> {
   const first = records[0];
-  if (first === undefined) throw new StorageError('INVALID_ARGUMENT', 'a batch of no records');
+  if (first === undefined) throw new StorageError('INVALID_ARGUMENT', 'a batch needs at least one record');
   let maxTimestamp = first.timestamp;
   let bytes = BATCH_HEADER_BYTES;
   const bodies: number[] = [];
@@ -57,7 +60,7 @@ function* encodeInSteps(records: readonly RecordToWrite[], options: EncodeOption
   };
   for (const record of records) {
     if (!Number.isSafeInteger(record.timestamp))
-      throw new StorageError('INVALID_ARGUMENT', `a timestamp of ${record.timestamp}`);
+      throw new StorageError('INVALID_ARGUMENT', `invalid timestamp ${record.timestamp}`);
     if (record.timestamp > maxTimestamp) maxTimestamp = record.timestamp;
     const body = sizeOfBody(record, record.timestamp - first.timestamp, bodies.length);
     bytes += sizeOfInt32(body) + body;
@@ -92,10 +95,13 @@ function* encodeInSteps(records: readonly RecordToWrite[], options: EncodeOption
   return codec === 'none' ? finish(batch, fields) : packBatch(batch.subarray(BATCH_HEADER_BYTES), fields);
 }
 
-/** What a header says beside what follows from the bytes. */
+/** The header fields that are not computed from the batch's bytes. */
 export type BatchFields = Omit<BatchHeader, 'bytes' | 'crc'>;
 
-/** A batch of plain records that are encoded already, compressed as `fields.attributes` says. Of no records: none, whatever the codec. */
+/**
+ * Builds a batch from already encoded records, compressed as `fields.attributes` specifies. A batch without records is
+ * never compressed.
+ */
 export function packBatch(plain: Uint8Array, fields: BatchFields): Uint8Array {
   const codec = codecOf(fields);
   if (codec === undefined) throw new StorageError('INVALID_ARGUMENT', `codec ${fields.attributes & 0x7}`);

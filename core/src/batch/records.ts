@@ -1,6 +1,7 @@
 /**
- * The records inside a batch. `encodeBatch` writes a whole batch; `decodeRecords` reads one into objects, whose bytes are views into
- * the batch (or into what it was decompressed to); {@link RecordCursor} walks it without an object a record.
+ * The records inside a batch. `encodeBatch` writes a whole batch. `decodeRecords` reads one into objects whose bytes
+ * are views of the batch or its decompressed data. {@link RecordCursor} iterates over a batch without creating an
+ * object per record.
  */
 import { MAX_DECOMPRESSED_BYTES } from './codec/codec.ts';
 import { RecordCursor } from './records-cursor.ts';
@@ -16,7 +17,7 @@ export interface RecordHeader {
 export interface RecordToWrite {
   /** Milliseconds since 1970; -1: none. */
   readonly timestamp: number;
-  /** `null` is not the same as no bytes. */
+  /** `null` is distinct from an empty key. */
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;
   readonly headers?: readonly RecordHeader[];
@@ -24,7 +25,7 @@ export interface RecordToWrite {
 
 export interface StoredRecord {
   readonly offset: number;
-  /** The client's, or the batch's when that carries the time of the append. */
+  /** The client's timestamp, or the batch's if it uses log append time. */
   readonly timestamp: number;
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;
@@ -32,19 +33,22 @@ export interface StoredRecord {
 }
 
 export interface DecodeOptions {
-  /** What the records may grow to when they are decompressed; 64 MiB unless said otherwise. */
+  /** The maximum decompressed size of the records, 64 MiB by default. */
   readonly maxDecompressedBytes?: number;
 }
 
 /**
- * All records of the batch that begins at `at`. Its CRC is not looked at: that was done where the batch came in.
- * @throws BATCH_INVALID for anything that isn't exactly a batch of that many records.
+ * Decodes all records of the batch at `at`. The CRC is not verified, since that was done when the batch was received.
+ * @throws BATCH_INVALID unless the data is a well-formed batch with exactly the declared number of records.
  */
 export function decodeRecords(batch: Uint8Array, options: DecodeOptions = {}, at = 0): StoredRecord[] {
   return recordsOf(new RecordCursor(batch, at, options.maxDecompressedBytes ?? MAX_DECOMPRESSED_BYTES));
 }
 
-/** The same for large batches: what gzip and zstd have to do does not hold up the event loop. @throws BATCH_INVALID */
+/**
+ * Like `decodeRecords`, for large batches: decompressing gzip and zstd does not block the event loop.
+ * @throws BATCH_INVALID
+ */
 export async function decodeRecordsAside(
   batch: Uint8Array,
   options: DecodeOptions = {},

@@ -1,14 +1,16 @@
 import type { Pace } from '../pace.ts';
 import { writeCrc } from './check.ts';
-import { compressAside } from './codec/aside.ts';
+import { compressAsync } from './codec/async.ts';
 import { BATCH_HEADER_BYTES, codecOf, isLogAppendTime, writeHeader } from './header.ts';
 import type { RecordCursor } from './records-cursor.ts';
 
 const CODEC_BITS = 0x7;
 
 /**
- * A batch of the records that `keeps` wants, each with its offset and timestamp; it ends with the last of them. `undefined`: it wants none. `batch` is what
- * `cursor` was opened on, and comes back itself when all stay. What is left is compressed again only where it would be larger than the batch was.
+ * Returns a batch of the records that `keeps` accepts, with their original offsets and timestamps. The batch ends at
+ * the last kept record. `batch` must be the one that `cursor` was opened on; it is returned unchanged if all records
+ * are kept, and `undefined` is returned if none is. The result is compressed only if it would otherwise be larger than
+ * the original.
  * @throws BATCH_INVALID
  */
 export async function someRecords(
@@ -18,7 +20,7 @@ export async function someRecords(
   pace: Pace,
 ): Promise<Uint8Array | undefined> {
   const { header, bytes } = cursor;
-  /** Begin and end of each run of records that stay. */
+  /** The start and end of each run of kept records. */
   const runs: number[] = [];
   let recordCount = 0;
   let length = 0;
@@ -46,7 +48,7 @@ export async function someRecords(
     if (turn !== undefined) await turn;
   }
   const staysPlain = BATCH_HEADER_BYTES + length <= header.bytes;
-  const stored = staysPlain ? plain : await compressAside(codecOf(header) ?? 'none', plain);
+  const stored = staysPlain ? plain : await compressAsync(codecOf(header) ?? 'none', plain);
   const some = Buffer.allocUnsafe(BATCH_HEADER_BYTES + stored.length);
   some.set(stored, BATCH_HEADER_BYTES);
   writeHeader(some, {

@@ -1,9 +1,9 @@
-/** Whether every reader will get through a batch that a client has made: one that it cannot decode stops it for good. */
+/** Checks that every reader can decode a batch from a client. An undecodable batch would block a reader permanently. */
 import { StorageError } from '../errors.ts';
 import type { Pace } from '../pace.ts';
-import { decompressAside } from './codec/aside.ts';
+import { decompressAsync } from './codec/async.ts';
 import { decompress, MAX_DECOMPRESSED_BYTES } from './codec/codec.ts';
-import { decompressLz4, decompressLz4Aside } from './codec/lz4.ts';
+import { decompressLz4, decompressLz4Async } from './codec/lz4.ts';
 import { BATCH_HEADER_BYTES, type Codec, codecOf, readHeader } from './header.ts';
 import { MAX_HEADERS_IN_BATCH, MAX_HEADERS_IN_RECORD, MAX_RECORDS } from './limits.ts';
 import { RecordCursor } from './records-cursor.ts';
@@ -15,34 +15,38 @@ export interface RecordTimes {
 }
 
 export interface ValidRecords extends RecordTimes {
-  /** Behind the last record: rewound, it reads them again without decompressing. */
+  /** Positioned after the last record. Rewind it to read the records again without decompressing them. */
   readonly cursor: RecordCursor;
 }
 
-interface Reading extends ValidRecords {
+interface ValidationState extends ValidRecords {
   headers: number;
 }
 
-/** Records between two looks at the clock. */
-const PIECE = 8192;
+/** The number of records read between checks of the clock. */
+const RECORDS_PER_STEP = 8192;
 
-/** Decodes each record of the one batch. @throws BATCH_INVALID, also when the records take more than `maxDecompressedBytes`, or there are too many records or headers */
+/**
+ * Decodes each record of the one batch.
+ * @throws BATCH_INVALID, also when the records take more than `maxDecompressedBytes`, or there are too many records or
+ * headers
+ */
 export function validateRecords(batch: Uint8Array, maxDecompressedBytes: number): ValidRecords {
   const cursor = new RecordCursor(batch, 0, maxDecompressedBytes, decompressStrictly);
-  const times = noTimes(cursor);
+  const times = initialState(cursor);
   while (readPiece(times));
   return times;
 }
 
-/** The same for a batch of any size, in pieces and with slow codecs in other threads. */
+/** Like `validateRecords`, for a batch of any size. Works in steps, and runs slow codecs on other threads. */
 export async function validateRecordsAside(batch: Uint8Array, pace: Pace): Promise<ValidRecords> {
   const codec = codecOf(readHeader(batch)) ?? 'none';
   const stored = batch.subarray(BATCH_HEADER_BYTES);
   const plain = await (codec === 'lz4'
-    ? decompressLz4Aside(stored, MAX_DECOMPRESSED_BYTES, true)
-    : decompressAside(codec, stored, MAX_DECOMPRESSED_BYTES));
+    ? decompressLz4Async(stored, MAX_DECOMPRESSED_BYTES, true)
+    : decompressAsync(codec, stored, MAX_DECOMPRESSED_BYTES));
   const cursor = new RecordCursor(batch, 0, MAX_DECOMPRESSED_BYTES, () => plain);
-  const times = noTimes(cursor);
+  const times = initialState(cursor);
   do await pace.turn();
   while (readPiece(times));
   return times;
@@ -52,15 +56,15 @@ function decompressStrictly(codec: Codec, stored: Uint8Array, maxBytes: number):
   return codec === 'lz4' ? decompressLz4(stored, maxBytes, true) : decompress(codec, stored, maxBytes);
 }
 
-function noTimes(cursor: RecordCursor): Reading {
+function initialState(cursor: RecordCursor): ValidationState {
   if (cursor.header.recordCount > MAX_RECORDS) throw tooMany('records in a batch', MAX_RECORDS);
   return { min: Number.POSITIVE_INFINITY, max: Number.NEGATIVE_INFINITY, cursor, headers: 0 };
 }
 
 /** @returns whether there may be more */
-function readPiece(times: Reading): boolean {
+function readPiece(times: ValidationState): boolean {
   const { cursor } = times;
-  for (let left = PIECE; left > 0; left--) {
+  for (let left = RECORDS_PER_STEP; left > 0; left--) {
     if (!cursor.next()) return false;
     const { timestamp, headerCount } = cursor;
     times.headers += headerCount;

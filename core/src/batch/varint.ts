@@ -1,9 +1,9 @@
 /**
- * Zigzag varints as in a record: the sign in the lowest bit, seven bits a byte, lowest first. Lengths and offset deltas are 32-bit,
- * timestamp deltas 64-bit.
+ * Zigzag varints as used in records: the sign is the lowest bit, with seven bits per byte, least significant first.
+ * Lengths and offset deltas are 32-bit, timestamp deltas 64-bit.
  */
 
-/** Reads on, byte by byte, and says `bad` instead of reading past `end`. */
+/** Reads varints sequentially. Throws the error created by `bad` instead of reading past `end`. */
 export class VarintReader {
   at: number;
   readonly bytes: Uint8Array;
@@ -29,7 +29,7 @@ export class VarintReader {
     throw this.#bad('a number of more than 32 bits');
   }
 
-  /** Exact between the safe integers, rounded outside of them. */
+  /** Exact within the safe integer range, rounded outside it. */
   int64(): number {
     const start = this.at;
     let low = 0;
@@ -51,7 +51,7 @@ export class VarintReader {
 
   #byte(): number {
     if (this.at >= this.end) throw this.#bad('cut off in a number');
-    return this.bytes[this.at++] as number; // in bounds by the line above
+    return this.bytes[this.at++] as number; // bounds checked above
   }
 }
 
@@ -60,7 +60,7 @@ export function sizeOfInt32(value: number): number {
   return bits === 0 ? 1 : Math.ceil(bits / 7);
 }
 
-/** @returns where to go on. */
+/** @returns the position after the varint. */
 export function writeInt32(bytes: Uint8Array, at: number, value: number): number {
   let rest = ((value << 1) ^ (value >> 31)) >>> 0;
   let next = at;

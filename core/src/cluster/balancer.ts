@@ -1,6 +1,6 @@
 /**
- * Moves shards between living nodes: all that can go from a node that is being emptied, and some from one that has many more than the others. A shard stays
- * where its records are, if these lie on a disk of its node.
+ * Moves shards between live nodes: every movable shard off a draining node, and some off a node that has many more than
+ * the others. A shard whose records are on its owner's disk is not moved.
  */
 import type { Topic } from '../adapter.ts';
 import type { MetaGuard } from '../meta/port.ts';
@@ -9,44 +9,44 @@ import type { ScanOptions } from './only-copies.ts';
 import { Placement } from './placement.ts';
 import { shardName } from './rows.ts';
 
-/** Shards on their way at a time. */
-const AT_ONCE = 20;
-/** A shard that was asked to move is left alone for so long. */
-const REST_MS = 600_000;
-/** On a node that is being emptied: it has stayed for a reason, which may be over. */
-const SHORT_REST_MS = 10_000;
-/** A node that was away gets nothing from a busy one for so long: it may go again. */
+/** Maximum number of moves in progress. */
+const MAX_CONCURRENT_MOVES = 20;
+/** After a move is requested, the shard is not moved again for this long. */
+const COOLDOWN_MS = 600_000;
+/** Cooldown on a draining node: whatever prevented the last move may have cleared. */
+const DRAIN_COOLDOWN_MS = 10_000;
+/** A node that has just returned gets no shards from overloaded nodes for this long, since it may fail again. */
 const SETTLED_MS = 60_000;
 /** That wait doubles with each further failure of the node, this many times at most. */
 const MAX_DOUBLINGS = 5;
-/** A node has too many with more than the mean and both of these. */
-const TOO_MANY = { part: 0.1, count: 5 };
+/** A node is overloaded when it exceeds the mean by both this fraction and this number of shards. */
+const OVERLOAD_THRESHOLD = { part: 0.1, count: 5 };
 
 export interface Move {
   readonly name: string;
   readonly to: number;
-  /** What it stores lies with its owner. */
+  /** The shard's records are stored on its owner. */
   readonly isLocal: boolean;
 }
 
 interface Limits {
-  readonly room: number;
+  readonly capacity: number;
   isSettled(node: number): boolean;
   isResting(name: string, isDraining: boolean): boolean;
 }
 
 export class Balancer {
   readonly #options: ScanOptions;
-  /** Since when a node's session is there, in monotonic ms. */
+  /** When each node's current session was first seen, in monotonic ms. */
   readonly #seen = new Map<number, { readonly session: string; readonly since: number }>();
-  /** When a shard was asked to move last, the oldest first. */
-  readonly #asked = new Map<string, { readonly at: number; readonly from: number | undefined }>();
+  /** When a move was last requested for each shard, oldest first. */
+  readonly #requested = new Map<string, { readonly at: number; readonly from: number | undefined }>();
 
   constructor(options: ScanOptions) {
     this.#options = options;
   }
 
-  /** Of the controller, whom `guard` names. */
+  /** Runs one balancing round on the controller. `guard` ensures that this node is still the controller. */
   async round(guard: MetaGuard): Promise<void> {
     const { cluster, clock } = this.#options;
     const now = clock.monotonic();
@@ -54,39 +54,43 @@ export class Balancer {
     for (const { node, session } of nodes)
       if (this.#seen.get(node)?.session !== session) this.#seen.set(node, { session, since: now });
     const moves = [...cluster.moves()];
-    const ask = (name: string): void => void this.#asked.set(name, { at: now, from: cluster.ownerNamed(name)?.node });
-    for (const [name] of moves) if (!this.#asked.has(name)) ask(name);
+    const ask = (name: string): void =>
+      void this.#requested.set(name, { at: now, from: cluster.ownerByName(name)?.node });
+    for (const [name] of moves) if (!this.#requested.has(name)) ask(name);
     const overdue = new Set<string>();
-    for (const [name, { at }] of this.#asked) {
-      if (now - at < REST_MS) break;
+    for (const [name, { at }] of this.#requested) {
+      if (now - at < COOLDOWN_MS) break;
       overdue.add(name);
-      this.#asked.delete(name);
+      this.#requested.delete(name);
     }
-    const isVain = ([name, { to }]: (typeof moves)[number]): boolean =>
+    const isObsolete = ([name, { to }]: (typeof moves)[number]): boolean =>
       overdue.has(name) || !cluster.takesShards(to) || !isOwned(cluster, name, to);
-    const vain = moves.filter(isVain);
-    await cluster.withdraw(vain.map(([name]) => name));
-    const room = AT_ONCE - (moves.length - vain.length);
+    const obsolete = moves.filter(isObsolete);
+    await cluster.cancelMoves(obsolete.map(([name]) => name));
+    const room = MAX_CONCURRENT_MOVES - (moves.length - obsolete.length);
     if (room <= 0) return;
     const isSettled = (node: number): boolean => this.#isSettled(node);
     const isResting = (name: string, isDraining: boolean): boolean => {
-      const asked = this.#asked.get(name);
+      const asked = this.#requested.get(name);
       if (asked === undefined) return false;
       // one that has just arrived on a draining node leaves again at once
       return isDraining
-        ? asked.from === cluster.ownerNamed(name)?.node && now - asked.at < SHORT_REST_MS
-        : now - asked.at < REST_MS;
+        ? asked.from === cluster.ownerByName(name)?.node && now - asked.at < DRAIN_COOLDOWN_MS
+        : now - asked.at < COOLDOWN_MS;
     };
-    const planned = this.#plan({ room, isSettled, isResting });
+    const planned = this.#plan({ capacity: room, isSettled, isResting });
     const free = await this.#withoutData(planned);
     if (free.length > 0 && !(await cluster.ask(free, [guard]))) return;
     for (const { name } of planned) {
-      this.#asked.delete(name);
+      this.#requested.delete(name);
       ask(name);
     }
   }
 
-  /** The node has failed repeatedly, and has not yet run long enough since. It should get shards only if no other node can take them. */
+  /**
+   * The node has failed repeatedly, and has not yet run long enough since. It should get shards only if no other node
+   * can take them.
+   */
   isOnProbation(node: number): boolean {
     return this.#options.cluster.failuresOf(node) > 1 && !this.#isSettled(node);
   }
@@ -99,12 +103,12 @@ export class Balancer {
     return seen !== undefined && isCurrent && clock.monotonic() - seen.since >= SETTLED_MS * 2 ** doublings;
   }
 
-  /** What evens the nodes out now, whatever has moved lately. */
+  /** Plans the moves that would balance the nodes now, ignoring cooldowns. */
   async evenOut(): Promise<Move[]> {
     const bound = new Set<string>();
     for (;;) {
       const planned = this.#plan({
-        room: Number.POSITIVE_INFINITY,
+        capacity: Number.POSITIVE_INFINITY,
         isSettled: () => true,
         isResting: (name) => bound.has(name),
       });
@@ -114,7 +118,7 @@ export class Balancer {
     }
   }
 
-  /** An owner keeps what has records on its disk: it is not even asked. */
+  /** Filters out shards that have records on their owner's disk, since the owner would refuse to move them. */
   async #withoutData(moves: readonly Move[]): Promise<Move[]> {
     const free: Move[] = [];
     for (const move of moves) {
@@ -125,7 +129,7 @@ export class Balancer {
     return free;
   }
 
-  #plan({ room, isSettled, isResting }: Limits): Move[] {
+  #plan({ capacity: room, isSettled, isResting }: Limits): Move[] {
     const { cluster } = this.#options;
     const nodes = cluster.upBrokers();
     const fit = nodes.filter(({ isDraining }) => !isDraining).map(({ node }) => node);
@@ -134,7 +138,8 @@ export class Balancer {
     const placement = new Placement(cluster);
     const mean = fit.reduce((sum, node) => sum + placement.of(node), 0) / fit.length;
     const isFull = (node: number): boolean =>
-      placement.of(node) > mean * (1 + TOO_MANY.part) && placement.of(node) >= mean + TOO_MANY.count;
+      placement.of(node) > mean * (1 + OVERLOAD_THRESHOLD.part) &&
+      placement.of(node) >= mean + OVERLOAD_THRESHOLD.count;
     const moves: Move[] = [];
     for (const { node: from, isDraining } of nodes) {
       if (!isDraining && !isFull(from)) continue;
@@ -155,13 +160,13 @@ export class Balancer {
     return moves;
   }
 
-  /** One of the topic of which the node has the most, then again. */
+  /** Yields the node's movable shards, each time from the topic that has the most of them left. */
   *#movable(node: number, isResting: (name: string) => boolean): Generator<{ topic: Topic; name: string }> {
     const { cluster, topics } = this.#options;
     const left: { topic: Topic; names: string[] }[] = [];
     for (const topic of topics()) {
       const names = Array.from({ length: topic.shards }, (_, index) => shardName(topic.id, index)).filter(
-        (name) => cluster.seatOf(name) === node && !isResting(name),
+        (name) => cluster.assignedNodeOf(name) === node && !isResting(name),
       );
       if (names.length > 0) left.push({ topic, names });
     }
@@ -174,8 +179,8 @@ export class Balancer {
   }
 }
 
-/** By a node that is there, and another one than the target. */
+/** Whether the shard is owned by a node that is up and is not the target. */
 function isOwned(cluster: Cluster, name: string, to: number): boolean {
-  const owner = cluster.ownerNamed(name)?.node;
+  const owner = cluster.ownerByName(name)?.node;
   return owner !== undefined && owner !== to && cluster.stateOf(owner) === 'up';
 }

@@ -1,4 +1,4 @@
-/** What this node knows of the others, and of who owns which shard: from Meta, within a watch's delay. */
+/** This node's view of the other nodes and of shard ownership. It follows Meta and lags by the delay of a watch. */
 import type { ClusterNode, Topic } from '../adapter.ts';
 import { type FollowedRow, FollowedRows } from '../meta/followed-rows.ts';
 import type { Meta, MetaGuard } from '../meta/port.ts';
@@ -26,19 +26,19 @@ export interface ClusterOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** The owner of a shard, or the node that should have it, is another one now. */
+  /** Called when a shard's owner or move target changes. */
   changed(topicId: string, shard: number): void;
   /** A node has started, stopped, or changed its state. */
   nodesChanged(): void;
 }
 
-/** The node that founded the cluster, or `undefined` when this Meta has one node only, which owns everything. */
+/** The node that founded the cluster, or `undefined` if this Meta belongs to a single node, which owns everything. */
 export async function founderOf(meta: Meta): Promise<number | undefined> {
   const found = await meta.get(CLUSTER_KEY);
   return found && clusterCodec.decode(found.value, found.key).founder;
 }
 
-/** The node was taken out of the cluster for good. */
+/** Whether the node was permanently removed from the cluster. */
 export async function isRemoved(meta: Meta, node: number): Promise<boolean> {
   const found = await meta.get(`${NODES}${node}`);
   return found !== undefined && nodeCodec.decode(found.value, found.key).state === 'removed';
@@ -51,7 +51,7 @@ export async function registeredNodes(meta: Meta): Promise<RegisteredNode[]> {
   return nodes;
 }
 
-/** @returns nothing for a node that was removed */
+/** @returns an empty array for a removed node */
 function asRegistered(id: string, row: NodeRow): RegisteredNode[] {
   if (row.state === 'removed') return [];
   const isUp = row.state === 'up';
@@ -65,7 +65,7 @@ function impairmentOf(row: NodeRow | undefined): Impairment | undefined {
   return row.impaired ?? (row.unwritable === true ? 'disk' : undefined);
 }
 
-/** Lets more than one node use this Meta from now on. Segments that are there lie with `founder`. Idempotent. */
+/** Allows several nodes to use this Meta from now on. Existing segments belong to `founder`. Idempotent. */
 export async function foundCluster(
   meta: Meta,
   options: { readonly id: string; readonly founder: number; readonly random: Random },
@@ -80,9 +80,12 @@ export async function foundCluster(
 
 export class Cluster {
   readonly node: number;
-  /** This node names owners, and does what is to be done once in the cluster. */
+  /** This node assigns shard owners and runs the tasks that must run on only one node. */
   isController = false;
-  /** This node has lost Meta while the rest of the cluster probably has not, so the owners that it knows may be outdated. */
+  /**
+   * This node has lost Meta while the rest of the cluster probably has not, so the owners that it knows may be
+   * outdated.
+   */
   isStale = false;
   readonly #founder: number;
   readonly #meta: Meta;
@@ -103,7 +106,7 @@ export class Cluster {
     [this.#nodes, this.#owners, this.#moves] = rows;
   }
 
-  /** @returns `undefined` when there is one node only */
+  /** @returns `undefined` for a single node without a cluster */
   static async open(options: ClusterOptions): Promise<Cluster | undefined> {
     const founder = await founderOf(options.meta);
     if (founder === undefined) return undefined;
@@ -114,8 +117,8 @@ export class Cluster {
     const { meta, clock, random, logger } = options;
     const common = { meta, clock, random, logger };
     let cluster: Cluster | undefined;
-    // what could not be handed over to it while it was away
-    const tookNode = (id: string, known: FollowedRow<NodeRow> | undefined): void => {
+    // retry the handovers to this node that could not happen while it was down
+    const onNodeRow = (id: string, known: FollowedRow<NodeRow> | undefined): void => {
       if (known?.row.state !== 'up') return;
       for (const [name, { to }] of cluster?.moves() ?? []) if (to === Number(id)) took(name);
     };
@@ -127,7 +130,7 @@ export class Cluster {
           ...common,
           prefix: NODES,
           codec: nodeCodec,
-          took: tookNode,
+          took: onNodeRow,
           changed: options.nodesChanged,
         }),
         FollowedRows.open<OwnerRow>({ ...common, prefix: OWNERS, codec: ownerCodec, took }),
@@ -138,16 +141,16 @@ export class Cluster {
   }
 
   ownerOf(topicId: string, shard: number): OwnerRow | undefined {
-    return this.ownerNamed(shardName(topicId, shard));
+    return this.ownerByName(shardName(topicId, shard));
   }
 
-  /** `name`: as {@link shardName} makes it. */
-  ownerNamed(name: string): OwnerRow | undefined {
+  /** @param name as returned by {@link shardName} */
+  ownerByName(name: string): OwnerRow | undefined {
     return this.#owners.get(name);
   }
 
-  /** Each shard of the topic has an owner. */
-  isWhole({ id, shards }: Topic): boolean {
+  /** Whether every shard of the topic has an owner. */
+  isFullyAssigned({ id, shards }: Topic): boolean {
     for (let index = 0; index < shards; index++) if (this.ownerOf(id, index) === undefined) return false;
     return true;
   }
@@ -156,19 +159,19 @@ export class Cluster {
     return this.ownerOf(topicId, shard)?.node === this.node;
   }
 
-  /** What guards a change of the owner. */
+  /** A guard that fails if the shard's owner row has changed. */
   ownerGuard(topicId: string, shard: number): MetaGuard {
     const name = shardName(topicId, shard);
     return { key: OWNERS + name, revision: this.#owners.revisionOf(name) };
   }
 
-  /** Of all shards, by name. */
+  /** The owners of all shards, by shard name. */
   owners(): IterableIterator<[string, OwnerRow]> {
     return this.#owners.entries();
   }
 
-  /** The node that has a shard, or will have it once its owner has handed it over. */
-  seatOf(name: string): number | undefined {
+  /** The node that owns a shard, or that will own it after a pending handover. */
+  assignedNodeOf(name: string): number | undefined {
     const owner = this.#owners.get(name)?.node;
     return owner === undefined ? undefined : (this.#moves.get(name)?.to ?? owner);
   }
@@ -194,7 +197,7 @@ export class Cluster {
     await this.#moves.change(shardName(topicId, shard), () => (isThere ? undefined : { to }));
   }
 
-  /** Asks for many at once. @returns false when an owner is another one by now, or a guard does not hold */
+  /** Requests several moves in one commit. @returns false if an owner has changed or a guard fails */
   async ask(
     moves: readonly { readonly name: string; readonly to: number }[],
     guards: readonly MetaGuard[],
@@ -206,22 +209,22 @@ export class Cluster {
     return result.ok;
   }
 
-  /** Takes back what was asked. */
-  async withdraw(names: readonly string[]): Promise<void> {
+  /** Cancels requested moves. */
+  async cancelMoves(names: readonly string[]): Promise<void> {
     for (const name of names) await this.#moves.change(name, () => undefined);
   }
 
-  /** By id. */
+  /** All node rows, by node id. */
   nodes(): IterableIterator<[string, NodeRow]> {
     return this.#nodes.entries();
   }
 
-  /** As {@link registeredNodes}, within a watch's delay. */
+  /** Like {@link registeredNodes}, but from the local view, which lags by the delay of a watch. */
   registered(): RegisteredNode[] {
     return [...this.#nodes.entries()].flatMap(([id, row]) => asRegistered(id, row));
   }
 
-  /** Those that can own shards now. */
+  /** The nodes that can currently own shards. */
   upBrokers(): { readonly node: number; readonly session: string; readonly isDraining: boolean }[] {
     return [...this.#nodes.entries()].flatMap(([id, { session }]) =>
       this.isUpAs(Number(id), 'broker') ? [{ node: Number(id), session, isDraining: this.isDraining(Number(id)) }] : [],
@@ -241,7 +244,7 @@ export class Cluster {
     return impairmentOf(this.#nodes.get(String(node)));
   }
 
-  /** As {@link NodeRow.failures}. */
+  /** See {@link NodeRow.failures}. */
   failuresOf(node: number): number {
     return this.#nodes.get(String(node))?.failures ?? 0;
   }
@@ -250,7 +253,7 @@ export class Cluster {
     return this.#nodes.get(String(node)) ?? {};
   }
 
-  /** A broker that is there, and to stay. */
+  /** Whether the node is a broker that is up and not draining. */
   takesShards(node: number): boolean {
     return this.isUpAs(node, 'broker') && !this.isDraining(node);
   }
@@ -260,7 +263,7 @@ export class Cluster {
     return row?.state === 'up' && (row.draining === true || row.unwritable === true);
   }
 
-  /** `change` is given the node's row as it is, and returns it as it should be. */
+  /** Updates a node's row. `change` receives the current row and returns the new one. */
   async changeNode(node: number, change: (row: NodeRow | undefined) => NodeRow): Promise<void> {
     await this.#nodes.change(String(node), change);
   }
@@ -284,7 +287,7 @@ export class Cluster {
     return this.#nodes.get(String(node))?.state;
   }
 
-  /** The node that alone has a segment, where it lies on an instance of placement `node`. */
+  /** The node whose disk holds the segment, if its engine instance has placement `node`. */
   diskOf(row: { readonly node?: number }, placement: 'node' | 'cluster' | undefined): number | undefined {
     return row.node ?? (placement === 'node' ? this.#founder : undefined);
   }

@@ -1,7 +1,8 @@
 /**
- * Names the owners of shards, on one node of the cluster at a time. Every change is guarded by the row `controller`, so that two nodes that both
- * believe to be the one do no harm. A node is down when it was silent for its failure timeout, by this node's clock, while Meta took this node's own
- * beats: a slow Meta makes nobody look dead. The shards of a node that is down or impaired get other owners.
+ * Assigns shard owners. It is active on one node at a time. Every change is guarded by the `controller` row, so two
+ * nodes that both believe they are the controller do no harm. A node is declared down when it has sent no heartbeat for
+ * its failure timeout, by this node's clock, while Meta accepted this node's own heartbeats. A slow Meta therefore
+ * makes no node look dead. The shards of a node that is down or impaired get new owners.
  */
 import type { Topic } from '../adapter.ts';
 import { META_LIMITS, type Meta, type MetaEntry, type MetaGuard } from '../meta/port.ts';
@@ -16,13 +17,13 @@ import type { Cluster } from './cluster.ts';
 import { DEFAULT_FAILURE_TIMEOUT_MS } from './health/failure-timeout.ts';
 import { Placement } from './placement.ts';
 import { hasRole } from './roles.ts';
-import { type BeatRow, CONTROLLER_KEY, controllerCodec, NODES, nodeCodec, ownerCodec, shardName } from './rows.ts';
+import { CONTROLLER_KEY, controllerCodec, type HeartbeatRow, NODES, nodeCodec, ownerCodec, shardName } from './rows.ts';
 
-const OWN_BEATS = 2;
-/** Owners named by one commit: each is two guards and a row. */
-const AT_ONCE: number = Math.floor((META_LIMITS.operations - 1) / 3);
-/** Whose segments are read side by side. */
-const TOPICS_AT_ONCE = 16;
+const MIN_OWN_HEARTBEATS = 2;
+/** Owners assigned per commit. Each takes two guards and one row. */
+const OWNERS_PER_COMMIT: number = Math.floor((META_LIMITS.operations - 1) / 3);
+/** Number of topics whose segments are read concurrently. */
+const TOPIC_CONCURRENCY = 16;
 
 export interface ControllerOptions {
   readonly cluster: Cluster;
@@ -33,60 +34,62 @@ export interface ControllerOptions {
   readonly engines: ReadonlyMap<string, EngineInstance>;
   readonly balancer: Balancer;
   readonly metrics: Metrics;
-  /** For nodes of earlier releases, whose heartbeats name no timeout. */
+  /** For nodes of earlier releases, whose heartbeats carry no timeout. */
   readonly failureTimeoutMs?: number;
   topics(): Iterable<Topic>;
   topicById(id: string): Topic | undefined;
   /** The node's last heartbeat. */
-  beatOf(node: number): BeatRow | undefined;
+  beatOf(node: number): HeartbeatRow | undefined;
 }
 
-interface Heard {
+interface LastHeartbeat {
   readonly beat: string;
   /** Monotonic ms. */
   readonly at: number;
   readonly ownBeats: number;
 }
 
-/** A shard that needs an owner, as it was before its segments were looked at: what has changed since is looked at in the next round. */
-interface Needy {
+/**
+ * A shard that needs an owner, as it was before its segments were read. Later changes are handled in the next round.
+ */
+interface UnassignedShard {
   readonly name: string;
   readonly index: number;
   /** The owner that is down or impaired. */
   readonly former: number | undefined;
-  /** Of the owner row. */
+  /** The epoch in the owner row. */
   readonly epoch: number;
   /** Higher than `epoch` for a shard that was restored, or written before the node became a cluster. */
   readonly headEpoch: number;
   readonly owner: MetaGuard;
-  /** No row of a segment comes without changing it. */
+  /** Guards against new segments: adding a segment row always changes the head. */
   readonly head: MetaGuard;
 }
 
-interface Named {
-  readonly shard: Needy;
+interface Assignment {
+  readonly shard: UnassignedShard;
   readonly node: number;
 }
 
 /** Where shards without an owner may go. */
 interface Targets {
   readonly living: ReadonlySet<number>;
-  /** Of those, the ones that are not impaired; all of them if every one is. */
+  /** The live nodes that are not impaired, or all of them if every one is. */
   readonly serving: ReadonlySet<number>;
-  /** Of those, the ones that should get shards. */
+  /** The serving nodes that should get shards. */
   readonly fit: readonly number[];
   readonly placement: Placement;
 }
 
 export class Controller {
   readonly #options: ControllerOptions;
-  readonly #heard = new Map<number, Heard>();
-  /** Shards that wait for a node that is down, by name, with what that followed from. */
-  readonly #bound = new Map<string, string>();
-  /** How many nodes there were that never come back. */
+  readonly #lastHeartbeats = new Map<number, LastHeartbeat>();
+  /** Shards that are waiting for a node that is down, by name, with the state that this decision was based on. */
+  readonly #waiting = new Map<string, string>();
+  /** The number of removed nodes at the last check. */
   #removed = 0;
   #guard: MetaGuard | undefined;
-  /** Counted at most once from one whole round to the next, and kept up with what is named meanwhile. */
+  /** Computed at most once between two full rounds, and updated as owners are assigned. */
   #placement: Placement | undefined;
   readonly #failovers: Counter;
 
@@ -98,25 +101,28 @@ export class Controller {
     );
   }
 
-  /** Looks who is silent, takes the role from a silent controller, and does what there is to do. */
+  /**
+   * Detects silent nodes and takes over from a silent controller. As the controller, also assigns owners and balances
+   * shards.
+   */
   async round(session: string, ownBeats: number): Promise<void> {
     this.#placement = undefined;
-    const silent = this.#silent(ownBeats);
-    this.#guard = await this.#role(session, silent);
+    const silent = this.#findSilentNodes(ownBeats);
+    this.#guard = await this.#acquireRole(session, silent);
     this.#options.cluster.isController = this.#guard !== undefined;
     if (this.#guard === undefined) return;
     for (const node of silent) await this.#markDown(node, this.#guard);
-    await this.#nameOwners(this.#options.topics(), this.#guard);
+    await this.#assignOwners(this.#options.topics(), this.#guard);
     await this.#options.balancer.round(this.#guard);
   }
 
-  /** Names owners in these topics alone: making one costs no look at all the others. */
+  /** Assigns owners in these topics only, so that creating a topic does not scan all the others. */
   async place(topicIds: readonly string[]): Promise<void> {
     const topics = topicIds.flatMap((id) => this.#options.topicById(id) ?? []);
-    if (this.#guard !== undefined) await this.#nameOwners(topics, this.#guard);
+    if (this.#guard !== undefined) await this.#assignOwners(topics, this.#guard);
   }
 
-  /** The role is another node's to take. */
+  /** Gives up the controller role so that another node can take it. */
   async leave(): Promise<void> {
     const { cluster, meta, random } = this.#options;
     const guard = this.#guard;
@@ -125,27 +131,31 @@ export class Controller {
     if (guard !== undefined) await meta.commit({ id: random.uuid(), guards: [guard], deletes: [CONTROLLER_KEY] });
   }
 
-  #silent(ownBeats: number): number[] {
+  #findSilentNodes(ownBeats: number): number[] {
     const { cluster, clock, beatOf, failureTimeoutMs = DEFAULT_FAILURE_TIMEOUT_MS } = this.#options;
     const now = clock.monotonic();
     const silent: number[] = [];
     for (const [id, { state, session }] of cluster.nodes()) {
       const node = Number(id);
       const { at, count, timeoutMs = failureTimeoutMs } = beatOf(node) ?? {};
-      // one that was taken for dead begins a new session: that is a sign of life, too
+      // a node that was declared down starts a new session, which also counts as a sign of life
       const beat = `${session} ${at} ${count}`;
-      const heard = this.#heard.get(node);
+      const heard = this.#lastHeartbeats.get(node);
       if (heard === undefined || heard.beat !== beat || state !== 'up') {
-        this.#heard.set(node, { beat, at: now, ownBeats });
-      } else if (now - heard.at >= timeoutMs && ownBeats - heard.ownBeats >= OWN_BEATS && node !== cluster.node) {
+        this.#lastHeartbeats.set(node, { beat, at: now, ownBeats });
+      } else if (
+        now - heard.at >= timeoutMs &&
+        ownBeats - heard.ownBeats >= MIN_OWN_HEARTBEATS &&
+        node !== cluster.node
+      ) {
         silent.push(node);
       }
     }
     return silent;
   }
 
-  /** @returns what guards the controller's changes, if this node is the one */
-  async #role(session: string, silent: readonly number[]): Promise<MetaGuard | undefined> {
+  /** @returns the guard for the controller's changes, if this node is the controller */
+  async #acquireRole(session: string, silent: readonly number[]): Promise<MetaGuard | undefined> {
     const { cluster, meta, random, logger } = this.#options;
     const found = await meta.get(CONTROLLER_KEY);
     const holder = found && controllerCodec.decode(found.value, found.key);
@@ -163,11 +173,11 @@ export class Controller {
       puts: [{ key: CONTROLLER_KEY, value: controllerCodec.encode({ node: cluster.node, session }) }],
     });
     if (!result.ok) return undefined;
-    logger.info({ node: cluster.node }, 'this node names the owners of shards');
+    logger.info({ node: cluster.node }, 'this node is now the controller');
     return { key: CONTROLLER_KEY, revision: result.revision };
   }
 
-  /** Nodes with the role meta come first. With an etcd there may be none. */
+  /** Nodes with the meta role are preferred as controller. With etcd there may be none. */
   #defersToMetaNode(silent: readonly number[]): boolean {
     const { cluster } = this.#options;
     if (hasRole(cluster.traitsOf(cluster.node), 'meta')) return false;
@@ -186,10 +196,10 @@ export class Controller {
       guards: [guard, { key, revision: found.revision }],
       puts: [{ key, value: nodeCodec.encode({ ...row, state: 'down', failures: (row.failures ?? 0) + 1 }) }],
     });
-    if (result.ok) logger.warn({ node }, 'a node is silent: its shards get other owners where that is possible');
+    if (result.ok) logger.warn({ node }, 'a node missed its heartbeats: reassigning its shards where possible');
   }
 
-  async #nameOwners(topics: Iterable<Topic>, guard: MetaGuard): Promise<void> {
+  async #assignOwners(topics: Iterable<Topic>, guard: MetaGuard): Promise<void> {
     const { cluster, clock, balancer } = this.#options;
     const up = cluster.upBrokers();
     if (up.length === 0) return;
@@ -198,60 +208,64 @@ export class Controller {
     const staying = preferred([...serving], (node) => cluster.takesShards(node));
     const fit = preferred(staying, (node) => !balancer.isOnProbation(node));
     const removed = [...cluster.nodes()].filter(([, { state }]) => state === 'removed').length;
-    // nothing waits for these any more
-    if (removed !== this.#removed) this.#bound.clear();
+    // shards no longer wait for a removed node
+    if (removed !== this.#removed) this.#waiting.clear();
     this.#removed = removed;
     const pace = new Pace(clock);
-    const needy: { readonly topic: Topic; readonly indexes: readonly number[] }[] = [];
+    const unassigned: { readonly topic: Topic; readonly indexes: readonly number[] }[] = [];
     for (const topic of topics) {
       const indexes: number[] = [];
-      for (let index = 0; index < topic.shards; index++) if (this.#isNeedy(topic, index, serving)) indexes.push(index);
-      if (indexes.length > 0) needy.push({ topic, indexes });
+      for (let index = 0; index < topic.shards; index++)
+        if (this.#needsOwner(topic, index, serving)) indexes.push(index);
+      if (indexes.length > 0) unassigned.push({ topic, indexes });
       await pace.step();
     }
-    if (needy.length === 0) return;
+    if (unassigned.length === 0) return;
     this.#placement ??= new Placement(cluster);
     const targets = { living, serving, fit, placement: this.#placement };
-    const named: Named[] = [];
-    const look = async ({ topic, indexes }: (typeof needy)[number]) => {
-      const asked = await this.#asked(topic.id, indexes);
+    const assignments: Assignment[] = [];
+    const load = async ({ topic, indexes }: (typeof unassigned)[number]) => {
+      const asked = await this.#loadUnassigned(topic.id, indexes);
       return { topic, asked, chains: await this.#chainsOf(topic.id) };
     };
-    needy.sort((a, b) => this.#rank(a) - this.#rank(b));
-    for (let at = 0; at < needy.length; at += TOPICS_AT_ONCE) {
-      for (const { topic, asked, chains } of await Promise.all(needy.slice(at, at + TOPICS_AT_ONCE).map(look)))
+    unassigned.sort((a, b) => this.#rank(a) - this.#rank(b));
+    for (let at = 0; at < unassigned.length; at += TOPIC_CONCURRENCY) {
+      for (const { topic, asked, chains } of await Promise.all(unassigned.slice(at, at + TOPIC_CONCURRENCY).map(load)))
         for (const shard of asked) {
           const node = this.#choose(topic, shard, chains.get(shard.index) ?? [], targets);
-          if (node !== undefined) named.push({ shard, node });
-          if (named.length === AT_ONCE) await this.#commit(named.splice(0), guard);
+          if (node !== undefined) assignments.push({ shard, node });
+          if (assignments.length === OWNERS_PER_COMMIT) await this.#commit(assignments.splice(0), guard);
         }
     }
-    if (named.length > 0) await this.#commit(named, guard);
+    if (assignments.length > 0) await this.#commit(assignments, guard);
   }
 
-  /** What brokers need for everything else comes first, then what somebody has just made and waits for. */
+  /**
+   * Assignment priority: first internal topics, which brokers depend on, then new topics, which a client is waiting
+   * for.
+   */
   #rank({ topic, indexes: [first = 0] }: { readonly topic: Topic; readonly indexes: readonly number[] }): number {
     if (topic.internal) return 0;
     return this.#options.cluster.ownerOf(topic.id, first) === undefined ? 1 : 2;
   }
 
-  /** Nobody owns it, or a node that cannot serve. */
-  #isNeedy(topic: Topic, index: number, serving: ReadonlySet<number>): boolean {
+  /** Whether the shard has no owner, or an owner that cannot serve. */
+  #needsOwner(topic: Topic, index: number, serving: ReadonlySet<number>): boolean {
     const { cluster } = this.#options;
     const owner = cluster.ownerOf(topic.id, index);
     if (owner === undefined) return true;
     if (serving.has(owner.node)) return false;
-    return this.#bound.get(shardName(topic.id, index)) !== this.#boundBy(topic, owner.epoch, owner.node);
+    return this.#waiting.get(shardName(topic.id, index)) !== this.#waitKey(topic, owner.epoch, owner.node);
   }
 
-  /** While this is the same, a shard that waits for a node goes on waiting. */
-  #boundBy({ settings }: Topic, epoch: number, owner = -1): string {
+  /** A shard that is waiting for a node is not reconsidered until this value changes. */
+  #waitKey({ settings }: Topic, epoch: number, owner = -1): string {
     return `${epoch} ${settings.engine} ${this.#options.cluster.stateOf(owner)}`;
   }
 
-  async #asked(topicId: string, needy: readonly number[]): Promise<Needy[]> {
+  async #loadUnassigned(topicId: string, unassigned: readonly number[]): Promise<UnassignedShard[]> {
     const { cluster, meta } = this.#options;
-    const before = needy.map((index) => ({
+    const before = unassigned.map((index) => ({
       index,
       name: shardName(topicId, index),
       former: cluster.ownerOf(topicId, index)?.node,
@@ -279,12 +293,13 @@ export class Controller {
   }
 
   /**
-   * The node on whose disk its segments lie; else the one that placement prefers. `undefined`: the shard waits for a node that is down or impaired, since what is
-   * not sealed on its disk may grow there still, or since its records would lie on two disks.
+   * Chooses the node whose disk holds the shard's segments, or else the one that placement prefers. Returns `undefined`
+   * if the shard must wait for a node that is down or impaired, because an unsealed segment on that disk may still
+   * grow, or because its records would end up on two disks.
    */
   #choose(
     topic: Topic,
-    { name, epoch, former }: Needy,
+    { name, epoch, former }: UnassignedShard,
     rows: readonly SegmentRow[],
     targets: Targets,
   ): number | undefined {
@@ -301,7 +316,7 @@ export class Controller {
       ({ row, disk }) => disk !== undefined && (isLocal || isUnsealed(row) ? living : serving).has(disk),
     )?.disk;
     if (disks.some(isBound) || (home !== undefined && home === former)) {
-      this.#bound.set(name, this.#boundBy(topic, epoch, former));
+      this.#waiting.set(name, this.#waitKey(topic, epoch, former));
       return undefined;
     }
     const node = home ?? placement.best(fit, topic);
@@ -309,17 +324,17 @@ export class Controller {
     return node;
   }
 
-  async #commit(named: readonly Named[], guard: MetaGuard): Promise<void> {
+  async #commit(assignments: readonly Assignment[], guard: MetaGuard): Promise<void> {
     const { meta, random } = this.#options;
     const result = await meta.commit({
       id: random.uuid(),
-      guards: [guard, ...named.flatMap(({ shard: { owner, head } }) => [owner, head])],
-      puts: named.map(({ shard: { owner, epoch, headEpoch }, node }) => ({
+      guards: [guard, ...assignments.flatMap(({ shard: { owner, head } }) => [owner, head])],
+      puts: assignments.map(({ shard: { owner, epoch, headEpoch }, node }) => ({
         key: owner.key,
         value: ownerCodec.encode({ node, epoch: Math.max(epoch, headEpoch) + 1 }),
       })),
     });
-    if (result.ok) this.#failovers.value += named.filter(({ shard }) => shard.former !== undefined).length;
+    if (result.ok) this.#failovers.value += assignments.filter(({ shard }) => shard.former !== undefined).length;
   }
 }
 

@@ -24,7 +24,9 @@ export interface DrainProgress {
   readonly isDecommission: boolean;
   /** Shards that it still has to hand over. */
   readonly shardsLeft: number;
-  /** Segments that other nodes still have to copy before it can be stopped, or removed if it is being decommissioned. */
+  /**
+   * Segments that other nodes still have to copy before it can be stopped, or removed if it is being decommissioned.
+   */
   readonly segmentsLeft: number;
   /** The quorums that stopping it would break. Waiting does not help: other nodes must start. */
   readonly risks: readonly string[];
@@ -34,7 +36,10 @@ export interface DrainProgress {
   readonly canRemove: boolean;
 }
 
-/** The quorums that would have too few members without `node`. Other draining nodes count as stopped, since they may be stopped at any moment. */
+/**
+ * The quorums that would have too few members without `node`. Other draining nodes count as stopped, since they may be
+ * stopped at any moment.
+ */
 export async function quorumRisks(options: DepartureOptions, node: number): Promise<string[]> {
   return await risksAmong(options, node, await registeredNodes(options.meta));
 }
@@ -73,7 +78,10 @@ export async function drainProgress(
   };
 }
 
-/** The segments that removing `node` would lose. Replicas on nodes that are down do not count, since those may never return. */
+/**
+ * The segments that removing `node` would lose. Replicas on nodes that are down do not count, since those may never
+ * return.
+ */
 export async function lossesOfRemoval(options: DepartureOptions, node: number): Promise<TopicSegments[]> {
   const up = (await registeredNodes(options.meta)).flatMap(({ id, isUp }) => (isUp && id !== node ? id : []));
   const lost = new Set<string>();

@@ -1,18 +1,19 @@
 /**
- * Segments that this node wants to be gone and cannot delete itself: those on another node's disk, and those in an archive, of which the controller
- * knows what its manifests name. Their rows go with the commit that leaves them to the other one, so that a shard waits for nobody.
+ * Segments that this node wants deleted but cannot delete itself: those on another node's disk, and those in an
+ * archive, where the controller knows which segments the manifests reference. The commit that delegates the deletion
+ * also removes their rows, so a shard never waits for another node.
  */
 import { deletionTime } from '../deletion-clock.ts';
 import { isStorageError } from '../errors.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import type { SegmentRow } from '../shard/chain.ts';
-import { diskOf, elsewhere, type ShardEnvironment } from '../shard/environment.ts';
+import { diskOf, remoteDiskOf, type ShardEnvironment } from '../shard/environment.ts';
 import { emptyPrefixes, type IsEmpty } from '../topics/empty-prefixes.ts';
 
 interface Drop {
   readonly instance: string;
   readonly id: string;
-  /** Wall time before which it may still turn up. */
+  /** Wall time until which the segment may still be created. */
   readonly after?: number;
 }
 
@@ -29,29 +30,31 @@ const dropCodec: RowCodec<Drop | DropTopic> = rowCodec('X', 1, ({ instance, id, 
 
 const CONTROLLER = 'controller';
 const PAGE = 100;
-/** However short the grace for readers is: a node that stood still may create its segment so much later. */
+/**
+ * Minimum delay, however short the grace period for readers is: a paused node may create its segment this much later.
+ */
 const LATE_CREATION_MS = 15_000;
 
 type Put = { readonly key: string; readonly value: Uint8Array };
 
-/** The row that leaves the deletion of a segment to whoever can do it; `undefined`: this node can. */
-export function leaveDeletion(
+/** The row that delegates a segment's deletion to the node that can do it, or `undefined` if this node can. */
+export function delegateDeletion(
   environment: Pick<ShardEnvironment, 'cluster' | 'engines'>,
   { instance, id, node }: { readonly instance: string; readonly id: string; readonly node?: number | undefined },
 ): Put | undefined {
   const { cluster, engines } = environment;
   if (cluster === undefined) return undefined;
-  const disk = elsewhere(environment, { instance, ...(node !== undefined && { node }) });
+  const disk = remoteDiskOf(environment, { instance, ...(node !== undefined && { node }) });
   const isShelved = engines.get(instance)?.engine.shelf !== undefined;
-  // what only a removed node had is gone with it
+  // a segment that only a removed node held is already gone
   if (disk !== undefined && cluster.stateOf(disk) === 'removed') return undefined;
   const by = disk ?? (isShelved && !cluster.isController ? CONTROLLER : undefined);
   return by === undefined ? undefined : { key: `drop/${by}/${id}`, value: dropCodec.encode({ instance, id }) };
 }
 
 /**
- * Rows for segments that were not there, or empty, when another owner looked for them: whoever was creating one may only be slow, and die behind that.
- * They are deleted once more when that is over.
+ * Rows that schedule a second deletion of segments that were missing or empty when a new owner looked for them. The
+ * former owner may just be slow, and may still create the segment and then crash.
  */
 export function deleteLater(environment: ShardEnvironment, rows: readonly SegmentRow[]): Put[] {
   const { cluster, clock, tuning } = environment;
@@ -66,8 +69,8 @@ export function deleteLater(environment: ShardEnvironment, rows: readonly Segmen
   });
 }
 
-/** Asks every other node to look for what a deleted topic has left on its disks. */
-export function leaveTopic({ cluster }: Pick<ShardEnvironment, 'cluster'>, prefix: string): Put[] {
+/** Asks every other node to delete what a deleted topic has left on its disks. */
+export function delegateTopicDeletion({ cluster }: Pick<ShardEnvironment, 'cluster'>, prefix: string): Put[] {
   return [...(cluster?.nodes() ?? [])].flatMap(([node, { state }]) =>
     state === 'removed' || Number(node) === cluster?.node
       ? []
@@ -75,7 +78,7 @@ export function leaveTopic({ cluster }: Pick<ShardEnvironment, 'cluster'>, prefi
   );
 }
 
-/** Deletes what others have left to this node. */
+/** Runs the deletions that were delegated to this node. */
 export async function sweepDrops(environment: ShardEnvironment): Promise<void> {
   const { cluster } = environment;
   if (cluster === undefined) return;
@@ -100,7 +103,7 @@ async function sweep(environment: ShardEnvironment, prefix: string): Promise<voi
   }
 }
 
-/** @returns whether it is gone */
+/** @returns whether the segment is gone */
 async function dropSegment(environment: ShardEnvironment, drop: Drop): Promise<boolean> {
   const { engines, readers, counters, logger } = environment;
   const instance = engines.get(drop.instance);
@@ -133,7 +136,7 @@ async function dropTopic(
       }
     } catch (error) {
       if (!isStorageError(error, 'CLOSED'))
-        logger.warn({ prefix, engine: name, err: error }, 'a deleted topic could not be swept yet');
+        logger.warn({ prefix, engine: name, err: error }, 'the segments of a deleted topic could not be deleted yet');
       return false;
     }
   }

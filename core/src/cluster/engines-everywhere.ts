@@ -3,8 +3,9 @@ import { StorageError } from '../errors.ts';
 import type { Cluster } from './cluster.ts';
 
 /**
- * A node that lacks the engine of a topic is not ready. Only what somebody names now is checked, and only against nodes that run: one node with a wrong
- * configuration must not keep all new topics from being made.
+ * Checks that all nodes have the topic's engines, since a node that lacks one is not ready. Only engines named in this
+ * request are checked, and only against running nodes: one misconfigured node must not block the creation of all
+ * topics.
  * @throws ENGINE_UNKNOWN
  */
 export function checkEnginesEverywhere({ engine, archive }: TopicOverrides, cluster: Cluster | undefined): void {

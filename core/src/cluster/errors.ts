@@ -7,7 +7,7 @@ export function notOwner(where: string, owner: number | OwnerRow | undefined): S
   return new StorageError('NOT_OWNER', `node ${owner.node} owns the shard`, { where, owner });
 }
 
-/** What lies on the disk of one node, and that one is not there. */
+/** The data is on the disk of one node, and that node is down. */
 export function nodeDown(where: string, node: number): StorageError {
   return new StorageError('NODE_DOWN', `only node ${node} has it`, {
     where,
@@ -19,11 +19,11 @@ export function nodeDown(where: string, node: number): StorageError {
 export function ownerDown(where: string, node: number): StorageError {
   return new StorageError('NODE_DOWN', `its owner, node ${node}, is down`, {
     where,
-    hint: `Try again. If it stays so, start node ${node}; if its disk is gone for good: robust-server cluster remove ${node}`,
+    hint: `Try again. If the error persists, start node ${node}; if its disk is gone for good: robust-server cluster remove ${node}`,
   });
 }
 
-/** This node is cut off from Meta, and the shard may have got another owner since. */
+/** This node is cut off from Meta, and the shard's owner may have changed since. */
 export function ownerUnknown(where: string): StorageError {
   return new StorageError('NOT_OWNER', 'this node is cut off from its cluster and does not know the owner', {
     where,
@@ -31,7 +31,7 @@ export function ownerUnknown(where: string): StorageError {
   });
 }
 
-/** What lay on the disk of a node that was removed. */
+/** The data was on the disk of a node that has been removed. */
 export function goneWithNode(where: string, node: number): StorageError {
   return new StorageError('SEGMENT_LOST', `only node ${node} had it, which was removed from the cluster`, {
     where,

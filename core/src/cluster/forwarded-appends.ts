@@ -1,10 +1,11 @@
 /**
- * Appends to a shard that another node owns, each stored once, whoever owns the shard by then: a batch without a producer gets one of this process, and a
- * sequence. Whatever becomes of its owner and of the way there, it is sent again with the same number, and the owner knows what it has.
+ * Forwards appends to the node that owns a shard, so that each is stored once even if the owner changes. A batch
+ * without a producer gets a producer id of this process and a sequence number. If the owner or the connection fails,
+ * the batch is resent with the same sequence number and the owner deduplicates it.
  *
- *     waiting -> flying -> settled
+ *     waiting -> in flight -> settled
  *        ^         |
- *        +---------+  not applied, or nobody knows: again, in order, once all that flies has come down
+ *        +---------+  not applied or outcome unknown: resent in order once nothing is in flight
  */
 import type { AppendResult } from '../adapter.ts';
 import { checkBatch, writeCrc } from '../batch/check.ts';
@@ -16,19 +17,19 @@ import { asStorageError } from '../shard/failure.ts';
 import { sleep } from '../sleep.ts';
 import type { Clock } from '../world.ts';
 
-/** Bytes of one shard that are on their way from this node. */
+/** Bytes per shard that this node may have queued or in flight. */
 const WINDOW_BYTES = 4 * 1024 * 1024;
-/** Larger ones go in parts, which others may overtake: nothing flies behind them. */
-const OVERTAKEN_BYTES = 128 * 1024;
+/** Larger appends are sent in parts, which later appends could overtake, so nothing is pipelined behind them. */
+const MAX_PIPELINED_BYTES = 128 * 1024;
 const FIRST_PAUSE_MS = 20;
 const MAX_PAUSE_MS = 500;
 const SEQUENCES = 2 ** 31;
 const MAX_EPOCH = 2 ** 15 - 1;
 
-/** The way to the owner, as it is now. */
+/** The current route to the owner. */
 export interface Route {
   append(batches: readonly Uint8Array[]): Promise<AppendResult>;
-  /** Aborted when the shard has another owner. */
+  /** Aborted when the shard's owner changes. */
   readonly moved: AbortSignal;
 }
 
@@ -38,13 +39,15 @@ export interface ForwardedAppendsOptions {
   /** Aborted when the node closes. */
   readonly signal: AbortSignal;
   readonly counters: Pick<ShardCounters, 'forwarded' | 'forwardedAgain'>;
-  /** How long an append is tried. */
-  readonly patienceMs: number;
+  /** How long an append is retried. */
+  readonly timeoutMs: number;
   route(): Route;
   allocateProducerId(): Promise<number>;
 }
 
-/** Numbers the batches that have none. A batch that is given up leaves a gap, behind which another epoch begins. */
+/**
+ * Assigns sequence numbers to batches that have none. An abandoned batch leaves a gap, so a new epoch starts after it.
+ */
 interface Producer {
   readonly id: number;
   readonly epoch: number;
@@ -55,17 +58,17 @@ interface Entry {
   batches: readonly Uint8Array[];
   readonly bytes: number;
   readonly records: number;
-  /** Who numbers it. Of what nobody has numbered a repetition is not told from something new. */
+  /** Who assigns the sequence number. Without one, a retry cannot be distinguished from a new append. */
   readonly by: 'us' | 'caller' | 'nobody';
   /** Monotonic ms. */
   readonly since: number;
   readonly order: number;
   producer: Producer | undefined;
   wasSent: boolean;
-  /** Nothing else flew with it: the owner has had all that comes before. */
+  /** It was the only append in flight, so the owner has received everything before it. */
   isAlone: boolean;
-  /** It may be stored. */
-  isDoubtful: boolean;
+  /** An earlier attempt may have been stored. */
+  isOutcomeUnknown: boolean;
   readonly resolve: (result: AppendResult) => void;
   readonly reject: (error: StorageError) => void;
 }
@@ -79,17 +82,20 @@ interface Failed {
 export class ForwardedAppends {
   readonly #options: ForwardedAppendsOptions;
   #waiting: Entry[] = [];
-  /** In order, and so is what has failed of them. */
-  #flying: Entry[] = [];
+  /** In order, as are the failed entries. */
+  #inFlight: Entry[] = [];
   #failed: Failed[] = [];
   #isBusy = false;
   #producer: Producer | undefined;
-  /** One until the owner has taken something: it might not know yet that it is the owner, and take the second of two first. */
+  /**
+   * 1 until the owner has accepted an append. It might not know yet that it is the owner, and so reject the first of
+   * two appends but accept the second.
+   */
   #window = 1;
   #pauseMs = FIRST_PAUSE_MS;
   #heldBytes = 0;
   #order = 0;
-  #wakeRoom: (() => void)[] = [];
+  #capacityWaiters: (() => void)[] = [];
 
   constructor(options: ForwardedAppendsOptions) {
     this.#options = options;
@@ -102,7 +108,7 @@ export class ForwardedAppends {
 
   ready(): Promise<void> | undefined {
     if (this.#heldBytes < WINDOW_BYTES) return undefined;
-    return new Promise((resolve) => this.#wakeRoom.push(resolve));
+    return new Promise((resolve) => this.#capacityWaiters.push(resolve));
   }
 
   /** @throws as `Shard.append` */
@@ -111,7 +117,7 @@ export class ForwardedAppends {
     if (signal?.aborted) throw new StorageError('ABORTED', 'aborted before it was admitted', { where });
     if (this.#options.signal.aborted) throw new StorageError('CLOSED', 'the node is stopping', { where });
     if (this.#heldBytes > 2 * WINDOW_BYTES)
-      throw new StorageError('BACKPRESSURE', 'more is on its way to the owner than it takes', {
+      throw new StorageError('BACKPRESSURE', 'too many appends are in flight to the owner', {
         where,
         hint: 'Wait for ready() before append()',
       });
@@ -126,7 +132,7 @@ export class ForwardedAppends {
         by: isNumbered ? 'caller' : batches.length === 1 ? 'us' : 'nobody',
         since: clock.monotonic(),
         order: this.#order++,
-        ...{ producer: undefined, wasSent: false, isAlone: false, isDoubtful: false },
+        ...{ producer: undefined, wasSent: false, isAlone: false, isOutcomeUnknown: false },
         resolve,
         reject,
       };
@@ -144,22 +150,23 @@ export class ForwardedAppends {
   }
 
   #launch(): void {
-    while (!this.#isBusy && this.#failed.length === 0 && this.#flying.length < this.#window) {
+    while (!this.#isBusy && this.#failed.length === 0 && this.#inFlight.length < this.#window) {
       const next = this.#waiting[0];
       if (next === undefined) return;
       if (next.by === 'us' && next.producer === undefined) {
         if (this.#producer === undefined) {
-          void this.#takeProducer();
+          void this.#allocateProducer();
           return;
         }
-        // what another epoch has begun refuses all that comes of this one
-        if (this.#flying.some(({ producer }) => producer !== undefined && producer !== this.#producer)) return;
+        // once a new epoch has started, the owner rejects batches of the previous one
+        if (this.#inFlight.some(({ producer }) => producer !== undefined && producer !== this.#producer)) return;
       }
-      const last = this.#flying.at(-1);
-      if (last !== undefined && (next.by === 'nobody' || last.by === 'nobody' || last.bytes > OVERTAKEN_BYTES)) return;
-      if (next.by === 'us' && next.producer === undefined) this.#number(next);
+      const last = this.#inFlight.at(-1);
+      if (last !== undefined && (next.by === 'nobody' || last.by === 'nobody' || last.bytes > MAX_PIPELINED_BYTES))
+        return;
+      if (next.by === 'us' && next.producer === undefined) this.#assignSequence(next);
       this.#waiting.shift();
-      this.#flying.push(next);
+      this.#inFlight.push(next);
       this.#send(next);
     }
   }
@@ -168,7 +175,7 @@ export class ForwardedAppends {
     const { append, moved } = this.#options.route();
     const { forwarded, forwardedAgain } = this.#options.counters;
     (entry.wasSent ? forwardedAgain : forwarded).value++;
-    // who has had the bytes before may still hold them
+    // the previous attempt may still reference the bytes
     const batches = entry.wasSent ? entry.batches.map((batch) => Uint8Array.from(batch)) : entry.batches;
     entry.wasSent = true;
     entry.isAlone = this.#window === 1;
@@ -176,30 +183,30 @@ export class ForwardedAppends {
       (result) => {
         this.#window = REMEMBERED_BATCHES;
         this.#pauseMs = FIRST_PAUSE_MS;
-        this.#comeDown(entry);
+        this.#removeFromFlight(entry);
         this.#release(entry);
-        // what we have sent again is none to its caller
+        // our own retry is not a duplicate from the caller's point of view
         entry.resolve(entry.by === 'us' ? { ...result, duplicate: false } : result);
-        this.#goOn();
+        this.#proceed();
       },
       (cause: unknown) => {
         const error = asStorageError(cause, this.#options.where);
-        if (error.outcome === 'unknown') entry.isDoubtful = true;
-        this.#comeDown(entry);
+        if (error.outcome === 'unknown') entry.isOutcomeUnknown = true;
+        this.#removeFromFlight(entry);
         this.#failed.push({ entry, error, moved });
-        this.#goOn();
+        this.#proceed();
       },
     );
   }
 
-  #goOn(): void {
+  #proceed(): void {
     if (this.#failed.length === 0) this.#launch();
-    else if (this.#flying.length === 0 && !this.#isBusy) void this.#sortOut();
+    else if (this.#inFlight.length === 0 && !this.#isBusy) void this.#handleFailures();
   }
 
-  /** Decides what is sent again. Never rejects. */
-  async #sortOut(): Promise<void> {
-    const { clock, patienceMs, signal } = this.#options;
+  /** Decides which failed appends to resend. Never rejects. */
+  async #handleFailures(): Promise<void> {
+    const { clock, timeoutMs: patienceMs, signal } = this.#options;
     this.#isBusy = true;
     this.#window = 1;
     const failed = this.#failed.sort((a, b) => a.entry.order - b.entry.order);
@@ -208,26 +215,26 @@ export class ForwardedAppends {
     let hasGap = false;
     for (const { entry, error } of failed) {
       const isLate = clock.monotonic() - entry.since > patienceMs;
-      // the owner missed what comes before it
+      // the owner missed an earlier batch
       const isBehind = error.code === 'SEQUENCE_GAP' && !entry.isAlone;
-      const mayPass = entry.by === 'nobody' ? error.retryable && !entry.isDoubtful : isPassing(error);
+      const mayRetry = entry.by === 'nobody' ? error.retryable && !entry.isOutcomeUnknown : isTransient(error);
       const isMisnumbered = entry.by === 'us' && isStorageError(error, 'SEQUENCE_GAP', 'PRODUCER_FENCED');
       if (isMisnumbered && !isBehind) hasGap = true;
-      // a number behind the gap is void, and with another one it could be stored twice
-      const isLost = hasGap && entry.by === 'us' && entry.isDoubtful;
-      if ((mayPass || isBehind || isMisnumbered) && !isLate && !isLost && !signal.aborted) {
+      // a sequence number after the gap is invalid, and with a new one the batch could be stored twice
+      const isLost = hasGap && entry.by === 'us' && entry.isOutcomeUnknown;
+      if ((mayRetry || isBehind || isMisnumbered) && !isLate && !isLost && !signal.aborted) {
         if (hasGap && entry.by === 'us') entry.producer = undefined;
         again.push(entry);
         continue;
       }
       this.#release(entry);
-      entry.reject(entry.isDoubtful ? doubtful(error) : error);
+      entry.reject(entry.isOutcomeUnknown ? withUnknownOutcome(error) : error);
       if (entry.by === 'us') hasGap = true;
     }
     if (hasGap) this.#beginEpoch();
     this.#waiting = again.concat(this.#waiting);
     if (again.length > 0) {
-      // not where there is another owner by now, or as soon as there is
+      // the backoff is skipped or cut short when the owner changes
       const { moved } = failed.find((one) => one.moved.aborted) ?? failed[0] ?? { moved: signal };
       await sleep({ clock, signal: moved }, this.#pauseMs);
       this.#pauseMs = Math.min(2 * this.#pauseMs, MAX_PAUSE_MS);
@@ -237,7 +244,7 @@ export class ForwardedAppends {
     else this.#launch();
   }
 
-  async #takeProducer(): Promise<void> {
+  async #allocateProducer(): Promise<void> {
     this.#isBusy = true;
     try {
       this.#producer = { id: await this.#options.allocateProducerId(), epoch: 0, next: 0 };
@@ -245,7 +252,7 @@ export class ForwardedAppends {
       this.#failWaiting(asStorageError(error, this.#options.where));
     }
     this.#isBusy = false;
-    this.#goOn();
+    this.#proceed();
   }
 
   #beginEpoch(): void {
@@ -253,10 +260,10 @@ export class ForwardedAppends {
     this.#producer = epoch < MAX_EPOCH ? { id, epoch: epoch + 1, next: 0 } : undefined;
   }
 
-  #number(entry: Entry): void {
+  #assignSequence(entry: Entry): void {
     const { id, epoch, next } = this.#producer ?? { id: 0, epoch: 0, next: 0 };
     if (entry.batches[0] === undefined || this.#producer === undefined) return;
-    // its caller may use the bytes again, and they must not have our number then
+    // copy the batch: the caller may reuse the bytes, which must not carry our sequence number
     const batch = Uint8Array.from(entry.batches[0]);
     patchProducer(batch, { id, epoch, sequence: next });
     writeCrc(batch);
@@ -265,7 +272,7 @@ export class ForwardedAppends {
     this.#producer.next = (next + entry.records) % SEQUENCES;
   }
 
-  /** What was sent goes on, and only its caller is told. */
+  /** An append that was already sent continues. Only its caller's promise is rejected. */
   #abort(entry: Entry): void {
     const { where } = this.#options;
     const index = entry.wasSent ? -1 : this.#waiting.indexOf(entry);
@@ -277,8 +284,8 @@ export class ForwardedAppends {
     entry.reject(new StorageError('ABORTED', 'the append was aborted', { where, outcome }));
   }
 
-  #comeDown(entry: Entry): void {
-    this.#flying = this.#flying.filter((other) => other !== entry);
+  #removeFromFlight(entry: Entry): void {
+    this.#inFlight = this.#inFlight.filter((other) => other !== entry);
   }
 
   #close(): void {
@@ -290,24 +297,24 @@ export class ForwardedAppends {
     this.#waiting = [];
     for (const entry of waiting) {
       this.#release(entry);
-      entry.reject(entry.isDoubtful ? doubtful(error) : error);
+      entry.reject(entry.isOutcomeUnknown ? withUnknownOutcome(error) : error);
     }
   }
 
   #release(entry: Entry): void {
     this.#heldBytes -= entry.bytes;
     if (this.#heldBytes >= WINDOW_BYTES) return;
-    const waiting = this.#wakeRoom;
-    this.#wakeRoom = [];
+    const waiting = this.#capacityWaiters;
+    this.#capacityWaiters = [];
     for (const wake of waiting) wake();
   }
 }
 
-function isPassing({ retryable, outcome }: StorageError): boolean {
+function isTransient({ retryable, outcome }: StorageError): boolean {
   return retryable || outcome === 'unknown';
 }
 
-function doubtful(error: StorageError): StorageError {
+function withUnknownOutcome(error: StorageError): StorageError {
   if (error.outcome === 'unknown') return error;
   return new StorageError(error.code, error.message, { cause: error, outcome: 'unknown', retryable: error.retryable });
 }

@@ -1,6 +1,7 @@
 /**
- * Meta may lack the last commits that there were: most of its members are lost, and one goes on alone. What those commits gave out must not be given out again:
- * a client has read an offset, a disk has a segment of that name. So every shard goes on far behind all that Meta knows of, and the range between is lost.
+ * Meta may lack its latest commits when a majority of its members is lost and one continues alone. Whatever those
+ * commits allocated must not be allocated again: a client may have read an offset, or a disk may hold a segment of that
+ * name. So every shard continues far beyond everything Meta knows of, and the range in between is marked as lost.
  */
 import { MAX_OFFSET } from '../batch/check.ts';
 import type { Meta, MetaMutation } from '../meta/port.ts';
@@ -21,13 +22,16 @@ import { skipProducerIds } from '../topics/producer-ids.ts';
 import type { Random } from '../world.ts';
 import { OWNERS, ownerCodec, shardName } from './rows.ts';
 
-const OFFSETS: number = 2 ** 40;
-const EPOCHS: number = 2 ** 20;
-const SEGMENTS: number = 10 ** 6;
-const PRODUCERS: number = 10 ** 9;
-const AT_ONCE = 64;
+const SKIPPED_OFFSETS: number = 2 ** 40;
+const SKIPPED_EPOCHS: number = 2 ** 20;
+const SKIPPED_SEGMENTS: number = 10 ** 6;
+const SKIPPED_PRODUCER_IDS: number = 10 ** 9;
+const COMMIT_BATCH_SIZE = 64;
 
-/** Before any shard is opened. Done twice it leaves two such ranges, which does no harm. @returns how many shards there are */
+/**
+ * Must run before any shard is opened. Running it twice leaves two lost ranges, which is harmless.
+ * @returns the number of shards
+ */
 export async function passLostCommits(meta: Meta, random: Random): Promise<number> {
   let count = 0;
   let mutations: MetaMutation[] = [];
@@ -38,19 +42,19 @@ export async function passLostCommits(meta: Meta, random: Random): Promise<numbe
     mutations.push({
       id: random.uuid(),
       guards: [{ key, revision }],
-      ...(await passed(meta, name.slice(0, at), Number(name.slice(at + 1)), owner)),
+      ...(await skipAhead(meta, name.slice(0, at), Number(name.slice(at + 1)), owner)),
     });
     count++;
-    if (mutations.length < AT_ONCE) continue;
+    if (mutations.length < COMMIT_BATCH_SIZE) continue;
     await meta.commitEach(mutations);
     mutations = [];
   }
   await meta.commitEach(mutations);
-  await skipProducerIds(meta, random, PRODUCERS);
+  await skipProducerIds(meta, random, SKIPPED_PRODUCER_IDS);
   return count;
 }
 
-async function passed(
+async function skipAhead(
   meta: Meta,
   topicId: string,
   shard: number,
@@ -61,13 +65,14 @@ async function passed(
   const head = found === undefined ? NEW_HEAD : headCodec.decode(found.value, key);
   const rows: SegmentRow[] = [];
   for await (const row of rowsOf(meta, chainPrefix(topicId, shard))) rows.push(segmentCodec.decode(row.value, row.key));
-  const epoch = Math.max(head.epoch, owner.epoch) + EPOCHS;
-  const reserved = Math.min(head.reserved + OFFSETS, MAX_OFFSET);
-  const next = { ...head, epoch, reserved, nextSeq: head.nextSeq + SEGMENTS };
+  const epoch = Math.max(head.epoch, owner.epoch) + SKIPPED_EPOCHS;
+  const reserved = Math.min(head.reserved + SKIPPED_OFFSETS, MAX_OFFSET);
+  const next = { ...head, epoch, reserved, nextSeq: head.nextSeq + SKIPPED_SEGMENTS };
   const last = liveSegments(rows).at(-1);
   const puts = [{ key: OWNERS + shardName(topicId, shard), value: ownerCodec.encode({ ...owner, epoch }) }];
   if (last === undefined) return { puts: [...puts, { key, value: headCodec.encode({ ...next, logStart: reserved }) }] };
-  // where a segment is open, its recovery finds out where this begins, and puts the end of what is reserved behind it
+  // if a segment is open, its recovery determines where the lost range starts, and ends the range at the reserved
+  // offset
   const isOpen = rows.some(isUnsealed);
   const end = liveSegments(rows).reduce((highest, row) => Math.max(highest, row.end), head.logStart);
   const lost: SegmentRow = {

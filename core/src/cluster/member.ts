@@ -8,15 +8,23 @@ import type { Clock, Logger, Metrics, Random } from '../world.ts';
 import { Balancer } from './balancer.ts';
 import { Controller } from './controller.ts';
 import { NodeHealth, type NodeHealthOptions } from './health/node-health.ts';
-import { BEAT_MS, BEATS, type BeatRow, beatCodec, NODES, type NodeRow, nodeCodec } from './rows.ts';
+import {
+  HEARTBEAT_INTERVAL_MS,
+  HEARTBEATS,
+  type HeartbeatRow,
+  heartbeatCodec,
+  NODES,
+  type NodeRow,
+  nodeCodec,
+} from './rows.ts';
 
 /** After this long without a failure, the node's earlier failures are forgotten. */
 const FORGET_FAILURES_MS = 3_600_000;
 
 export interface MemberOptions extends NodeHealthOptions {
-  /** Of the program. */
+  /** The program's version. */
   readonly version?: string | undefined;
-  /** Names of its engine instances. */
+  /** The names of this node's engine instances. */
   readonly instances: readonly string[];
   readonly meta: Meta;
   readonly random: Random;
@@ -24,40 +32,45 @@ export interface MemberOptions extends NodeHealthOptions {
   readonly metrics: Metrics;
   topics(): Iterable<Topic>;
   topicById(id: string): Topic | undefined;
-  /** A node has said what time it has; `undefined`: it never will again. */
+  /** Called when a node reports its wall time. `undefined`: it will never report again. */
   heard(node: string, at: number | undefined): void;
-  /** Another process runs with this node's id: this one must serve nothing more. */
+  /** Called when another process runs with this node's id. This process must stop serving. */
   replaced(error: StorageError): void;
 }
 
-/** This process as a node of the cluster: it registers, says that it lives, and is the controller when it has to be. */
+/**
+ * This process's cluster membership: it registers the node, sends heartbeats, and acts as the controller when needed.
+ */
 export class Member {
   readonly #options: MemberOptions;
-  readonly #beats: FollowedRows<BeatRow>;
+  readonly #heartbeats: FollowedRows<HeartbeatRow>;
   readonly balancer: Balancer;
   readonly health: NodeHealth;
   readonly #controller: Controller;
-  /** Apart from the beats, which may wait for Meta. */
-  readonly #checking: Loop;
-  readonly #beating: Loop;
-  /** Apart from the beats: a controller that is silent while it names many owners would be taken for dead, and so would the next. */
-  readonly #controlling: Loop;
+  /** Separate from the heartbeat loop, which may block on Meta. */
+  readonly #healthLoop: Loop;
+  readonly #heartbeatLoop: Loop;
+  /**
+   * Separate from the heartbeat loop. Otherwise a controller that assigns many owners would miss heartbeats and be
+   * declared down, and so would its successor.
+   */
+  readonly #controllerLoop: Loop;
   #session = '';
-  /** Sessions of this process of which Meta may know. */
-  readonly #begun = new Set<string>();
-  /** The row of this session. */
+  /** Sessions of this process that may have been stored in Meta. */
+  readonly #ownSessions = new Set<string>();
+  /** Guards on the node row of the current session. */
   #guard: MetaGuard = { key: '', revision: 0 };
   #listeners: NodeRow['listeners'];
   #count = 0;
-  /** As this process wrote it last. */
+  /** The node row as this process last wrote it. */
   #row: NodeRow | undefined;
   #failedAt = 0;
   #isReplaced = false;
 
-  private constructor(options: MemberOptions, beats: FollowedRows<BeatRow>, health: NodeHealth) {
+  private constructor(options: MemberOptions, beats: FollowedRows<HeartbeatRow>, health: NodeHealth) {
     this.health = health;
     this.#options = options;
-    this.#beats = beats;
+    this.#heartbeats = beats;
     this.balancer = new Balancer(options);
     this.#controller = new Controller({
       ...options,
@@ -65,10 +78,10 @@ export class Member {
       beatOf: (node) => beats.get(String(node)),
     });
     const { clock, logger } = options;
-    const often = { intervalMs: BEAT_MS, clock, logger };
-    this.#checking = new Loop({ ...often, name: 'health', round: async () => this.#check() });
-    this.#beating = new Loop({ ...often, name: 'beats', round: () => this.#beat() });
-    this.#controlling = new Loop({ ...often, name: 'controller', round: (topicIds) => this.#control(topicIds) });
+    const often = { intervalMs: HEARTBEAT_INTERVAL_MS, clock, logger };
+    this.#healthLoop = new Loop({ ...often, name: 'health', round: async () => this.#check() });
+    this.#heartbeatLoop = new Loop({ ...often, name: 'beats', round: () => this.#sendHeartbeat() });
+    this.#controllerLoop = new Loop({ ...often, name: 'controller', round: (topicIds) => this.#control(topicIds) });
   }
 
   /** @throws INVALID_ARGUMENT: the node was removed */
@@ -77,37 +90,37 @@ export class Member {
     const health = new NodeHealth(options);
     const beats = await FollowedRows.open({
       ...{ meta, clock, random, logger },
-      prefix: BEATS,
-      codec: beatCodec,
+      prefix: HEARTBEATS,
+      codec: heartbeatCodec,
       took: (node, known) => {
-        if (known !== undefined) health.heard(Number(node), known.row);
+        if (known !== undefined) health.onHeartbeat(Number(node), known.row);
         if (Number(node) !== options.cluster.node) options.heard(node, known?.row.at);
       },
     });
     const member = new Member(options, beats, health);
     await member.#register();
-    member.#checking.run();
-    member.#beating.run();
-    member.#controlling.run();
+    member.#healthLoop.run();
+    member.#heartbeatLoop.run();
+    member.#controllerLoop.run();
     return member;
   }
 
-  /** Where clients reach this node. */
+  /** Publishes the addresses at which clients reach this node. */
   async announce(listeners: NonNullable<NodeRow['listeners']>): Promise<void> {
     this.#listeners = listeners;
     await this.#register();
   }
 
-  /** The topic may need owners. */
-  look(topicId: string): void {
-    if (this.#options.cluster.isController) this.#controlling.runFor(topicId);
+  /** Schedules owner assignment for a topic that may need it. */
+  scheduleAssignment(topicId: string): void {
+    if (this.#options.cluster.isController) this.#controllerLoop.runFor(topicId);
   }
 
-  /** Tells the others that this node is gone, so that nobody waits for its silence. */
+  /** Marks this node as down, so that the others do not wait for its failure timeout. */
   async leave(): Promise<void> {
     this.health.close();
-    await Promise.all([this.#checking.stop(), this.#beating.stop(), this.#controlling.stop()]);
-    await this.#beats.close();
+    await Promise.all([this.#healthLoop.stop(), this.#heartbeatLoop.stop(), this.#controllerLoop.stop()]);
+    await this.#heartbeats.close();
     if (this.#isReplaced) return;
     const { meta, random, traits } = this.#options;
     await this.#controller.leave();
@@ -115,8 +128,8 @@ export class Member {
     const { key } = this.#guard;
     const found = await meta.get(key);
     const row = found && nodeCodec.decode(found.value, key);
-    if (found === undefined || row?.state !== 'up' || !this.#begun.has(row.session)) return;
-    const value = nodeCodec.encode({ session: row.session, state: 'down', ...traits, ...lastingOf(row) });
+    if (found === undefined || row?.state !== 'up' || !this.#ownSessions.has(row.session)) return;
+    const value = nodeCodec.encode({ session: row.session, state: 'down', ...traits, ...persistentFieldsOf(row) });
     await meta.commit({ id: random.uuid(), guards: [{ key, revision: found.revision }], puts: [{ key, value }] });
   }
 
@@ -132,22 +145,22 @@ export class Member {
       : this.#controller.place(topicIds));
   }
 
-  async #beat(): Promise<void> {
+  async #sendHeartbeat(): Promise<void> {
     if (this.#isReplaced) return;
     const { meta, random } = this.#options;
-    const result = await meta.commit({ id: random.uuid(), guards: [this.#guard], puts: [this.#nextBeat()] });
-    if (result.ok) this.#beaten();
+    const result = await meta.commit({ id: random.uuid(), guards: [this.#guard], puts: [this.#nextHeartbeat()] });
+    if (result.ok) this.#onHeartbeatStored();
     if (!result.ok || this.health.impairment !== this.#row?.impaired || this.#mayForgetFailures())
       await this.#register();
   }
 
-  #nextBeat(): { readonly key: string; readonly value: Uint8Array } {
+  #nextHeartbeat(): { readonly key: string; readonly value: Uint8Array } {
     const { cluster, clock } = this.#options;
     const row = { count: this.#count + 1, at: Math.floor(clock.wall()), ...this.health.report() };
-    return { key: `${BEATS}${cluster.node}`, value: beatCodec.encode(row) };
+    return { key: `${HEARTBEATS}${cluster.node}`, value: heartbeatCodec.encode(row) };
   }
 
-  #beaten(): void {
+  #onHeartbeatStored(): void {
     this.#count++;
     this.health.beat();
   }
@@ -158,7 +171,9 @@ export class Member {
     return failures > 0 && impaired === undefined && quietMs >= FORGET_FAILURES_MS;
   }
 
-  /** The controller counts a node that it declares down. This adds a crash that it did not notice, and a new impairment. */
+  /**
+   * The controller counts a node that it declares down. This adds a crash that it did not notice, and a new impairment.
+   */
   #failuresAfter(row: NodeRow | undefined): number {
     const hasCrashed = this.#session === '' && row?.state === 'up';
     const isNewlyImpaired = this.health.impairment !== undefined && this.#row?.impaired === undefined;
@@ -166,16 +181,16 @@ export class Member {
     return before + Number(hasCrashed || isNewlyImpaired);
   }
 
-  /** Begins a session: at the start, and when the others took the node for dead. */
+  /** Starts a session, at startup and after the other nodes have declared this one down. */
   async #register(): Promise<void> {
     const { cluster, meta, clock, random, logger } = this.#options;
     const key = `${NODES}${cluster.node}`;
     for (;;) {
       const found = await meta.get(key);
       const row = found && nodeCodec.decode(found.value, key);
-      if (row?.state === 'removed') return this.#refuse(removed(cluster.node));
-      if (row !== undefined && this.#session !== '' && !this.#begun.has(row.session))
-        return this.#refuse(twice(cluster.node));
+      if (row?.state === 'removed') return this.#refuse(nodeRemovedError(cluster.node));
+      if (row !== undefined && this.#session !== '' && !this.#ownSessions.has(row.session))
+        return this.#refuse(duplicateNodeError(cluster.node));
       const { impairment } = this.health;
       const isDraining = row?.decommissioning === true || (this.#session !== '' && row?.draining === true);
       const next: NodeRow = {
@@ -185,15 +200,15 @@ export class Member {
         instances: this.#options.instances,
         ...(this.#options.version !== undefined && { version: this.#options.version }),
         ...(this.#listeners !== undefined && { listeners: this.#listeners }),
-        ...lastingOf({ ...row, failures: this.#failuresAfter(row) }),
+        ...persistentFieldsOf({ ...row, failures: this.#failuresAfter(row) }),
         ...(isDraining && { draining: true }),
         ...(impairment !== undefined && { impaired: impairment, unwritable: true }),
       };
-      this.#begun.add(next.session);
+      this.#ownSessions.add(next.session);
       const result = await meta.commit({
         id: random.uuid(),
         guards: [{ key, revision: found?.revision ?? 0 }],
-        puts: [{ key, value: nodeCodec.encode(next) }, this.#nextBeat()],
+        puts: [{ key, value: nodeCodec.encode(next) }, this.#nextHeartbeat()],
       });
       if (!result.ok) continue;
       this.#session = next.session;
@@ -204,46 +219,49 @@ export class Member {
       if (next.failures !== this.#row?.failures || this.#row?.impaired !== undefined)
         this.#failedAt = clock.monotonic();
       this.#row = next;
-      this.#beaten();
+      this.#onHeartbeatStored();
       this.#guard = { key, revision: result.revision };
       return;
     }
   }
 
-  /** @throws at the start */
+  /** @throws `error` if called during startup */
   #refuse(error: StorageError): void {
     if (this.#session === '') throw error;
     this.#isReplaced = true;
-    this.#options.logger.error({ err: error }, 'this node serves nothing any more');
+    this.#options.logger.error({ err: error }, 'this node has stopped serving');
     this.#options.replaced(error);
   }
 }
 
-/** Whether a process runs as this node now. It takes two beats to say so: the last one of a killed process may come late. */
+/**
+ * Whether a process is currently running as this node. Two heartbeats are required, because the last one of a killed
+ * process may arrive late.
+ */
 export async function isBeating(meta: Meta, node: number, clock: Clock): Promise<boolean> {
   const found = await meta.get(`${NODES}${node}`);
   if (found === undefined || nodeCodec.decode(found.value, found.key).state !== 'up') return false;
-  const lastBeat = async (): Promise<number | undefined> => (await meta.get(`${BEATS}${node}`))?.revision;
+  const lastBeat = async (): Promise<number | undefined> => (await meta.get(`${HEARTBEATS}${node}`))?.revision;
   for (let beats = 0; beats < 2; beats++) {
     const before = await lastBeat();
-    await sleep({ clock }, 3 * BEAT_MS);
+    await sleep({ clock }, 3 * HEARTBEAT_INTERVAL_MS);
     if ((await lastBeat()) === before) return false;
   }
   return true;
 }
 
-/** What a node's row keeps across restarts. */
-function lastingOf({ decommissioning, failures = 0 }: Partial<NodeRow>): Partial<NodeRow> {
+/** The fields of a node's row that survive restarts. */
+function persistentFieldsOf({ decommissioning, failures = 0 }: Partial<NodeRow>): Partial<NodeRow> {
   return { ...(decommissioning === true && { decommissioning }), ...(failures > 0 && { failures }) };
 }
 
-function removed(node: number): StorageError {
+function nodeRemovedError(node: number): StorageError {
   return new StorageError('INVALID_ARGUMENT', `node ${node} was removed from the cluster`, {
     hint: 'Start it with another node id, and with an empty data directory',
   });
 }
 
-function twice(node: number): StorageError {
+function duplicateNodeError(node: number): StorageError {
   return new StorageError('NOT_OWNER', `another process has joined the cluster as node ${node}`, {
     retryable: false,
     hint: 'Give each node an id of its own',

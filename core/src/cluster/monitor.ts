@@ -17,7 +17,7 @@ export interface MonitorOptions extends DepartureOptions {
   readonly metrics: Metrics;
 }
 
-/** Keeps the health of the whole cluster at hand for this node's `/readyz` and metrics. */
+/** Caches the health of the whole cluster for this node's `/readyz` and metrics. */
 export class ClusterMonitor {
   readonly #options: MonitorOptions;
   readonly #votersLoop: Loop;
@@ -39,7 +39,7 @@ export class ClusterMonitor {
     this.refresh();
   }
 
-  /** Something has happened that may change the answers. */
+  /** Recomputes the health after an event that may have changed it. */
   refresh(): void {
     this.#censusDueAt = Number.NEGATIVE_INFINITY;
     this.#votersLoop.run();

@@ -6,22 +6,22 @@ import { countSegments, type TopicSegments } from './replica-census.ts';
 import { NODES, type NodeRow, nodeCodec } from './rows.ts';
 
 const SEE_STATUS = '`robust-server cluster status` shows the nodes';
-/** How many topics, and how many shards of each, a refusal lists. */
-const LISTED = 20;
+/** Maximum number of topics, and of shards per topic, that an error message lists. */
+const MAX_LISTED = 20;
 
-/** As `ClusterOperator.drain`. */
+/** Implements `ClusterOperator.drain`. */
 export async function drainNode(
   options: DepartureOptions,
   node: number,
   { force = false, decommission = false }: { readonly force?: boolean; readonly decommission?: boolean },
 ): Promise<void> {
-  running(node, await rowOf(options, node));
+  requireRunning(node, await rowOf(options, node));
   if (!force) {
     await refuseQuorumLoss(options, node);
     await refuseOnlyCopies(options, node, decommission);
   }
   await options.cluster.changeNode(node, (row) => ({
-    ...running(node, row),
+    ...requireRunning(node, row),
     draining: true,
     ...(decommission && { decommissioning: true }),
   }));
@@ -29,45 +29,45 @@ export async function drainNode(
 
 export function undrainNode({ cluster }: DepartureOptions, node: number): Promise<void> {
   return cluster.changeNode(node, (row) => {
-    const { draining, decommissioning, ...rest } = row?.decommissioning === true ? row : running(node, row);
+    const { draining, decommissioning, ...rest } = row?.decommissioning === true ? row : requireRunning(node, row);
     return rest;
   });
 }
 
-/** As `ClusterOperator.remove`. */
+/** Implements `ClusterOperator.remove`. */
 export async function removeNode(
   options: DepartureOptions,
   node: number,
   { acceptDataLoss = false }: { readonly acceptDataLoss?: boolean },
 ): Promise<void> {
-  const checked = stopped(node, await rowOf(options, node));
+  const checked = requireStopped(node, await rowOf(options, node));
   if (checked.state === 'removed') return;
   const losses = acceptDataLoss ? [] : await lossesOfRemoval(options, node);
   if (losses.length > 0)
     throw new RobustError(
       'DATA_AT_RISK',
-      `removing node ${node} would lose ${countSegments(losses)} segments that no running node has in full: ${listed(losses)}`,
+      `removing node ${node} would lose ${countSegments(losses)} segments that no running node has in full: ${describeLosses(losses)}`,
       {
-        hint: `Start the nodes that are down, then: robust-server cluster drain ${node} --decommission. If its disk is gone for good, give these records up with --accept-data-loss`,
+        hint: `Start the nodes that are down, then: robust-server cluster drain ${node} --decommission. If its disk is gone for good, abandon these records with --accept-data-loss`,
       },
     );
   await options.cluster.changeNode(node, (row) => {
-    if (stopped(node, row).session !== checked.session)
-      throw new StorageError('INVALID_ARGUMENT', `node ${node} has run again meanwhile`, {
-        hint: 'See that nothing starts it again, and repeat the command',
+    if (requireStopped(node, row).session !== checked.session)
+      throw new StorageError('INVALID_ARGUMENT', `node ${node} was restarted in the meantime`, {
+        hint: 'Make sure that nothing restarts it, then repeat the command',
       });
     return { session: checked.session, state: 'removed' };
   });
 }
 
 async function refuseOnlyCopies(options: DepartureOptions, node: number, decommission: boolean): Promise<void> {
-  // a decommission waits for segments that are on their way to another engine
+  // a decommission waits for segments that are moving to another engine
   const only = (await onOwnDisk(options, node)).filter(({ isMoving }) => !(decommission && isMoving));
   if (only.length === 0) return;
   const effect = decommission
     ? 'They are lost when it is removed'
     : 'They cannot be read or written while it is stopped';
-  throw new RobustError('ONLY_COPY', `node ${node} alone has records of ${namesOf(only)}`, {
+  throw new RobustError('ONLY_COPY', `node ${node} has the only copy of records of ${namesOf(only)}`, {
     hint: `${effect}. Move the topics to an engine that all nodes reach (robust-server topic alter TOPIC --engine INSTANCE), or accept that with --force`,
   });
 }
@@ -85,30 +85,30 @@ async function rowOf({ meta }: DepartureOptions, node: number): Promise<NodeRow 
   return found && nodeCodec.decode(found.value, found.key);
 }
 
-function stopped(node: number, row: NodeRow | undefined): NodeRow {
+function requireStopped(node: number, row: NodeRow | undefined): NodeRow {
   if (row === undefined)
     throw new StorageError('INVALID_ARGUMENT', `there is no node ${node} in this cluster`, { hint: SEE_STATUS });
   if (row.state === 'up')
     throw new StorageError('INVALID_ARGUMENT', `node ${node} is up`, {
-      hint: 'Stop it first, and see that nothing starts it again',
+      hint: 'Stop it first, and make sure that nothing restarts it',
     });
   return row;
 }
 
-function running(node: number, row: NodeRow | undefined): NodeRow {
+function requireRunning(node: number, row: NodeRow | undefined): NodeRow {
   if (row?.state === 'up') return row;
   const hint =
     row?.state === 'down' ? `Node ${node} is down: start it first. A drain for a restart ends by itself` : SEE_STATUS;
   throw new StorageError('INVALID_ARGUMENT', `no node ${node} is up in this cluster`, { hint });
 }
 
-function listed(losses: readonly TopicSegments[]): string {
+function describeLosses(losses: readonly TopicSegments[]): string {
   const topics = losses.map(
-    ({ topic, shards }) => `${topic} (${shards.length === 1 ? 'shard' : 'shards'} ${some(shards)})`,
+    ({ topic, shards }) => `${topic} (${shards.length === 1 ? 'shard' : 'shards'} ${truncatedList(shards)})`,
   );
-  return some(topics);
+  return truncatedList(topics);
 }
 
-function some(items: readonly (string | number)[]): string {
-  return `${items.slice(0, LISTED).join(', ')}${items.length > LISTED ? ` and ${items.length - LISTED} more` : ''}`;
+function truncatedList(items: readonly (string | number)[]): string {
+  return `${items.slice(0, MAX_LISTED).join(', ')}${items.length > MAX_LISTED ? ` and ${items.length - MAX_LISTED} more` : ''}`;
 }

@@ -10,10 +10,10 @@ import type { Clock } from '../world.ts';
 import type { Cluster } from './cluster.ts';
 import { hasRole, type NodeTraits } from './roles.ts';
 
-/** How many topics a message names. */
-const NAMED = 5;
+/** Maximum number of topics that a message names. */
+const MAX_NAMED_TOPICS = 5;
 
-/** Shards of one topic, and one node. */
+/** The shards of one topic on one node. */
 export interface ShardsOnNode {
   readonly node: number;
   readonly topic: string;
@@ -33,11 +33,11 @@ export interface StoredSegment {
   readonly topic: string;
   readonly shard: number;
   readonly row: SegmentRow;
-  /** The node that alone has it. */
+  /** The node that has the only copy, if any. */
   readonly node: number | undefined;
 }
 
-/** Every segment that holds records or may hold some, read from Meta now. */
+/** Every segment that holds or may hold records, from Meta's current rows. */
 export async function* storedSegments(options: ScanOptions): AsyncGenerator<StoredSegment> {
   const { cluster, engines, meta, clock, topics } = options;
   const names = new Map([...topics()].map(({ id, name }) => [id, name]));
@@ -60,15 +60,23 @@ export async function onlyCopies(options: ScanOptions): Promise<(ShardsOnNode & 
   return found.all();
 }
 
-/** Called before this node registers: records that only its disk has can have no other owner. @throws ROLES_INVALID */
+/**
+ * Refuses to start without the broker role if this node has the only copy of some records, since no other node could
+ * own them. Called before this node registers.
+ * @throws ROLES_INVALID
+ */
 export async function refuseStrandedRecords(options: ScanOptions, traits: NodeTraits = {}): Promise<void> {
   const { cluster } = options;
   if (hasRole(traits, 'broker') || !hasRole(cluster.traitsOf(cluster.node), 'broker')) return;
   const only = (await onlyCopies(options)).filter(({ node }) => node === cluster.node);
   if (only.length > 0)
-    throw new RobustError('ROLES_INVALID', `roles lacks broker, and this node alone has records of ${namesOf(only)}`, {
-      hint: 'Start it with the role broker, and move them first: robust-server topic alter TOPIC --engine journal',
-    });
+    throw new RobustError(
+      'ROLES_INVALID',
+      `roles lacks broker, and this node has the only copy of records of ${namesOf(only)}`,
+      {
+        hint: 'Start it with the role broker, and move them first: robust-server topic alter TOPIC --engine journal',
+      },
+    );
 }
 
 /** An owner does not hand over a shard that has segments on its own disk. @throws ONLY_COPY */
@@ -82,15 +90,19 @@ export async function refusePinnedShard(
     const row = segmentCodec.decode(value, key);
     const isHeld = row.state !== 'LOST' && row.state !== 'DELETING';
     if (isHeld && cluster.diskOf(row, engines.get(row.instance)?.capabilities.placement) === owner)
-      throw new RobustError('ONLY_COPY', `${topic.name}/${index} cannot move: node ${owner} alone has its records`, {
-        hint: `Move the topic to an engine that all nodes reach first: robust-server topic alter ${topic.name} --engine journal --wait`,
-      });
+      throw new RobustError(
+        'ONLY_COPY',
+        `${topic.name}/${index} cannot move: node ${owner} has the only copy of its records`,
+        {
+          hint: `Move the topic to an engine that all nodes reach first: robust-server topic alter ${topic.name} --engine journal --wait`,
+        },
+      );
   }
 }
 
 export function namesOf(found: readonly { readonly topic: string }[]): string {
   const names = [...new Set(found.map(({ topic }) => topic))];
-  return `${names.slice(0, NAMED).join(', ')}${names.length > NAMED ? ` and ${names.length - NAMED} more topics` : ''}`;
+  return `${names.slice(0, MAX_NAMED_TOPICS).join(', ')}${names.length > MAX_NAMED_TOPICS ? ` and ${names.length - MAX_NAMED_TOPICS} more topics` : ''}`;
 }
 
 export class ShardsByNode {

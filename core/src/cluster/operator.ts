@@ -1,4 +1,4 @@
-/** What an operator sees of a cluster, and does with its nodes. Any node can be asked. */
+/** Cluster status and node operations for operators. Any node can serve these calls. */
 import type { ClusterNode } from '../adapter.ts';
 import { isStorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
@@ -14,60 +14,65 @@ import type { SharedPolicy } from './shared-policy.ts';
 
 export interface NodeInCluster extends NodeTraits {
   readonly id: number;
-  /** `draining`: it serves, and its shards go to others. `removed`: it never comes back. */
+  /** `draining`: the node still serves while its shards move to others. `removed`: it has left permanently. */
   readonly state: 'up' | 'draining' | 'down' | 'removed';
   readonly version?: string;
   readonly listeners: ClusterNode['listeners'];
-  /** That it owns. */
+  /** The number of shards that it owns. */
   readonly shards: number;
-  /** Of a draining one: shards that have still to go. */
+  /** For a draining node: the number of shards that still have to move. */
   readonly leaving?: number;
-  /** Of a draining one, unless Meta is unavailable. */
+  /** Set for a draining node, unless Meta is unavailable. */
   readonly drain?: DrainProgress;
-  /** A decommission was begun, which holds while the node is down too. */
+  /** A decommission has been started. It remains in effect while the node is down. */
   readonly isDecommissioning?: boolean;
   /** It sends heartbeats, but cannot serve. */
   readonly impaired?: Impairment;
-  /** Recent failures. From the second on, it waits longer before it gets shards again. */
+  /** The number of recent failures. From the second one on, the node waits longer before it gets shards again. */
   readonly failures?: number;
-  /** How far its clock is ahead of that of the node that was asked, or of most nodes where that one is off. */
+  /**
+   * How far its clock is ahead of the responding node's, or of the majority's if the responding node's clock is off.
+   */
   readonly aheadMs?: number;
 }
 
 export interface ClusterStatus {
-  /** The node that names the owners of shards. */
+  /** The node that assigns shard owners. */
   readonly controller: number | undefined;
   readonly nodes: readonly NodeInCluster[];
-  /** Shards on their way from one node to another. */
+  /** The number of shards that are moving between nodes. */
   readonly moving: number;
-  /** Nobody can write to these until the node is back. */
+  /** Shards that cannot be written to until their node is back. */
   readonly waiting: readonly ShardsOnNode[];
-  /** Records that lie on one node's own disk, or in its memory, and nowhere else; unknown while Meta is away. */
+  /** Records that are stored only on one node's own disk or in its memory. `undefined` while Meta is unavailable. */
   readonly onlyCopies: readonly (ShardsOnNode & { readonly bytes: number })[] | undefined;
-  /** Of the journal, unless Meta is unavailable. */
+  /** The state of the journal's replicas, unless Meta is unavailable. */
   readonly replicas?: ReplicaCensus;
 }
 
 export interface ClusterOperator {
-  /** `withoutMeta`: what this node knows, while Meta is away. */
+  /** With `withoutMeta`, returns only what this node knows locally, for use while Meta is unavailable. */
   status(options?: { readonly withoutMeta?: boolean }): Promise<ClusterStatus>;
   /**
-   * Other nodes get the shards of this one, which is to be stopped; until its next start, or `undrain`. With `decommission` it is to be removed, and stays drained across
-   * restarts. {@link NodeInCluster.drain} says when it is done.
-   * @throws without `force`: ONLY_COPY if it has records that no other node can read meanwhile, QUORUM_AT_RISK if stopping it would stop Meta or a topic
+   * Moves the node's shards to other nodes so that it can be stopped. The drain lasts until its next start or
+   * `undrain`. With `decommission` the node is to be removed, and stays drained across restarts.
+   * {@link NodeInCluster.drain} reports the progress.
+   * @throws without `force`: ONLY_COPY if it has records that no other node can read meanwhile, QUORUM_AT_RISK if
+   * stopping it would stop Meta or a topic
    */
   drain(node: number, options?: { readonly force?: boolean; readonly decommission?: boolean }): Promise<void>;
   undrain(node: number): Promise<void>;
   /**
    * Removes a node permanently. Its machine must be off.
-   * @throws INVALID_ARGUMENT: it is up, or there is no such node; DATA_AT_RISK without `acceptDataLoss`: records would be lost
+   * @throws INVALID_ARGUMENT: it is up, or there is no such node; DATA_AT_RISK without `acceptDataLoss`: records would
+   * be lost
    */
   remove(node: number, options?: { readonly acceptDataLoss?: boolean }): Promise<void>;
-  /** Rules and defaults of topics that hold on all nodes, and those in this node's configuration. */
+  /** The cluster-wide topic rules and defaults, and those in this node's configuration. */
   rules(): { readonly shared: TopicPolicy; readonly own: TopicPolicy; readonly areSame: boolean };
-  /** Those of this node's configuration hold on all nodes from now on. */
+  /** Makes the rules in this node's configuration the cluster-wide ones. */
   applyRules(): Promise<void>;
-  /** Evens out how many shards the nodes have. @returns how many move */
+  /** Balances the shard counts of the nodes. @returns the number of moves requested */
   balance(): Promise<number>;
 }
 
@@ -78,21 +83,21 @@ export interface OperatorOptions extends DepartureOptions {
   readonly policy: SharedPolicy;
 }
 
-/** Moves asked for by one commit. */
-const AT_ONCE = 50;
+/** Moves requested per commit. */
+const MOVES_PER_COMMIT = 50;
 
 export function clusterOperator(options: OperatorOptions): ClusterOperator {
   const { cluster, balancer, policy } = options;
   return {
     status: async ({ withoutMeta = false } = {}) => {
       const known = <T>(ask: () => Promise<T>): Promise<T | undefined> | undefined =>
-        withoutMeta ? undefined : ask().catch(whileAway);
+        withoutMeta ? undefined : ask().catch(ignoreMetaUnavailable);
       const [controller, copies] = await Promise.all([
         known(() => controllerOf(options.meta)),
         known(() => onlyCopies(options)),
       ]);
       const nodes = nodesOf(options, copies ?? []);
-      // an engine may wait for Meta where core gives up, so it is asked only if Meta has just answered
+      // an engine may keep waiting for Meta where core gives up, so query it only if Meta has just answered
       const replicas = copies && (await known(() => takeCensus(options, cluster.registered())));
       return {
         controller,
@@ -110,18 +115,18 @@ export function clusterOperator(options: OperatorOptions): ClusterOperator {
     applyRules: () => policy.set(policy.own),
     balance: async () => {
       const moves = await balancer.evenOut();
-      let asked = 0;
-      for (let from = 0; from < moves.length; from += AT_ONCE) {
-        const some = moves.slice(from, from + AT_ONCE);
-        if (await cluster.ask(some, [])) asked += some.length;
+      let requested = 0;
+      for (let from = 0; from < moves.length; from += MOVES_PER_COMMIT) {
+        const some = moves.slice(from, from + MOVES_PER_COMMIT);
+        if (await cluster.ask(some, [])) requested += some.length;
       }
-      return asked;
+      return requested;
     },
   };
 }
 
-/** The rest of the status is known here. */
-function whileAway(error: unknown): undefined {
+/** Ignores META_UNAVAILABLE, since the rest of the status is known locally. */
+function ignoreMetaUnavailable(error: unknown): undefined {
   if (!isStorageError(error, 'META_UNAVAILABLE')) throw error;
 }
 
@@ -170,7 +175,7 @@ function nodesOf(options: OperatorOptions, copies: readonly ShardsOnNode[]): Nod
   return nodes.toSorted((a, b) => a.id - b.id);
 }
 
-/** All shards go, unless something of them lies here alone. */
+/** Counts the shards that must leave the node: all except those with records that only this node has. */
 function leaving({ cluster, topics }: OperatorOptions, node: number, copies: readonly ShardsOnNode[]): number {
   let count = 0;
   for (const { id, name, shards } of topics()) {
@@ -181,12 +186,12 @@ function leaving({ cluster, topics }: OperatorOptions, node: number, copies: rea
   return count;
 }
 
-/** Whose owner is not there, and who can have no other one. */
+/** Shards whose owner is down and that cannot get another owner. */
 function waitingShards({ cluster, topics }: OperatorOptions): ShardsOnNode[] {
   const found = new ShardsByNode();
   for (const { id, name, shards } of topics())
     for (let index = 0; index < shards; index++) {
-      const node = cluster.ownerNamed(shardName(id, index))?.node;
+      const node = cluster.ownerByName(shardName(id, index))?.node;
       if (node !== undefined && !cluster.isUpAs(node, 'broker')) found.add(node, name, index, 0);
     }
   return found.all().map(({ bytes, ...shards }) => shards);

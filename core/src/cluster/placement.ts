@@ -2,14 +2,14 @@ import type { Topic } from '../adapter.ts';
 import type { Cluster } from './cluster.ts';
 import { shardName } from './rows.ts';
 
-/** Shards that a node may have more than another for the sake of zones: too few for the balancer to move them back. */
+/** The imbalance in shards that is accepted to spread a topic over zones. It is too small for the balancer to undo. */
 const ZONE_SLACK = 4;
 
-/** How many shards each node has: in all, and of one topic. What is on its way to another node counts there. */
+/** Counts each node's shards, in total and per topic. A moving shard counts for its target node. */
 export class Placement {
   readonly #cluster: Cluster;
   readonly #all = new Map<number, number>();
-  /** By topic id, of those that were asked for. */
+  /** By topic id. Computed on demand. */
   readonly #byTopic = new Map<string, Map<number, number>>();
 
   constructor(cluster: Cluster) {
@@ -22,8 +22,9 @@ export class Placement {
   }
 
   /**
-   * Among the nodes with about the fewest shards, one in the zone that has the fewest of the topic; there the one with the fewest in all, then of the topic.
-   * @param from has the shard now
+   * Chooses among the nodes with roughly the fewest shards. Prefers the zone with the fewest shards of the topic, then
+   * the node with the fewest shards in total, then the node with the fewest of the topic.
+   * @param from the shard's current owner
    */
   best(nodes: readonly number[], topic: Topic, from?: number): number | undefined {
     const own = this.#ofTopic(topic);
@@ -38,7 +39,7 @@ export class Placement {
       .sort((a, b) => inZone(a) - inZone(b) || this.of(a) - this.of(b) || (own.get(a) ?? 0) - (own.get(b) ?? 0))[0];
   }
 
-  /** A shard of the topic gets a place, or another one. */
+  /** Records that a shard of the topic was assigned or moved. */
   put(topic: Topic, to: number, from?: number): void {
     for (const counts of [this.#all, this.#ofTopic(topic)]) {
       add(counts, to, 1);
@@ -52,7 +53,7 @@ export class Placement {
       counts = new Map();
       this.#byTopic.set(id, counts);
       for (let index = 0; index < shards; index++) {
-        const node = this.#cluster.seatOf(shardName(id, index));
+        const node = this.#cluster.assignedNodeOf(shardName(id, index));
         if (node !== undefined) add(counts, node, 1);
       }
     }

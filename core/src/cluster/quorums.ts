@@ -1,4 +1,4 @@
-/** The groups of nodes of which enough must run for the cluster to serve. */
+/** A group of nodes, enough of which must be running for the cluster to serve. */
 import type { Topic } from '../adapter.ts';
 import type { EngineInstance } from '../storage-options.ts';
 
@@ -15,13 +15,16 @@ export interface Quorum {
 
 export interface QuorumOptions {
   readonly nodes: readonly RegisteredNode[];
-  /** Of Meta. Empty with an etcd. */
+  /** Meta's voting members. Empty with etcd. */
   readonly voters: readonly number[];
   readonly engines: ReadonlyMap<string, EngineInstance>;
   readonly topics: Iterable<Topic>;
 }
 
-/** @returns `cluster`: without these, all service stops. `topics`: topics that ask for another write quorum than their engine's default, one for each size */
+/**
+ * @returns `cluster`: the quorums without which all service stops. `topics`: the quorums of topics that override their
+ * engine's default write quorum, one per size
+ */
 export function quorumsOf({ nodes, voters, engines, topics }: QuorumOptions): Record<'cluster' | 'topics', Quorum[]> {
   const withRole = (role: 'broker' | 'journal'): number[] =>
     nodes.flatMap((node) => (hasRole(node, role) ? node.id : []));

@@ -22,7 +22,7 @@ export interface ReplicaCensus {
   readonly offline: readonly TopicSegments[];
   /** Segments whose replicas were on disks that were wiped or removed. */
   readonly lost: readonly TopicSegments[];
-  /** Segments of topics that ask for one replica only. */
+  /** Segments of topics that are configured with a single replica. */
   readonly unreplicated: readonly TopicSegments[];
 }
 
@@ -56,7 +56,7 @@ export async function* replicatedSegments({ engines, clock, configs }: CensusOpt
     }
 }
 
-/** Leaves out segments that no shard uses, such as those that wait for their deletion. */
+/** Groups segments by topic. Omits segments that no shard uses, such as those awaiting deletion. */
 export async function byTopic(options: ScanOptions, ids: ReadonlySet<string>): Promise<TopicSegments[]> {
   if (ids.size === 0) return [];
   const found = new Map<string, number[]>();

@@ -3,22 +3,25 @@ export type NodeRole = 'meta' | 'broker' | 'journal';
 
 export const NODE_ROLES: readonly NodeRole[] = ['meta', 'broker', 'journal'];
 
-/** What a node is for and where it stands, from its configuration. */
+/** A node's roles and location, from its configuration. */
 export interface NodeTraits {
-  /** Absent: all of them. */
+  /** If absent, the node has all roles. */
   readonly roles?: readonly NodeRole[];
   /** Nodes of one zone may fail together. */
   readonly zone?: string;
 }
 
-/** Why a node that sends heartbeats cannot serve. `disk`: the disk of its replicas is full, broken, hung or very slow. `network`: it and other nodes do not reach each other. */
+/**
+ * Why a node that sends heartbeats cannot serve. `disk`: the disk of its replicas is full, broken, hung or very slow.
+ * `network`: it and other nodes do not reach each other.
+ */
 export type Impairment = 'disk' | 'network';
 
 /** A node that has started at least once, and was not removed. */
 export interface RegisteredNode extends NodeTraits {
   readonly id: number;
   readonly isUp: boolean;
-  /** It is about to be stopped, and should get nothing new. */
+  /** The node is about to be stopped and should get no new shards or replicas. */
   readonly isDraining: boolean;
   readonly impairment?: Impairment;
 }
@@ -27,12 +30,12 @@ export function hasRole({ roles }: NodeTraits, role: NodeRole): boolean {
   return roles?.includes(role) ?? true;
 }
 
-/** It lacks a role. */
+/** Whether the node lacks at least one role. */
 export function isSplit(traits: NodeTraits): boolean {
   return NODE_ROLES.some((role) => !hasRole(traits, role));
 }
 
-/** The traits alone, of something that has more. */
+/** Picks the traits from a larger object. */
 export function traitsOf({ roles, zone }: NodeTraits): NodeTraits {
   return { ...(roles !== undefined && { roles }), ...(zone !== undefined && { zone }) };
 }

@@ -20,35 +20,38 @@ import { ownerDown } from './errors.ts';
 import { ForwardedAppends, type Route } from './forwarded-appends.ts';
 import type { OwnerRow } from './rows.ts';
 
-/** Between two nodes' views of who owns a shard. */
-const WATCH_PATIENCE_MS = 1000;
-/** Owners that one call goes to. */
+/** How long two nodes' views of a shard's owner may differ. */
+const OWNER_CHANGE_TIMEOUT_MS = 1000;
+/** Maximum number of successive owners that one call tries. */
 const MAX_OWNERS = 5;
 
-/** What a node does for others: as a shard's owner it serves, and else it refuses; it never asks a third one. */
+/**
+ * The operations that a node offers to other nodes. It serves the shards it owns and rejects calls for others. It never
+ * forwards to a third node.
+ */
 export interface Peer extends Pick<StorageAdapter, 'wait'> {
-  /** `way`: what is known here of the owner. */
+  /** @param way what the calling node knows about the owner */
   ownShard(topic: Topic, index: number, way?: Way): Shard;
-  /** Reads a sealed segment that lies on the node's own disk. */
+  /** Reads a sealed segment that is stored on the node's own disk. */
   openSegment(instance: string, id: string): Promise<SegmentReader>;
 }
 
 export interface Way {
   readonly epoch: number;
-  /** Aborted when another node owns the shard: what is on its way then ends with NOT_OWNER. */
+  /** Aborted when another node becomes the owner. Calls in flight then fail with NOT_OWNER. */
   readonly moved: AbortSignal;
 }
 
-/** The other nodes, as far as they can be reached. */
+/** Looks up another node. Returns `undefined` if it cannot be reached. */
 export type Peers = (node: number) => Peer | undefined;
 
-/** Served here where this node is the owner, and by the owner else. */
+/** A shard that is served locally if this node owns it, and forwarded to its owner otherwise. */
 export class RoutedShard extends LogShard {
   readonly #peers: Peers;
   readonly #allocateProducerId: () => Promise<number>;
   #appends: ForwardedAppends | undefined;
-  /** An owner that this node has heard of by another one, before Meta has told. */
-  #told: OwnerRow | undefined;
+  /** An owner that another node has reported before Meta's watch did. */
+  #reportedOwner: OwnerRow | undefined;
   #owner: OwnerRow | undefined;
   #moved = new AbortController();
 
@@ -65,10 +68,10 @@ export class RoutedShard extends LogShard {
   }
 
   override get unavailable(): Shard['unavailable'] {
-    return this.there === undefined || this.#ownerIsDown ? this.#explained(super.unavailable) : undefined;
+    return this.there === undefined || this.#ownerIsDown ? this.#explainError(super.unavailable) : undefined;
   }
 
-  /** On its owner, where that is another node that can be reached. */
+  /** The shard on its owner, if that is another node and reachable. */
   get there(): Shard | undefined {
     return this.peer?.ownShard(this.topic, this.index, {
       epoch: this.#owner?.epoch ?? -1,
@@ -76,16 +79,16 @@ export class RoutedShard extends LogShard {
     });
   }
 
-  /** The node that owns it, if it is another one that can be reached. */
+  /** The owner, if that is another node and reachable. */
   get peer(): Peer | undefined {
-    return this.#owner === undefined || this.#isHere ? undefined : this.#peers(this.#owner.node);
+    return this.#owner === undefined || this.#isLocal ? undefined : this.#peers(this.#owner.node);
   }
 
-  /** Who owns the shard may have changed: what is on its way to another node than the owner ends. */
+  /** Called when the owner may have changed. Aborts calls in flight to a former owner. */
   ownerChanged(): void {
     const { node } = this.#owner ?? {};
     this.#owner = this.#newestOwner();
-    // it takes a new epoch with its first append, and whenever a writer has failed
+    // compare nodes only: an owner takes a new epoch with its first append and after each writer failure
     if (this.#owner?.node === node) return;
     const before = this.#moved;
     this.#moved = new AbortController();
@@ -94,11 +97,11 @@ export class RoutedShard extends LogShard {
 
   override append(batches: readonly Uint8Array[], options?: ShardAppendOptions): Promise<AppendResult> {
     if (options?.transaction !== undefined) return super.append(batches, options);
-    // what was forwarded before goes first
-    if (this.#isHere && this.#appends?.isIdle !== false) return super.append(batches, options);
+    // keep the order: appends that were forwarded earlier must finish first
+    if (this.#isLocal && this.#appends?.isIdle !== false) return super.append(batches, options);
     const { clock, counters, signal, tuning } = this.log.environment;
     this.#appends ??= new ForwardedAppends({
-      ...{ where: this.log.where, clock, counters, signal, patienceMs: tuning.recoverTimeoutMs },
+      ...{ where: this.log.where, clock, counters, signal, timeoutMs: tuning.recoverTimeoutMs },
       route: () => this.#route(),
       allocateProducerId: this.#allocateProducerId,
     });
@@ -106,19 +109,19 @@ export class RoutedShard extends LogShard {
   }
 
   override ready(bytes: number): Promise<void> | undefined {
-    return this.#appends?.ready() ?? (this.#isHere ? super.ready(bytes) : this.there?.ready(bytes));
+    return this.#appends?.ready() ?? (this.#isLocal ? super.ready(bytes) : this.there?.ready(bytes));
   }
 
   override endTransaction(end: TransactionEnd): Promise<void> {
     return this.#atOwner(
-      (there) => there.endTransaction(end),
+      (remote) => remote.endTransaction(end),
       () => super.endTransaction(end),
     );
   }
 
   override read(from: number, options: ReadOptions): Promise<ShardRead> {
     return this.#atOwner(
-      (there) => there.read(from, options),
+      (remote) => remote.read(from, options),
       () => super.read(from, options),
     );
   }
@@ -129,48 +132,48 @@ export class RoutedShard extends LogShard {
 
   override offsets(): Promise<ShardOffsets> {
     return this.#atOwner(
-      (there) => there.offsets(),
+      (remote) => remote.offsets(),
       () => super.offsets(),
     );
   }
 
   override offsetForTimestamp(timestamp: number): ReturnType<Shard['offsetForTimestamp']> {
     return this.#atOwner(
-      (there) => there.offsetForTimestamp(timestamp),
+      (remote) => remote.offsetForTimestamp(timestamp),
       () => super.offsetForTimestamp(timestamp),
     );
   }
 
   override endOffsetForEpoch(epoch: number): ReturnType<Shard['endOffsetForEpoch']> {
     return this.#atOwner(
-      (there) => there.endOffsetForEpoch(epoch),
+      (remote) => remote.endOffsetForEpoch(epoch),
       () => super.endOffsetForEpoch(epoch),
     );
   }
 
   override trim(before: number): Promise<number> {
     return this.#atOwner(
-      (there) => there.trim(before),
+      (remote) => remote.trim(before),
       () => super.trim(before),
     );
   }
 
   override acceptLosses(): Promise<GivenUp> {
     return this.#atOwner(
-      (there) => there.acceptLosses?.() ?? super.acceptLosses(),
+      (remote) => remote.acceptLosses?.() ?? super.acceptLosses(),
       () => super.acceptLosses(),
     );
   }
 
   override segments(): Promise<readonly SegmentInfo[]> {
     return this.#atOwner(
-      (there) => there.segments(),
+      (remote) => remote.segments(),
       () => super.segments(),
     );
   }
 
-  /** A shard whose owner is down, and that has no other one, waits for that node. */
-  #explained<E>(error: E): E | StorageError {
+  /** Turns NOT_OWNER into NODE_DOWN if the owner is down and the shard has no new one. */
+  #explainError<E>(error: E): E | StorageError {
     const node = this.#owner?.node;
     if (node === undefined || !this.#ownerIsDown || !isStorageError(error, 'NOT_OWNER')) return error;
     return ownerDown(this.log.where, node);
@@ -181,62 +184,67 @@ export class RoutedShard extends LogShard {
     return node !== undefined && this.log.environment.cluster?.stateOf(node) === 'down';
   }
 
-  get #isHere(): boolean {
+  get #isLocal(): boolean {
     return this.#owner === undefined || this.#owner.node === this.log.environment.nodeId;
   }
 
   #newestOwner(): OwnerRow | undefined {
     const row = this.log.environment.cluster?.ownerOf(this.topic.id, this.index);
-    return this.#told !== undefined && this.#told.epoch > (row?.epoch ?? -1) ? this.#told : row;
+    return this.#reportedOwner !== undefined && this.#reportedOwner.epoch > (row?.epoch ?? -1)
+      ? this.#reportedOwner
+      : row;
   }
 
   #route(): Route {
-    const { there } = this;
+    const { there: remote } = this;
     return {
       moved: this.#moved.signal,
       append: async (batches) => {
         try {
-          return await (there === undefined ? super.append(batches) : there.append(batches));
+          return await (remote === undefined ? super.append(batches) : remote.append(batches));
         } catch (error) {
-          this.#learn(error);
-          throw there === undefined ? error : fromThere(error);
+          this.#learnOwner(error);
+          throw remote === undefined ? error : translateRemoteError(error);
         }
       },
     };
   }
 
-  /** Asks the owner, and the next one when the shard moves meanwhile. Only for what may be done twice. */
-  async #atOwner<T>(ask: (there: Shard) => Promise<T>, askHere: () => Promise<T>): Promise<T> {
+  /** Calls the owner, and retries with the new owner if the shard moves meanwhile. For idempotent operations only. */
+  async #atOwner<T>(callRemote: (remote: Shard) => Promise<T>, callLocal: () => Promise<T>): Promise<T> {
     for (let owners = 1; ; owners++) {
       const { clock } = this.log.environment;
       const { signal } = this.#moved;
-      const { there } = this;
+      const { there: remote } = this;
       try {
-        return await (there === undefined ? askHere() : ask(there));
+        return await (remote === undefined ? callLocal() : callRemote(remote));
       } catch (error) {
-        this.#learn(error);
-        const isReached = there !== undefined || this.#isHere;
+        this.#learnOwner(error);
+        const isReached = remote !== undefined || this.#isLocal;
         if (isReached && isStorageError(error, 'NOT_OWNER') && !this.log.environment.signal.aborted)
-          await sleep({ clock, signal }, WATCH_PATIENCE_MS);
+          await sleep({ clock, signal }, OWNER_CHANGE_TIMEOUT_MS);
         if (!signal.aborted || owners >= MAX_OWNERS)
-          throw there === undefined ? this.#explained(error) : fromThere(error);
+          throw remote === undefined ? this.#explainError(error) : translateRemoteError(error);
       }
     }
   }
 
-  /** The other node may know more than Meta has told this one. */
-  #learn(error: unknown): void {
+  /** Takes the owner from a NOT_OWNER error, which may be newer than this node's view of Meta. */
+  #learnOwner(error: unknown): void {
     const owner = isStorageError(error, 'NOT_OWNER') ? error.owner : undefined;
-    // that it is this node Meta will tell, and then it can serve
+    // if this node is the new owner, it can serve only once Meta reports that
     if (owner === undefined || owner.node === this.log.environment.nodeId) return;
     if (owner.epoch <= (this.#owner?.epoch ?? -1)) return;
-    this.#told = owner;
+    this.#reportedOwner = owner;
     this.ownerChanged();
   }
 }
 
-/** Another node is stopping. CLOSED would say that this one is, and that nothing need be tried again. */
-function fromThere(error: unknown): unknown {
+/**
+ * Turns another node's CLOSED into NODE_DOWN. CLOSED would mean that this node is stopping and that a retry is
+ * pointless.
+ */
+function translateRemoteError(error: unknown): unknown {
   if (!isStorageError(error, 'CLOSED')) return error;
   const { message, outcome } = error;
   return new StorageError('NODE_DOWN', message, { cause: error, outcome });

@@ -1,13 +1,14 @@
 /**
- * What several nodes over one Meta tell each other there:
+ * The rows in Meta through which the nodes of a cluster coordinate:
  *
- *     cluster                        there may be more than one node; without it there is one, and everything is its own
- *     node/<id>                      a node and what its process can be reached at
- *     beat/<id>                      grows as long as the process lives
- *     controller                     the node that names owners
- *     owner/<topic id>/<shard>       who may change the shard: every commit of its rows is guarded by this one
- *     move/<topic id>/<shard>        the node to which its owner should hand it over
- *     drop/<id>/<segment or topic>   what that node should delete from its disk; `drop/any/...`: from a store that all can reach
+ *     cluster                        there may be several nodes; without this row a single node owns everything
+ *     node/<id>                      a node and the addresses of its process
+ *     beat/<id>                      the heartbeat, which increases while the process runs
+ *     controller                     the node that assigns owners
+ *     owner/<topic id>/<shard>       who may change the shard; guards every commit of the shard's rows
+ *     move/<topic id>/<shard>        the node to which the owner should hand the shard over
+ *     drop/<id>/<segment or topic>   what that node should delete from its disk
+ *     drop/controller/<segment>      what the controller should delete from shared storage
  */
 import type { ClusterNode } from '../adapter.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
@@ -15,37 +16,39 @@ import type { Impairment, NodeTraits } from './roles.ts';
 
 export interface ClusterRow {
   readonly id: string;
-  /** The first node: segments that name no disk lie on its own. */
+  /** The first node. Segments that name no node are on its disk. */
   readonly founder: number;
 }
 
 export const CLUSTER_KEY = 'cluster';
 
 export const clusterCodec: RowCodec<ClusterRow> = rowCodec('K', 1, ({ id, founder }) => {
-  if (typeof id !== 'string') throw new Error('id is not a text');
-  return { id, founder: whole(founder) };
+  if (typeof id !== 'string') throw new Error('id is not a string');
+  return { id, founder: requireInteger(founder) };
 });
 
 export interface NodeRow extends NodeTraits {
-  /** Of its process. */
+  /** Identifies the current session of the node's process. */
   readonly session: string;
-  /** `removed`: it never comes back, and what only its disks have is lost. */
+  /** `removed`: the node has left permanently, and data that only its disks held is lost. */
   readonly state: 'up' | 'down' | 'removed';
-  /** It is about to be stopped: its shards go to others. Holds as long as its process runs. */
+  /** The node is about to be stopped, so its shards move to others. Lasts as long as its process runs. */
   readonly draining?: boolean;
-  /** It is drained in order to be removed. Unlike `draining`, this holds across restarts. */
+  /** The node is being drained for removal. Unlike `draining`, this persists across restarts. */
   readonly decommissioning?: boolean;
   /** It cannot serve, so other nodes take its shards over. */
   readonly impaired?: Impairment;
   /** Set together with `impaired`, for earlier releases. They set it for a full or broken disk. */
   readonly unwritable?: boolean;
-  /** How often it has crashed, was declared down or became impaired, since it last ran for an hour without any of these. */
+  /**
+   * How often it has crashed, was declared down or became impaired, since it last ran for an hour without any of these.
+   */
   readonly failures?: number;
-  /** Of the program. */
+  /** The program's version. */
   readonly version?: string;
-  /** Names of its engine instances; earlier releases do not say. */
+  /** The names of its engine instances. Earlier releases omit this. */
   readonly instances?: readonly string[];
-  /** Where clients reach it, by the setting of the listener. */
+  /** The addresses at which clients reach it, keyed by the listener's setting. */
   readonly listeners?: ClusterNode['listeners'];
 }
 
@@ -58,7 +61,7 @@ export const nodeCodec: RowCodec<NodeRow> = rowCodec('N', 1, (json) => {
   return { ...json, session, state };
 });
 
-/** What a node says about its health in each heartbeat. Earlier releases say nothing. */
+/** The health that a node reports in each heartbeat. Earlier releases report none. */
 export interface HealthReport {
   /** How long the others should wait for its next heartbeat. */
   readonly timeoutMs?: number;
@@ -68,22 +71,26 @@ export interface HealthReport {
   readonly unreachable?: readonly number[];
 }
 
-export interface BeatRow extends HealthReport {
+export interface HeartbeatRow extends HealthReport {
   readonly count: number;
   /** Wall time of the node. */
   readonly at: number;
 }
 
-export const BEATS = 'beat/';
-export const BEAT_MS = 500;
+export const HEARTBEATS = 'beat/';
+export const HEARTBEAT_INTERVAL_MS = 500;
 
-export const beatCodec: RowCodec<BeatRow> = rowCodec('B', 1, ({ count, at, timeoutMs, diskMs, unreachable }) => ({
-  count: whole(count),
-  at: whole(at),
-  ...(timeoutMs !== undefined && { timeoutMs: whole(timeoutMs) }),
-  ...(diskMs !== undefined && { diskMs: whole(diskMs) }),
-  ...(Array.isArray(unreachable) && { unreachable: unreachable.map(whole) }),
-}));
+export const heartbeatCodec: RowCodec<HeartbeatRow> = rowCodec(
+  'B',
+  1,
+  ({ count, at, timeoutMs, diskMs, unreachable }) => ({
+    count: requireInteger(count),
+    at: requireInteger(at),
+    ...(timeoutMs !== undefined && { timeoutMs: requireInteger(timeoutMs) }),
+    ...(diskMs !== undefined && { diskMs: requireInteger(diskMs) }),
+    ...(Array.isArray(unreachable) && { unreachable: unreachable.map(requireInteger) }),
+  }),
+);
 
 export interface ControllerRow {
   readonly node: number;
@@ -93,21 +100,21 @@ export interface ControllerRow {
 export const CONTROLLER_KEY = 'controller';
 
 export const controllerCodec: RowCodec<ControllerRow> = rowCodec('R', 1, ({ node, session }) => {
-  if (typeof session !== 'string') throw new Error('session is not a text');
-  return { node: whole(node), session };
+  if (typeof session !== 'string') throw new Error('session is not a string');
+  return { node: requireInteger(node), session };
 });
 
 export interface OwnerRow {
   readonly node: number;
-  /** Grows with every change of the row. */
+  /** Increases with every change of the row. */
   readonly epoch: number;
 }
 
 export const OWNERS = 'owner/';
 
 export const ownerCodec: RowCodec<OwnerRow> = rowCodec('O', 1, ({ node, epoch }) => ({
-  node: whole(node),
-  epoch: whole(epoch),
+  node: requireInteger(node),
+  epoch: requireInteger(epoch),
 }));
 
 export interface MoveRow {
@@ -116,14 +123,14 @@ export interface MoveRow {
 
 export const MOVES = 'move/';
 
-export const moveCodec: RowCodec<MoveRow> = rowCodec('V', 1, ({ to }) => ({ to: whole(to) }));
+export const moveCodec: RowCodec<MoveRow> = rowCodec('V', 1, ({ to }) => ({ to: requireInteger(to) }));
 
-/** Key of a shard below {@link OWNERS} and {@link MOVES}. */
+/** A shard's key under {@link OWNERS} and {@link MOVES}. */
 export function shardName(topicId: string, shard: number): string {
   return `${topicId}/${shard}`;
 }
 
-function whole(value: unknown): number {
+function requireInteger(value: unknown): number {
   if (typeof value !== 'number' || !Number.isSafeInteger(value)) throw new Error(`${value} is not a whole number`);
   return value;
 }

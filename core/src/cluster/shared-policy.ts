@@ -1,4 +1,7 @@
-/** Rules and defaults of topics, one and the same on all nodes: the first node's configuration has set them, an operator changes them for all. */
+/**
+ * The topic rules and defaults that all nodes share. The first node's configuration sets them, and an operator can
+ * change them for the whole cluster.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { FollowedRows } from '../meta/followed-rows.ts';
 import type { Meta } from '../meta/port.ts';
@@ -12,7 +15,7 @@ const policyCodec: RowCodec<Stored> = rowCodec('P', 1, (json) => {
   const { rules, defaults, autoCreate } = json;
   if (!Array.isArray(rules) || typeof defaults !== 'object' || typeof autoCreate !== 'boolean')
     throw new Error('a field is missing');
-  return json as unknown as Stored; // was checked before it was written
+  return json as unknown as Stored; // validated before it was written
 });
 
 const PREFIX = 'config/';
@@ -21,7 +24,7 @@ const KEY = 'topics';
 export class SharedPolicy {
   readonly #rows: FollowedRows<Stored>;
   readonly #logger: Logger;
-  /** Of this node's configuration. */
+  /** The policy in this node's configuration. */
   #own: Stored;
 
   private constructor(rows: FollowedRows<Stored>, logger: Logger, own: TopicPolicy) {
@@ -30,7 +33,7 @@ export class SharedPolicy {
     this.#logger = logger;
   }
 
-  /** `changed` is told of the policy that holds, at once and whenever it is another one. */
+  /** `changed` is called with the cluster's policy, immediately and after every change. */
   static async open(
     options: { readonly meta: Meta; readonly clock: Clock; readonly random: Random; readonly logger: Logger },
     own: TopicPolicy,
@@ -50,7 +53,7 @@ export class SharedPolicy {
     return shared;
   }
 
-  /** Says so when this node's configuration has other rules than the cluster. */
+  /** Logs a warning if this node's configured rules differ from the cluster's. */
   compare(own: TopicPolicy): void {
     this.#own = stored(own);
     if (this.isDifferent)
@@ -61,11 +64,11 @@ export class SharedPolicy {
   }
 
   get isDifferent(): boolean {
-    // as they come back from Meta
+    // round-trip through JSON, like the rows from Meta
     return !isDeepStrictEqual(JSON.parse(JSON.stringify(this.#own)), this.#rows.get(KEY));
   }
 
-  /** What stands in this node's configuration. */
+  /** The policy in this node's configuration. */
   get own(): TopicPolicy {
     return this.#own;
   }
@@ -74,7 +77,7 @@ export class SharedPolicy {
     return this.#rows.get(KEY);
   }
 
-  /** For all nodes, from now on. */
+  /** Replaces the policy for all nodes. */
   async set(policy: TopicPolicy): Promise<void> {
     await this.#rows.change(KEY, () => stored(policy));
   }

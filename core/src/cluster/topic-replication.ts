@@ -3,7 +3,10 @@ import type { EngineInstance } from '../storage-options.ts';
 import { healthyOf } from './quorums.ts';
 import { hasRole, type RegisteredNode } from './roles.ts';
 
-/** Derived from the state of the nodes and the engine. It reads no segment rows, so it is cheap enough for every request. */
+/**
+ * Derived from the state of the nodes and the engine. It reads no segment rows, so it is cheap enough for every
+ * request.
+ */
 export function topicReplication(
   { settings }: Pick<Topic, 'settings'>,
   instance: EngineInstance | undefined,

@@ -5,7 +5,7 @@ import type { NodeHealth } from './health/node-health.ts';
 import { hasRole, type Impairment, type NodeRole } from './roles.ts';
 import type { SharedPolicy } from './shared-policy.ts';
 
-/** What a node says of its cluster, though it serves its own shards. */
+/** Warnings about the cluster that do not stop this node from serving its own shards. */
 export function clusterWarnings(parts: {
   readonly cluster: Cluster;
   readonly engines: ReadonlyMap<string, EngineInstance>;
@@ -14,11 +14,11 @@ export function clusterWarnings(parts: {
 }): StorageProblem[] {
   const { cluster, engines, clock, policy } = parts;
   const warnings: StorageProblem[] = [];
-  for (const [node, shards] of waiting(cluster))
+  for (const [node, shards] of shardsOnDownNodes(cluster))
     warnings.push({
       code: 'NODE_DOWN',
       where: `node ${node}`,
-      detail: `${shards} ${shards === 1 ? 'shard waits' : 'shards wait'} for it: start it again. \`robust-server cluster status\` shows what lies on its disk alone`,
+      detail: `${shards} ${shards === 1 ? 'shard waits' : 'shards wait'} for it: start it again. \`robust-server cluster status\` shows the data that only its disk has`,
     });
   for (const { id, impairment } of cluster.registered())
     if (impairment !== undefined && id !== cluster.node)
@@ -34,14 +34,14 @@ export function clusterWarnings(parts: {
     warnings.push({
       code: 'CLOCKS_DIFFER',
       where: `node ${cluster.node}`,
-      detail: `its clock is ${Math.round(Math.abs(offMs) / 1000)} s ${offMs < 0 ? 'behind' : 'ahead of'} the other nodes: let NTP set it`,
+      detail: `its clock is ${Math.round(Math.abs(offMs) / 1000)} s ${offMs < 0 ? 'behind' : 'ahead of'} the other nodes: synchronise it with NTP`,
     });
   if (policy?.isDifferent === true)
     warnings.push({
       code: 'RULES_DIFFER',
       where: `node ${cluster.node}`,
       detail:
-        'topics follow the rules of the cluster, which are not those in its configuration. `robust-server cluster rules` shows them, with --apply those of this node hold for all',
+        'topics follow the rules of the cluster, which differ from those in its configuration. `robust-server cluster rules` shows them, and --apply applies the rules of this node to all nodes',
     });
   return warnings;
 }
@@ -82,8 +82,8 @@ function missingRoles(cluster: Cluster, engines: ReadonlyMap<string, EngineInsta
   return needed.filter((role) => !up.some((node) => hasRole(node, role)));
 }
 
-/** Shards by node that is down. Costs nothing while none is. */
-function waiting(cluster: Cluster): Map<number, number> {
+/** Counts the shards owned by each node that is down. Skips the scan if none is down. */
+function shardsOnDownNodes(cluster: Cluster): Map<number, number> {
   const found = new Map<number, number>();
   if (![...cluster.nodes()].some(([, { state }]) => state === 'down')) return found;
   for (const [, { node }] of cluster.owners())

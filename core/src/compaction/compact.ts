@@ -1,34 +1,42 @@
 /**
- * Compaction: the newest record of each key stays, the older ones go; offsets stay as they are. Pure: batches in, batches out; core's
- * maintenance reads the segments, ingests the result and swaps the chain entries.
+ * Compaction keeps the newest record of each key and drops the older ones; offsets do not change. This code is pure:
+ * batches in, batches out. Core's maintenance reads the segments, ingests the result and swaps the chain entries.
  *
  * One pass over a shard's sealed segments:
- *   1. `mapKeys` reads from `from`, where the last pass ended (0 the first time), as far as the map has room for keys. `keys.to` is
+ *   1. `mapKeys` reads from `from`, where the last pass ended (0 the first time), until the key map is full. `keys.to`
+ *      is
  *      where this pass ends and the next one begins.
- *   2. `compact` rewrites the segments from the log's start up to the one that holds `keys.to`, one segment or a group of neighbours at a
- *      time, oldest first, and each result is swapped in before the next one is begun. What lies at or above `keys.to` is kept as it is.
- * After a crash between two swaps the pass is done again from its start; nothing goes wrong by doing a part twice.
+ *   2. `compact` rewrites the segments from the log start up to the one that contains `keys.to`, one segment or a group
+ *      of neighbours at a
+ *      time, oldest first. Each result is swapped in before the next one is begun. Records at or above `keys.to` are
+ *      kept unchanged.
+ * After a crash between two swaps the pass restarts from its beginning; repeating a part is harmless.
  *
- * What stays, beside the newest record of each key:
- * - records without a key (Kafka refuses to produce them to a compacted topic, and so does core's shard; older ones may be there);
- * - a tombstone, until its delete horizon. The first pass that leaves a tombstone standing alone, all older records of its key gone, writes
- *   the time of that pass plus `deleteRetentionMs` into its batch, as Kafka does (attribute bit 6, the time in baseTimestamp); a pass
- *   after that time drops it. So a reader that saw the old value has that long to read on to the tombstone, whatever the clients' clocks say;
- * - the marker of a transaction, while a record of it stays. Aborted records go and displace nothing; their marker stays until its delete horizon,
- *   for readers that have just been given them;
- * - a batch whose records can't be decoded, whole: a client may write anything behind a right CRC, and what is not understood is not dropped.
+ * Besides the newest record of each key, compaction keeps:
+ * - records without a key (Kafka and core both reject them on a compacted topic, but older ones may exist);
+ * - a tombstone, until its delete horizon. The first pass that removes all older records of the key writes its own time
+ *   plus `deleteRetentionMs` into the tombstone's batch, as Kafka does (attribute bit 6, the time in baseTimestamp). A
+ *   pass after that time drops it. A reader that saw the old value therefore has that long to reach the tombstone,
+ *   regardless of the clients' clocks;
+ * - a transaction's marker, while any of its records remain. Aborted records are dropped and supersede nothing; their
+ *   marker is kept until its delete horizon, for readers that have just received them;
+ * - a whole batch whose records can't be decoded: a client can write anything under a valid CRC, and data that is not
+ *   understood is never dropped.
  *
- * The newest record of a key that has expired becomes a tombstone, and goes as those do: a reader that has just seen an older value learns that it is gone.
+ * If the newest record of a key has expired, it becomes a tombstone and is removed like any other, so a reader that has
+ * just seen an older value learns that the key is gone.
  *
- * A batch that loses some records keeps its offsets (base and last), producer, sequence, leader epoch and codec; one that loses all
- * goes. Kafka keeps an emptied batch for each producer's last sequence, because its state is rebuilt from the batches. Here core stores
- * the fold with each segment, as it was at the segment's base, so state is never rebuilt through an older segment. Two things the caller
- * owes: never compact the shard's newest segment (what follows it is folded from its batches), and give the result the `state` and
- * `base` of the first segment of its group. The result of a group may hold no batch at all; it still stands for [base, end).
+ * A batch that loses some records keeps its base and last offsets, producer, sequence, leader epoch and codec. A batch
+ * that loses all is dropped. Kafka keeps an empty batch for each producer's last sequence, because it rebuilds producer
+ * state from the batches. Core instead stores the producer state with each segment, as of the segment's base, so it
+ * never replays an older segment. The caller must ensure two things: never compact the shard's newest segment (the
+ * current producer state is rebuilt from its batches), and give the result the `state` and `base` of the first segment
+ * of its group. The result of a group may contain no batch at all; it still covers [base, end).
  *
- * It runs on the event loop and gives way: gzip and zstd work in libuv's pool, and with a `pace` the loop gets its turn between two records.
+ * Compaction runs on the event loop without blocking it: gzip and zstd run on libuv's pool, and with a `pace` it yields
+ * between records.
  *
- * Merging small neighbours without compaction needs nothing from here: ingest their chunks one behind the other.
+ * Merging small neighbours without compaction needs nothing from here: ingest their chunks in order.
  */
 import type { TopicSettings } from '../adapter.ts';
 import { checkShape } from '../batch/check.ts';
@@ -41,9 +49,9 @@ import { endingOf } from '../transactions/control-batch.ts';
 import type { DecidedTransactions } from './decided-transactions.ts';
 import { KeptRecords, rebuild } from './kept-records.ts';
 import type { KeyMap } from './key-map.ts';
-import { readable, standsAside } from './readable.ts';
+import { isMarkerOrUncommitted, readable } from './readable.ts';
 
-/** The marker of an aborted transaction outlives its records by this at least: longer than a read takes. */
+/** The minimum time that an abort marker outlives its records. Longer than any read takes. */
 const MIN_ABORT_RETENTION_MS = 10 * 60_000;
 
 export interface CompactOptions {
@@ -52,11 +60,11 @@ export interface CompactOptions {
   readonly nowMs: number;
   /** How long a tombstone outlives the last older record of its key. */
   readonly deleteRetentionMs: number;
-  /** Of the topic. Without them nothing expires. */
+  /** The topic's expiry settings. If absent, nothing expires. */
   readonly expiry?: Pick<TopicSettings, 'messageTtlMs'> | undefined;
   readonly maxDecompressedBytes?: number;
   readonly pace?: Pace;
-  /** Without it all batches of transactions stay whole, and their markers. */
+  /** If absent, all transactional batches and their markers are kept unchanged. */
   readonly transactions?: DecidedTransactions;
 }
 
@@ -107,7 +115,7 @@ async function compactChunk(chunk: Uint8Array, options: CompactOptions, stats: C
   return compacted;
 }
 
-/** What takes the batch's place: nothing (no bytes), another batch, or undefined when it stays as it is. */
+/** Returns the batch's replacement: no bytes to drop it, a new batch, or undefined to keep it unchanged. */
 async function compactBatch(
   chunk: Uint8Array,
   at: number,
@@ -116,8 +124,8 @@ async function compactBatch(
   stats: CompactStats,
 ): Promise<Uint8Array | undefined> {
   const { keys, nowMs, deleteRetentionMs, pace, maxDecompressedBytes = MAX_DECOMPRESSED_BYTES } = options;
-  if (standsAside(header, options.transactions)) {
-    const rewritten = await compactAside(chunk.subarray(at, at + header.bytes), header, options);
+  if (isMarkerOrUncommitted(header, options.transactions)) {
+    const rewritten = await compactMarkerOrAborted(chunk.subarray(at, at + header.bytes), header, options);
     stats[rewritten === NOTHING ? 'recordsDropped' : 'recordsKept'] += header.recordCount;
     return rewritten;
   }
@@ -127,7 +135,7 @@ async function compactBatch(
     stats.recordsKept += header.recordCount;
     return undefined;
   }
-  // a horizon in what is compacted for the first time is no pass's: a client may set that bit
+  // a horizon in a batch that was never compacted is not trusted, since a client may set that bit
   const marked = hasDeleteHorizon(header) && nextOffset(header) <= keys.from;
   const expired = marked && header.baseTimestamp <= nowMs;
   const expiry = nextOffset(header) <= keys.to ? options.expiry : undefined;
@@ -154,8 +162,8 @@ async function compactBatch(
   return rebuild(chunk.subarray(at, at + BATCH_HEADER_BYTES), header, kept, mark ? horizon : undefined, pace);
 }
 
-/** The same for a marker, or a batch of a transaction that was aborted. */
-async function compactAside(
+/** Like `compactBatch`, for a marker or a batch of an aborted transaction. */
+async function compactMarkerOrAborted(
   batch: Uint8Array,
   header: BatchHeader,
   { transactions, nowMs, deleteRetentionMs }: CompactOptions,

@@ -1,15 +1,18 @@
 import { type BatchHeader, isTransactional, nextOffset } from '../batch/header.ts';
 import { AbortedIndex, type AbortedTransaction } from '../transactions/aborted.ts';
 
-/** What one pass of compaction knows of the transactions in its segments, all of which have ended. It is shown the batches in offset order. */
+/**
+ * What one compaction pass knows about the transactions in its segments, all of which have ended. Batches must be
+ * passed to it in offset order.
+ */
 export class DecidedTransactions {
   readonly #aborted: AbortedIndex;
   readonly #end: number;
-  /** Producers that have a batch that stays since their last marker. */
+  /** Producers with a kept batch since their last marker. */
   readonly #withRecords = new Set<number>();
   readonly #droppedAborts = new Set<number>();
 
-  /** `aborted`: of the whole log, as a marker may lie behind `end`, where the segments of the pass end. */
+  /** `aborted` covers the whole log, because a marker may come after `end`, where the segments of the pass end. */
   constructor(aborted: readonly AbortedTransaction[], end: number) {
     this.#aborted = new AbortedIndex(aborted);
     this.#end = end;
@@ -23,7 +26,9 @@ export class DecidedTransactions {
     if (isTransactional(header)) this.#withRecords.add(header.producerId);
   }
 
-  /** Asked once for each marker. The last batch stays in any case: clients that read up to the end wait for its offset. */
+  /**
+   * Call once for each marker. The last batch is always kept, because clients that read to the end wait for its offset.
+   */
   isNeeded(marker: BatchHeader): boolean {
     return this.#withRecords.delete(marker.producerId) || nextOffset(marker) >= this.#end;
   }
@@ -32,7 +37,10 @@ export class DecidedTransactions {
     this.#droppedAborts.add(marker.baseOffset);
   }
 
-  /** A client that is told of an aborted transaction skips its producer's records up to the marker: so both go together. */
+  /**
+   * A client that is notified of an aborted transaction skips the producer's records up to the marker, so the entry
+   * must be removed together with the marker.
+   */
   hasMarker({ last }: AbortedTransaction): boolean {
     return !this.#droppedAborts.has(last);
   }

@@ -1,6 +1,7 @@
 /**
- * Expired records of a topic that is not compacted go on the way into the archive; offsets stay as they are. What is checked and listed afterwards is what this
- * gives, as with compaction. The caller owes the same as there: never the segment whose batches the state of producers is folded from.
+ * Drops the expired records of an uncompacted topic while it is being archived; offsets do not change. As with
+ * compaction, the output is what is verified and listed afterwards, and the caller must never pass the segment from
+ * whose batches producer state is rebuilt.
  */
 
 import type { TopicSettings } from '../adapter.ts';
@@ -17,13 +18,18 @@ import type { AbortedIndex } from '../transactions/aborted.ts';
 export interface DropExpiredOptions {
   readonly settings: Pick<TopicSettings, 'messageTtlMs'>;
   readonly nowMs: number;
-  /** Where the segments end. The last record stays: clients that read up to the end wait for its offset. */
+  /**
+   * Where the segments end. The last record is always kept, because clients that read to the end wait for its offset.
+   */
   readonly end: number;
   readonly aborted: AbortedIndex;
   readonly pace: Pace;
 }
 
-/** Markers and aborted transactions stay, by which clients tell what to skip. So does a batch that can't be decoded: what is not understood is not dropped. */
+/**
+ * Keeps markers and aborted transactions, which clients need to know what to skip. Also keeps batches that can't be
+ * decoded: data that is not understood is never dropped.
+ */
 export async function* dropExpired(
   chunks: AsyncIterable<Uint8Array>,
   options: DropExpiredOptions,

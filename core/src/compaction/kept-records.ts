@@ -1,5 +1,5 @@
 import { writeCrc } from '../batch/check.ts';
-import { compressAside } from '../batch/codec/aside.ts';
+import { compressAsync } from '../batch/codec/async.ts';
 import {
   BATCH_HEADER_BYTES,
   BATCH_LOG_OVERHEAD,
@@ -14,18 +14,18 @@ import { sizeOfInt32, sizeOfInt64, VarintReader, writeInt32, writeInt64 } from '
 import { EXPIRY_HEADERS } from '../expiry.ts';
 import type { Pace } from '../pace.ts';
 
-/** By which a record can grow when its timestamp delta and its length are written anew. */
+/** The most that a record can grow when its timestamp delta and length are rewritten. */
 const MAX_GROWTH_BYTES = 10;
 
-/** The records of one batch that stay, as they are encoded. */
+/** The records of one batch that compaction keeps, in encoded form. */
 export class KeptRecords {
   tombstones: boolean = false;
-  /** Some of the tombstones stand for expired records, and are new. */
+  /** True if some tombstones are new replacements for expired records. */
   expired: boolean = false;
   maxTimestamp: number = Number.NEGATIVE_INFINITY;
   #minTimestamp = Number.POSITIVE_INFINITY;
   count = 0;
-  /** One buffer for all: a batch may have millions of records. */
+  /** One buffer for all records, since a batch may have millions. */
   #bytes: Uint8Array;
   #length = 0;
 
@@ -38,7 +38,10 @@ export class KeptRecords {
     if (cursor.hasKey && cursor.isTombstone) this.tombstones = true;
   }
 
-  /** A tombstone in the place of a record that has expired; it says when, so that nobody who heeds expiry hands it out. */
+  /**
+   * Adds a tombstone in place of an expired record. It carries the expiry time, so readers that honour expiry do not
+   * deliver it.
+   */
   addExpired(cursor: RecordCursor, key: Uint8Array, expiredAt: number): void {
     const { timestamp, offset, header, bytes, attributesAt, offsetDeltaAt } = cursor;
     const headers = [{ key: EXPIRY_HEADERS.at, value: Buffer.from(String(Math.floor(expiredAt))) }];
@@ -46,7 +49,7 @@ export class KeptRecords {
     alone.next();
     const delta = Buffer.allocUnsafe(sizeOfInt32(offset - header.baseOffset));
     writeInt32(delta, 0, offset - header.baseOffset);
-    // there the offset's delta is 0, one byte
+    // its offset delta is 0, which takes one byte
     const rest = Buffer.concat([delta, alone.bytes.subarray(alone.offsetDeltaAt + 1)]);
     const head = bytes.subarray(attributesAt, offsetDeltaAt);
     const length = Buffer.allocUnsafe(sizeOfInt32(head.length + rest.length));
@@ -66,7 +69,7 @@ export class KeptRecords {
     this.#minTimestamp = Math.min(this.#minTimestamp, timestamp);
   }
 
-  /** Timestamps so large that a number can't hold them exactly stay as they were encoded. */
+  /** False if the timestamps are too large for a number to hold exactly. They then keep their original encoding. */
   canBeRelativeTo(baseTimestamp: number): boolean {
     return [this.#minTimestamp, this.maxTimestamp].every(
       (timestamp) => Number.isSafeInteger(timestamp) && Number.isSafeInteger(timestamp - baseTimestamp),
@@ -100,7 +103,7 @@ export class KeptRecords {
   }
 }
 
-/** The batch of `oldHeader` with only these records, and with a delete horizon when one is given. */
+/** Rebuilds the batch of `oldHeader` with only the kept records, and with a delete horizon if one is given. */
 export async function rebuild(
   oldHeader: Uint8Array,
   header: BatchHeader,
@@ -114,7 +117,7 @@ export async function rebuild(
     deleteHorizon === undefined || appendTime
       ? kept.plain()
       : await kept.relativeTo(deleteHorizon, header.baseTimestamp, pace);
-  const stored = await compressAside(codec, plain);
+  const stored = await compressAsync(codec, plain);
   const batch = Buffer.allocUnsafe(BATCH_HEADER_BYTES + stored.length);
   batch.set(oldHeader);
   batch.set(stored, BATCH_HEADER_BYTES);

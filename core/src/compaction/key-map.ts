@@ -1,19 +1,21 @@
 import { hash } from 'node:crypto';
 
-/** Words of a fingerprint: 16 bytes. */
+/** The size of a fingerprint in 32-bit words: 16 bytes. */
 const WORDS = 4;
 const FIRST_SLOTS = 1024;
 
 /**
- * The newest offset of each key in a run of the log: what a compaction pass knows. A key is kept as 16 bytes of its SHA-256: nobody
- * can make two keys that are taken for one, which would drop another's record. Costs 24 bytes a slot, at most three quarters of the slots in use.
+ * The newest offset of each key in a range of the log, for one compaction pass. A key is stored as 16 bytes of its
+ * SHA-256, so nobody can craft a collision that would drop someone else's record. Uses 24 bytes per slot, at a load
+ * factor of at most 0.75.
  *
- * Bounded: once `maxKeys` are in, the first new key ends the map, and `to` says up to which offset it knows everything.
+ * The map is bounded: once it has `maxKeys` keys, the first new key ends it, and `to` is the offset up to which it is
+ * complete.
  */
 export class KeyMap {
   readonly from: number;
   readonly maxKeys: number;
-  /** Offsets in [from, to) are in the map, each record of them. */
+  /** The map covers every record in [from, to). */
   to: number;
   #size = 0;
   #mask = FIRST_SLOTS - 1;
@@ -32,7 +34,7 @@ export class KeyMap {
     return this.#size;
   }
 
-  /** Puts in a record; offsets come in ascending order. @returns false when the map is full and the key is a new one. */
+  /** Adds a record. Offsets must be ascending. @returns false if the map is full and the key is new. */
   put(key: Uint8Array, offset: number): boolean {
     this.#fingerprint(key);
     const slot = this.#find();
@@ -54,7 +56,7 @@ export class KeyMap {
   }
 
   #fingerprint(key: Uint8Array): void {
-    // a string comes back three times faster than a buffer, one byte a character
+    // a string result (one byte per character) is three times faster than a buffer
     const digest = hash('sha256', key, 'binary');
     for (let word = 0; word < WORDS; word++) {
       const at = word * 4;

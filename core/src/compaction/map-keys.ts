@@ -4,7 +4,7 @@ import { nextOffset } from '../batch/header.ts';
 import type { Pace } from '../pace.ts';
 import type { DecidedTransactions } from './decided-transactions.ts';
 import { KeyMap } from './key-map.ts';
-import { readable, standsAside } from './readable.ts';
+import { isMarkerOrUncommitted, readable } from './readable.ts';
 
 export interface MapKeysOptions {
   readonly from: number;
@@ -15,8 +15,8 @@ export interface MapKeysOptions {
 }
 
 /**
- * What the records in `chunks` (whole batches, ascending, from `from` on or before) say about their keys, up to `maxKeys` keys. Stops reading when
- * that many are in.
+ * Builds the key map from `chunks`: whole batches in ascending order, starting at or before `from`. Stops reading when
+ * the map is full at `maxKeys` keys.
  */
 export async function mapKeys(chunks: AsyncIterable<Uint8Array>, options: MapKeysOptions): Promise<KeyMap> {
   const keys = new KeyMap(options.from, options.maxKeys);
@@ -30,7 +30,7 @@ async function mapChunk(keys: KeyMap, chunk: Uint8Array, options: MapKeysOptions
   for (let at = 0; at < chunk.length; ) {
     await pace?.turn();
     const header = checkShape(chunk, at);
-    if (nextOffset(header) > keys.from && !standsAside(header, transactions)) {
+    if (nextOffset(header) > keys.from && !isMarkerOrUncommitted(header, transactions)) {
       const full = await mapBatch(keys, chunk, at, maxBytes, pace);
       if (full !== undefined) {
         keys.to = full;
@@ -43,7 +43,7 @@ async function mapChunk(keys: KeyMap, chunk: Uint8Array, options: MapKeysOptions
   return true;
 }
 
-/** The first offset the map had no room for, if there is one. */
+/** Returns the first offset that did not fit in the map, if any. */
 async function mapBatch(
   keys: KeyMap,
   chunk: Uint8Array,
@@ -57,7 +57,7 @@ async function mapBatch(
     const turn = pace?.step(cursor.steps);
     if (turn !== undefined) await turn;
     const key = cursor.offset < keys.from ? null : cursor.key;
-    // what went in before stays right: the record an entry points to is kept, and everything older may go
+    // existing entries remain valid: the record that an entry points to is kept, and all older ones may be dropped
     if (key !== null && !keys.put(key, cursor.offset)) return cursor.offset;
   }
   return undefined;

@@ -4,12 +4,15 @@ import { isStorageError } from '../errors.ts';
 import type { Pace } from '../pace.ts';
 import type { DecidedTransactions } from './decided-transactions.ts';
 
-/** Batches that compaction takes no key from: markers, and those of transactions that are not known to be committed. */
-export function standsAside(header: BatchHeader, transactions: DecidedTransactions | undefined): boolean {
+/**
+ * True for batches whose keys compaction ignores: markers, and batches of transactions that are not known to be
+ * committed.
+ */
+export function isMarkerOrUncommitted(header: BatchHeader, transactions: DecidedTransactions | undefined): boolean {
   return isControl(header) || (transactions?.isAborted(header) ?? isTransactional(header));
 }
 
-/** A cursor before the first record of a batch that can be read to its end; undefined when it can't. */
+/** Returns a cursor before the batch's first record, or undefined if the batch cannot be fully decoded. */
 export async function readable(
   chunk: Uint8Array,
   at: number,

@@ -1,14 +1,14 @@
 import { type Resource, ROLES, type Role, RULE_OPERATIONS, RULE_RESOURCES, type RuleOperation } from '../access.ts';
 import type { JsonSchema } from '../plugin/schema.ts';
 
-/** Of a rule as it stands in the config, and as the Admin HTTP takes it. */
+/** The schema of an access rule, in the configuration and in the Admin API. */
 export const RULE_SCHEMA: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   required: ['effect', 'user', 'operations', 'resource'],
   properties: {
     effect: { type: 'string', enum: ['allow', 'deny'], description: 'Deny wins over allow' },
-    user: { type: 'string', minLength: 1, description: 'Name of the user; * for everybody' },
+    user: { type: 'string', minLength: 1, description: 'User name, or * for all users' },
     host: {
       type: 'string',
       minLength: 1,
@@ -26,7 +26,7 @@ export const RULE_SCHEMA: JsonSchema = {
       type: 'string',
       default: '',
       description:
-        'A name, the beginning of names (orders-*), or * for all. Of an mqtt-topic a filter, with %u for the user and %c for the client id',
+        'A name, a prefix (orders-*), or * for all. For an mqtt-topic it is a filter, with %u for the user and %c for the client id',
     },
   },
 };
@@ -49,14 +49,14 @@ export const ACCESS_SCHEMA: JsonSchema = {
       enum: ROLES,
       default: 'write',
       description:
-        'Role of clients with a certificate, a token or the consent of the hook that are not users of this cluster',
+        'Role of clients that are not users of this cluster and authenticate with a certificate, a token or the hook',
     },
     adminPassword: {
       type: 'string',
       minLength: 1,
       secret: true,
       description:
-        'Initial password of the user admin, which is created when there are no users and anonymous is not admin; without it one is generated and printed once. With it, a start also restores that user when no admin is left',
+        'Initial password of the user admin, which is created when there are no users and anonymous is not admin. If unset, a password is generated and printed once. If set, that user is also restored at startup when no admin is left',
     },
     auditFile: {
       type: 'string',
@@ -81,7 +81,8 @@ export const ACCESS_SCHEMA: JsonSchema = {
         userClaim: { type: 'string', default: 'sub', description: 'Claim with the user name' },
         roleClaim: {
           type: 'string',
-          description: 'Claim with the role, or a path such as realm_access.roles; of a list the strongest role counts',
+          description:
+            'Claim with the role, or a path such as realm_access.roles; if it is a list, the most privileged role applies',
         },
       },
     },
@@ -97,21 +98,21 @@ export const ACCESS_SCHEMA: JsonSchema = {
           format: 'http-url',
           pattern: '^https?://',
           secret: true,
-          description: 'Its URL; a user and password in it are sent as basic authorization',
+          description: 'URL of the service; a user and password in it are sent as basic authentication',
         },
         timeoutMs: {
           type: 'integer',
           unit: 'ms',
           minimum: 1,
           default: 2000,
-          description: 'Logins are refused without an answer in this time',
+          description: 'A login is refused if the service does not answer within this time',
         },
         cacheMs: {
           type: 'integer',
           unit: 'ms',
           minimum: 0,
           default: 60_000,
-          description: 'How long an answer is reused',
+          description: 'How long an answer is cached',
         },
       },
     },
@@ -120,7 +121,7 @@ export const ACCESS_SCHEMA: JsonSchema = {
       default: [],
       maxItems: 10_000,
       items: RULE_SCHEMA,
-      description: 'Access rules, beside those added with `robust-server acl add`',
+      description: 'Access rules, in addition to those added with `robust-server acl add`',
     },
   },
 };

@@ -1,4 +1,4 @@
-/** Why a host, a `host:port` or a URL cannot work. Only the text is examined: no name is resolved. */
+/** Finds problems in a host, a `host:port` or a URL. Only the syntax is checked; no name is resolved. */
 import { isIP } from 'node:net';
 
 /** The message continues a sentence that begins with the value. */
@@ -13,7 +13,7 @@ export function bindHostProblem(host: string): ValueProblem | undefined {
   return { message, hint: 'Write one IP address or host name, such as 127.0.0.1, or 0.0.0.0 for all interfaces' };
 }
 
-/** Of an address that others are told to connect to. */
+/** Checks an address that is advertised to others. */
 export function hostPortProblem(address: string): ValueProblem | undefined {
   const colon = address.lastIndexOf(':');
   const host = address.slice(0, colon).replace(/^\[(.*)\]$/, '$1');
@@ -54,7 +54,7 @@ function hostProblem(host: string): string | undefined {
   if (host.includes(',')) return IS_LIST;
   if (/\s/.test(host)) return 'contains white space';
   if (/\/[0-9]+$/.test(host)) return 'is a network, not a single address';
-  if (/^(\[.*\]|[^:]*):[0-9]+$/.test(host)) return 'has a port in the place of the host';
+  if (/^(\[.*\]|[^:]*):[0-9]+$/.test(host)) return 'has a port, where only a host is expected';
   if (/^\[.*\]$/.test(host)) return 'has brackets, which an IPv6 address needs only in front of a port';
   // the URL parser accepts the same short forms of IPv4 addresses as the resolver, such as 127.1
   const isName = host

@@ -5,7 +5,7 @@ import type { ConfiguredBroker, ConfiguredEngine, CoreValues } from './config.ts
 import { type Draft, dotted, type Path } from './draft.ts';
 import type { ConfigIssue } from './issue.ts';
 
-/** What each part allows, and two together can't have: a start would fail on it. */
+/** Finds settings that are valid on their own but conflict with each other, and would make startup fail. */
 export function clashes(
   draft: Draft,
   { admin, access, cluster }: Pick<CoreValues, 'admin' | 'access' | 'cluster'>,
@@ -36,12 +36,12 @@ function sharedPorts(
     if (one.port === 0) continue;
     const other = bound.find((known) => known.port === one.port && overlap(known.host, one.host));
     if (other === undefined) bound.push(one);
-    else issues.push(clash(draft, one.path, other.path, `${one.port} is the port of ${dotted(other.path)}, too`));
+    else issues.push(clash(draft, one.path, other.path, `${one.port} is also the port of ${dotted(other.path)}`));
   }
   return issues;
 }
 
-/** A plug-in may call its own by other names: then its start tells. */
+/** A plug-in may use other names for these settings. A conflict then shows up only at startup. */
 function boundBy({ path: own, config }: Ports): Bound[] {
   const listeners = listenersOf(config);
   const bound = (path: Path, { host, port }: ListenerValues): Bound[] =>
@@ -71,7 +71,7 @@ function overlap(a: string, b: string): boolean {
   return a === b || [a, b].some((host) => host === '0.0.0.0' || host === '::');
 }
 
-/** Of first-party engines, whose `dir` is known to be a directory. */
+/** Checks only first-party engines, whose `dir` is known to be a directory. */
 function sharedDirectories(draft: Draft, engines: readonly ConfiguredEngine[]): ConfigIssue[] {
   const taken = new Map<string, Path>();
   const issues: ConfigIssue[] = [];
@@ -81,14 +81,14 @@ function sharedDirectories(draft: Draft, engines: readonly ConfiguredEngine[]): 
     const dir = resolve(config.dir);
     const other = taken.get(dir);
     if (other === undefined) taken.set(dir, path);
-    else issues.push(clash(draft, path, other, `${config.dir} is the directory of ${dotted(other)}, too`));
+    else issues.push(clash(draft, path, other, `${config.dir} is also the directory of ${dotted(other)}`));
   }
   return issues;
 }
 
-/** Told where somebody wrote it: one of the two may be a default. */
+/** Reports the issue at a value that the user wrote, since one of the two may be a default. */
 function clash(draft: Draft, path: Path, other: Path, message: string): ConfigIssue {
   const own = draft.origin(path);
   const origin = own.kind === 'default' ? draft.origin(other) : own;
-  return { code: 'CONFIG_VALUE', origin, path: dotted(path), message, hint: 'Give each its own' };
+  return { code: 'CONFIG_VALUE', origin, path: dotted(path), message, hint: 'Change one of them' };
 }

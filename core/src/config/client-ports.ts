@@ -1,19 +1,19 @@
 import type { Config, ConfiguredBroker } from './config.ts';
 import { dotted, type Path } from './draft.ts';
 
-/** Where clients connect, as far as the settings tell. */
+/** A port that clients connect to, according to the configuration. */
 export interface ClientPort {
-  /** The settings that have its `host` and `insecure`: `admin`, `brokers.mqtt`, `brokers.mqtt.listeners[0]`. */
+  /** The section that contains its `host` and `insecure`: `admin`, `brokers.mqtt`, `brokers.mqtt.listeners[0]`. */
   readonly section: string;
   readonly host: string;
   readonly advertised?: string | undefined;
   readonly insecure: boolean;
   readonly webSocket: boolean;
-  /** Nobody connects without a certificate. */
+  /** True if clients must present a certificate. */
   readonly knowsClients: boolean;
 }
 
-/** The ports of the Admin HTTP and of the first-party brokers. */
+/** The ports of the Admin API and of the first-party brokers. */
 export function clientPorts({ admin, brokers }: Pick<Config, 'admin' | 'brokers'>): ClientPort[] {
   const ofBroker = (broker: ConfiguredBroker): ClientPort[] =>
     portsOf(broker).flatMap(
@@ -40,7 +40,9 @@ export interface Ports {
   readonly config: ConfiguredBroker['config'];
 }
 
-/** Where a broker's settings name ports: RocketMQ has those of its second protocol under `remoting`. */
+/**
+ * The sections of a broker's settings that define ports. RocketMQ has those of its second protocol under `remoting`.
+ */
 export function portsOf({ name, config }: ConfiguredBroker): Ports[] {
   const own: Ports = { path: ['brokers', name], config };
   const { host, insecure, remoting } = config;
@@ -48,7 +50,7 @@ export function portsOf({ name, config }: ConfiguredBroker): Ports[] {
   return [own, { path: [...own.path, 'remoting'], config: { host, insecure, ...remoting } }];
 }
 
-/** As first-party brokers have them. */
+/** The listener settings of first-party brokers. */
 export interface ListenerValues {
   readonly host?: unknown;
   readonly port?: unknown;

@@ -17,7 +17,7 @@ export const CLUSTER_SCHEMA: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   default: {},
-  description: 'How the nodes of a cluster reach each other; a single node does not listen there',
+  description: 'How the nodes of a cluster reach each other; a standalone node does not listen on this port',
   properties: {
     host: {
       type: 'string',
@@ -31,33 +31,33 @@ export const CLUSTER_SCHEMA: JsonSchema = {
       minimum: 0,
       maximum: 65_535,
       default: 0,
-      description: 'Port for the other nodes; 0 takes a free one, of which they learn by themselves',
+      description: 'Port for the other nodes; 0 picks a free port, which they discover automatically',
     },
     advertised: {
       type: 'string',
       format: 'host-port',
       pattern: '^(\\[.+\\]|[^:]+):[0-9]+$',
-      description: 'host:port where the other nodes reach this one, if not by host and port',
+      description: 'host:port at which the other nodes reach this one, if it differs from host and port',
     },
     insecure: NODE_INSECURE_SCHEMA,
     tls: {
       ...TLS_SCHEMA,
       required: ['certificate', 'key', 'clientAuthorities'],
       description:
-        'Mutual TLS between nodes, on all of them or none. The authorities must sign certificates of nodes only. The files are read again when they change.',
+        'Mutual TLS between nodes; enable it on all nodes or none. The certificate authorities must sign only node certificates. The files are reloaded when they change.',
     },
   },
 };
 
-/** What goes together and what does not. */
+/** Checks for invalid combinations of settings. */
 export function clusterIssues(draft: Draft, { host, advertised }: ClusterValues): ConfigIssue[] {
   if ((host !== '0.0.0.0' && host !== '::') || advertised !== undefined) return [];
   const path: Path = ['cluster', 'host'];
   return [
     {
       ...{ code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path) },
-      message: `${host} is no address to reach this node at`,
-      hint: 'Set cluster.advertised to host:port, too',
+      message: `${host} is a wildcard address, which other nodes cannot connect to`,
+      hint: 'Also set cluster.advertised to host:port',
     },
   ];
 }

@@ -11,7 +11,7 @@ import type { Draft } from './draft.ts';
 import type { MetaValues } from './meta-schema.ts';
 import type { TlsValues } from './tls-schema.ts';
 
-/** A whole configuration, checked, with defaults filled in and plug-ins loaded. */
+/** A complete, validated configuration, with defaults filled in and plug-ins loaded. */
 export interface Config {
   /** Absolute. */
   readonly data: string;
@@ -22,10 +22,10 @@ export interface Config {
     readonly failureTimeoutMs?: number;
     readonly restoreCheck?: RestoreCheck;
   };
-  /** Absent: all of them. */
+  /** Absent: all roles. */
   readonly roles?: readonly NodeRole[];
   readonly engines: readonly ConfiguredEngine[];
-  /** Those that are enabled; none without the role broker. */
+  /** The enabled brokers. Empty if the node does not have the broker role. */
   readonly brokers: readonly ConfiguredBroker[];
   readonly policy: TopicPolicy;
   readonly admin: {
@@ -42,13 +42,13 @@ export interface Config {
   readonly memory: { readonly requestBytes: number };
   readonly later?: { readonly topic?: string; readonly maxMessages?: number };
   readonly storage: Partial<StorageTuning> & { readonly maxClockStepMs?: number };
-  /** At most one of the two; `dir` is absolute. */
+  /** At most one of the two is set. `dir` is absolute. */
   readonly snapshots?: { readonly dir?: string; readonly engine?: string };
   /** The file it was read from, if any. */
   readonly file: string | undefined;
   /** One line each, for the log. */
   readonly warnings: readonly string[];
-  /** What the above was made of, and where each value came from. */
+  /** The raw values behind the fields above, and the origin of each. */
   readonly draft: Draft;
 }
 
@@ -72,7 +72,7 @@ export interface ConfiguredBroker {
   readonly config: Readonly<Record<string, unknown>>;
 }
 
-/** The part of the draft that core's own schema describes, once it has been checked. */
+/** The part of the draft that core's own schema describes, after validation. */
 export interface CoreValues {
   readonly data: string;
   readonly node: Config['node'];

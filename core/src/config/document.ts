@@ -4,20 +4,23 @@ import type { ConfigCode } from './issue.ts';
 import { flawIn } from './text.ts';
 
 export interface Reader {
-  /** Offsets are characters of the text. */
+  /** `offset` counts characters of the text. */
   fail(code: ConfigCode, offset: number, path: Path, message: string, hint?: string): never;
-  /** Where a value stands, and where its key does. */
+  /** Records the offsets of a value and of its key. */
   mark?(path: Path, value: number, key: number): void;
-  /** Of values once aliases are followed, and of levels. */
+  /** The maximum number of values after aliases are expanded, and the maximum nesting depth. */
   readonly limits: { readonly values: number; readonly depth: number };
 }
 
-/** One way to parse for files, flags and the environment. */
+/** Parses YAML with the same options for files, flags and the environment. */
 export function parseYaml(text: string, options: Parameters<typeof parseDocument>[1] = {}): Document.Parsed {
   return parseDocument(text, { prettyErrors: false, strict: true, uniqueKeys: true, merge: true, ...options });
 }
 
-/** The plain data of a document that has no errors. `written` is its text as it came, character by character at the same place. */
+/**
+ * Converts an error-free document to plain data. `written` is the original text, with every character at the same
+ * offset as in the parsed text.
+ */
 export function dataOf(document: Document, written: string, reader: Reader): Json {
   const { limits } = reader;
   let values = 0;
@@ -42,7 +45,7 @@ export function dataOf(document: Document, written: string, reader: Reader): Jso
 
   const convertMap = (pairs: readonly Pair<Node, Node | null>[], path: Path, depth: number): JsonObject => {
     const object: JsonObject = {};
-    // first what is merged, and of that the first last: what stands in the map itself wins, then the earlier one
+    // apply merges first and in reverse order, so that the map's own keys win, followed by the earliest merge
     for (const { value } of pairs.filter(isMerge).toReversed()) {
       const from = value instanceof Alias ? target(value, path) : value;
       for (const source of (isSeq<Node>(from) ? from.items : [from]).toReversed()) {
@@ -81,8 +84,11 @@ export function dataOf(document: Document, written: string, reader: Reader): Jso
   return convert(document.contents, [], 0);
 }
 
-/** Message and hint. They don't repeat the text, which may be a password. */
-export const ALIAS = ['* refers to an anchor in YAML, and there is none of this name', 'Put a text in quotes'] as const;
+/** A message and a hint. They don't repeat the value, which may be a password. */
+export const ALIAS = [
+  '* refers to an anchor in YAML, and no anchor has this name',
+  'Put the string in quotes',
+] as const;
 
 function startOf(node: Node | null | undefined): number {
   return node?.range?.[0] ?? 0;
@@ -94,7 +100,7 @@ function isMerge({ key }: Pair<Node, unknown>): boolean {
 
 function scalar({ value, source }: Scalar): Json {
   if (typeof value === 'bigint') return Number(value);
-  // ten, or ten thousand: what the schema asks for tells, so it stays as it was written
+  // `10.000` could mean ten or ten thousand, so keep it as written until the schema's type is known
   if (typeof value === 'number' && source !== undefined && /^[1-9][0-9]{0,2}(\.000)+$/.test(source)) return source;
   if (typeof value === 'number' || typeof value === 'string' || typeof value === 'boolean') return value;
   return null;

@@ -1,18 +1,18 @@
 import type { Origin } from './issue.ts';
 
-/** Plain data, as YAML and JSON have it. */
+/** Plain data, as in YAML and JSON. */
 export type Json = null | boolean | number | string | Json[] | JsonObject;
 export type JsonObject = { [key: string]: Json };
 
 export type Path = readonly (string | number)[];
 
 /**
- * A configuration in the making: plain data, and beside it where each part came from. Later layers are laid over earlier
- * ones by {@link set} and {@link setDefault}.
+ * A configuration being assembled: plain data, plus the origin of each value. Layers are applied with {@link set} and
+ * {@link setDefault}.
  */
 export class Draft {
   readonly root: JsonObject;
-  /** By {@link pointer}: where the value stands, and where its key does. */
+  /** The origins of values and of their keys, indexed by {@link pointer}. */
   readonly #values: Map<string, Origin> = new Map();
   readonly #keys: Map<string, Origin> = new Map();
 
@@ -26,17 +26,17 @@ export class Draft {
     this.#keys.set(at, key);
   }
 
-  /** Of the value at `path`, or of the nearest thing around it. */
+  /** The origin of the value at `path`, or of its nearest ancestor that has one. */
   origin(path: Path): Origin {
     return nearest(this.#values, path);
   }
 
-  /** Of exactly this value: `default` when no layer set it. */
+  /** The origin of exactly this value; `default` if no layer set it. */
   exactOrigin(path: Path): Origin {
     return this.#values.get(pointer(path)) ?? { kind: 'default' };
   }
 
-  /** Of the key that names `path`. */
+  /** The origin of the key at `path`. */
   keyOrigin(path: Path): Origin {
     return nearest(this.#keys, path);
   }
@@ -47,7 +47,10 @@ export class Draft {
     return at;
   }
 
-  /** Puts `value` at `path` over whatever is there, making the maps on the way. False when something on the way is no map or list. */
+  /**
+   * Sets `value` at `path`, replacing what is there and creating missing parent maps. Returns false if a parent is
+   * neither a map nor a list.
+   */
   set(path: Path, value: Json, origin: Origin): boolean {
     const last = path.at(-1);
     if (last === undefined) return false;
@@ -67,7 +70,7 @@ export class Draft {
     return true;
   }
 
-  /** Puts `value` there unless something is, at any depth. */
+  /** Sets `value` recursively wherever nothing is set yet. */
   setDefault(path: Path, value: Json): void {
     const there = this.get(path);
     if (there === undefined || (there === null && isObject(value))) {
@@ -98,12 +101,12 @@ export class Draft {
   }
 }
 
-/** A JSON pointer, as ajv's `instancePath`. */
+/** A JSON pointer, like ajv's `instancePath`. */
 export function pointer(path: Path): string {
   return path.map((step) => `/${String(step).replaceAll('~', '~0').replaceAll('/', '~1')}`).join('');
 }
 
-/** `topics[0].retention.ms`, as people write it. */
+/** The path as users write it: `topics[0].retention.ms`. */
 export function dotted(path: Path): string {
   return path.map((step, i) => (typeof step === 'number' ? `[${step}]` : `${i === 0 ? '' : '.'}${step}`)).join('');
 }
@@ -112,7 +115,7 @@ export function isObject(value: unknown): value is JsonObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** Sets an own property whatever its name is: `__proto__` in a file is only an unknown key. */
+/** Sets an own property regardless of its name, so that `__proto__` in a file is just an unknown key. */
 export function put(target: JsonObject, key: string, value: Json): void {
   Object.defineProperty(target, key, { value, writable: true, enumerable: true, configurable: true });
 }

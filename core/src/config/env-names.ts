@@ -1,4 +1,4 @@
-/** The names of `ROBUST_` variables: which are not settings, and which one a mistyped name meant. */
+/** The names of `ROBUST_` variables: which ones are not settings, and suggestions for mistyped ones. */
 import type { JsonSchema } from '../plugin/schema.ts';
 import { isObject } from './draft.ts';
 import { suggest } from './suggest.ts';
@@ -6,14 +6,14 @@ import { suggest } from './suggest.ts';
 export const ENV_PREFIX = 'ROBUST_';
 
 const COMMAND_LINE_VARIABLES: readonly string[] = ['ROBUST_ADMIN_URL', 'ROBUST_USER', 'ROBUST_PASSWORD'];
-/** Of the launcher, and of this project's tests, benchmarks and tools. */
+/** Variables used by the launcher and by this project's tests, benchmarks and tools. */
 const TOOL_VARIABLE = /^ROBUST_(SERVER_COMMAND|CACHE|INSTALL|PICTURES|MINIO_IMAGE|(BENCH|CONFORMANCE|TEST)_.+)$/;
 
 export function namesSetting(name: string): boolean {
   return name.startsWith(ENV_PREFIX) && !COMMAND_LINE_VARIABLES.includes(name) && !TOOL_VARIABLE.test(name);
 }
 
-/** The variables of all settings in a schema whose place is `path`. */
+/** The variable names of all settings in the schema at `path`. */
 export function variablesOf(schema: unknown, path: readonly string[] = []): string[] {
   // `properties` of a schema that ajv has compiled
   const { properties, secret } = schema as JsonSchema;
@@ -24,7 +24,7 @@ export function variablesOf(schema: unknown, path: readonly string[] = []): stri
   return secret === true && SECRET_FILE.test(`${name}_FILE`) ? [name, `${name}_FILE`] : [name];
 }
 
-/** As containers are given secrets: the variable names a file that holds the value. */
+/** The container convention for secrets: the variable names a file that holds the value. */
 export const SECRET_FILE: RegExp = /^(.*_(?:PASSWORD|KEY|SECRET|SESSION_TOKEN))(_FILE)$/i;
 
 /** Finds typos, `_` in place of `__`, and a missing first level, as in `ROBUST_KAFKA_PORT`. */

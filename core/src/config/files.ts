@@ -16,7 +16,7 @@ export function pemFileProblem(path: string): ValueProblem | undefined {
   return { message: 'is not a PEM file', hint: 'Convert it to PEM, which has a line that begins with -----BEGIN' };
 }
 
-/** Its directory must exist, unless the node creates it on the way to `data`. */
+/** The file's directory must exist, unless it is `data` or one of its parents, which the node creates. */
 export function outputFileProblem(path: string, data: string): ValueProblem | undefined {
   const directory = dirname(resolve(path));
   if (existsSync(path)) {
@@ -29,12 +29,14 @@ export function outputFileProblem(path: string, data: string): ValueProblem | un
   return reason === undefined ? pathFlaw(path) : fileProblem(path, `cannot be created in its directory: ${reason}`);
 }
 
-/** The node creates it with its parents. Permissions are not checked: `check` often runs as another user than the node. */
+/**
+ * The node creates it with its parents. Permissions are not checked: `check` often runs as another user than the node.
+ */
 export function directoryProblem(path: string): ValueProblem | undefined {
   let existing = resolve(path);
   while (!existsSync(existing) && dirname(existing) !== existing) existing = dirname(existing);
   if (statSync(existing).isDirectory()) return undefined;
-  return { message: `cannot be a directory: ${existing} is a file`, hint: 'Name a directory' };
+  return { message: `cannot be a directory: ${existing} is a file`, hint: 'Specify a directory' };
 }
 
 function unusableBecause(path: string, mode: number): string | undefined {
@@ -53,7 +55,7 @@ function failureOf(attempt: () => void): string | undefined {
     attempt();
     return undefined;
   } catch (error) {
-    // as node:fs throws it
+    // the error type of node:fs
     const { code = 'unknown error' } = error as NodeJS.ErrnoException;
     return REASONS[code] ?? code;
   }
@@ -61,6 +63,6 @@ function failureOf(attempt: () => void): string | undefined {
 
 /** A `~` or a Windows path explains more than "no such file". */
 function fileProblem(path: string, message: string): ValueProblem {
-  const hint = 'A relative path starts from the directory that the server is started in';
+  const hint = 'A relative path is resolved against the directory that the server is started in';
   return pathFlaw(path) ?? (isAbsolute(path) ? { message } : { message, hint });
 }

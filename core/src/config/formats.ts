@@ -1,6 +1,6 @@
 /**
- * The `format` of a text setting says what its value is used for. A value that cannot serve that purpose is not a schema
- * error, because earlier releases started with it: `check` fails on it, and `start` warns.
+ * The `format` of a string setting says what its value is used for. A value that cannot serve that purpose is not a
+ * schema error, because earlier releases accepted it: `check` fails on it, and `start` warns.
  */
 import type { JsonSchema } from '../plugin/schema.ts';
 import { isInternal } from '../topics/internal.ts';
@@ -48,7 +48,10 @@ export function formatIssues(draft: Draft, path: Path, schema: unknown, resolved
   return [{ code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path), ...problem, message }];
 }
 
-/** The cause in terms of the format, for a value that has failed the `pattern` or `minLength` of its schema. It reads no files. */
+/**
+ * The cause in terms of the format, for a value that has failed the `pattern` or `minLength` of its schema. It reads no
+ * files.
+ */
 export function schemaFailureCause(format: unknown, value: string): ValueProblem | undefined {
   switch (format) {
     case 'bind-host':
@@ -83,11 +86,11 @@ function jwksSourceProblem(source: string): ValueProblem | undefined {
 
 function regionProblem(region: string): ValueProblem | undefined {
   if (!/[\s/,()]/.test(region)) return undefined;
-  return { message: 'is not the code of a region', hint: 'Write a code such as eu-west-1' };
+  return { message: 'is not a region code', hint: 'Write a code such as eu-west-1' };
 }
 
 /** The pattern of each such setting has checked the characters. */
 function topicNameProblem(name: string): ValueProblem | undefined {
   if (name !== '.' && name !== '..' && !isInternal(name)) return undefined;
-  return { message: 'is a reserved name', hint: 'Name a topic of your own' };
+  return { message: 'is a reserved name', hint: 'Use a different topic name' };
 }

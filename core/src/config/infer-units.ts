@@ -4,8 +4,9 @@ import type { Unit } from './units.ts';
 const inferred: WeakMap<JsonSchema, JsonSchema> = new WeakMap();
 
 /**
- * A number whose name ends in `Ms` or `Bytes` takes durations or sizes in every plug-in, and a text whose name ends in `dir` or `File` is a local
- * path, whether its author knew of `unit` and `localPath` or not: people should not have to remember which one did.
+ * In every plug-in, a number whose name ends in `Ms` or `Bytes` accepts durations or sizes, and a string whose name
+ * ends in `dir` or `File` is a local path, even if the author did not set `unit` or `localPath`. Users should not have
+ * to remember which plug-ins do.
  */
 export function inferUnits(schema: JsonSchema): JsonSchema {
   const known = inferred.get(schema);

@@ -1,13 +1,13 @@
 import type { JsonSchema } from '../plugin/schema.ts';
 
-/** `insecure` beside the `host` of a port for clients. */
+/** The `insecure` setting next to the `host` of a client port. */
 export const INSECURE_SCHEMA: JsonSchema = {
   type: 'boolean',
-  description: 'Do not warn that other machines reach `host` without authentication',
+  description: 'Do not warn that other machines can reach `host` without authentication',
 };
 
-/** `insecure` beside the `host` of a port for other nodes. */
+/** The `insecure` setting next to the `host` of a port for other nodes. */
 export const NODE_INSECURE_SCHEMA: JsonSchema = {
   type: 'boolean',
-  description: 'Do not warn that other machines reach `host` without `cluster.tls`',
+  description: 'Do not warn that other machines can reach `host` without `cluster.tls`',
 };

@@ -1,6 +1,6 @@
 import { RobustError } from '../errors.ts';
 
-/** What can be wrong with a configuration. Documented in docs/metrics-and-errors.md. */
+/** The error codes for configuration problems. Documented in docs/metrics-and-errors.md. */
 export const CONFIG_CODES = [
   'CONFIG_NOT_FOUND',
   'CONFIG_UNREADABLE',
@@ -26,18 +26,18 @@ export type Origin =
   | { readonly kind: 'env'; readonly name: string }
   | { readonly kind: 'flag'; readonly text: string };
 
-/** One thing that is wrong, with where and what to do. */
+/** One problem, with its location and a hint on how to fix it. */
 export interface ConfigIssue {
   readonly code: ConfigCode;
   /** `robust.yaml:3:5`, an environment variable, a flag. */
   readonly origin: Origin;
-  /** `brokers.kafka.port`; empty when the file as a whole is meant. */
+  /** `brokers.kafka.port`; empty if the issue concerns the whole file. */
   readonly path: string;
   readonly message: string;
   readonly hint?: string;
 }
 
-/** All that is wrong with a configuration; `code` is the first issue's. */
+/** All the issues in a configuration. `code` is that of the first issue. */
 export class ConfigError extends RobustError {
   readonly issues: readonly ConfigIssue[];
 

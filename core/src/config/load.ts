@@ -25,21 +25,21 @@ export interface LoadConfigOptions {
   readonly env: Readonly<Record<string, string | undefined>>;
   /** `path=value`, in the order of the command line. */
   readonly sets?: readonly string[];
-  /** Of the `--data` flag. */
+  /** The value of the `--data` flag. */
   readonly data?: string | undefined;
   readonly cwd: string;
   readonly engines: PluginTable;
   readonly brokers: PluginTable;
 }
 
-/** What is there without a file. */
+/** The engines and brokers that exist without a configuration file. */
 const PREDEFINED: Readonly<Record<string, Json>> = {
   engines: { local: { use: 'local-file' }, memory: { use: 'memory' } },
   brokers: { mqtt: {}, kafka: {} },
 };
 
 /**
- * Defaults, then the file, then the environment, then flags. Everything that is wrong is told at once, where that is possible.
+ * Applies the defaults, then the file, then the environment, then flags. Reports all problems together where possible.
  * @throws ConfigError; RobustError PLUGIN_*
  */
 export async function loadConfig(options: LoadConfigOptions): Promise<Config> {
@@ -64,7 +64,7 @@ export async function loadConfig(options: LoadConfigOptions): Promise<Config> {
 async function configOf(draft: Draft, file: string | undefined, options: LoadConfigOptions): Promise<Config> {
   const ignored: ConfigIssue[] = [];
   failOn(check(draft, [], CORE_SCHEMA, ignored));
-  // the schema has just said so
+  // just validated against the schema
   const values = draft.root as unknown as CoreValues;
 
   const from = file === undefined ? options.cwd : dirname(file);
@@ -111,7 +111,7 @@ async function configOf(draft: Draft, file: string | undefined, options: LoadCon
   };
 }
 
-/** An issue with the name of a `ROBUST_` variable gets the variable that was probably meant as its hint. */
+/** Adds a "Did you mean" hint to issues about the name of a `ROBUST_` variable. */
 async function withSuggestions(
   draft: Draft,
   issues: readonly ConfigIssue[],
@@ -131,13 +131,13 @@ async function withSuggestions(
     const { origin, code, message } = issue;
     const isAboutName = code === 'CONFIG_UNKNOWN_KEY' || message.startsWith('the name ');
     if (origin.kind !== 'env') return issue;
-    const meant = isAboutName ? suggestVariable(origin.name, known) : instanceMeant(draft, issue);
+    const meant = isAboutName ? suggestVariable(origin.name, known) : suggestInstance(draft, issue);
     return meant === undefined ? issue : { ...issue, hint: `Did you mean ${meant}?` };
   });
 }
 
 /** A variable with a mistyped instance name defines a new engine instance, which then lacks `use`. */
-function instanceMeant(draft: Draft, { code, path }: ConfigIssue): string | undefined {
+function suggestInstance(draft: Draft, { code, path }: ConfigIssue): string | undefined {
   const [, name] = /^engines\.(.+)\.use$/.exec(path) ?? [];
   if (code !== 'CONFIG_MISSING' || name === undefined) return undefined;
   const others = Object.keys(draft.get(['engines']) ?? {}).filter((other) => other !== name);
@@ -179,7 +179,7 @@ async function loadEngines(
     const use = String(draft.get(['engines', name, 'use']));
     const plugin = await at(draft, ['engines', name, 'use'], () => loadEngine(use, plugins));
     const { definition, source } = plugin;
-    refuseNamesakes(loaded, { name, source, definition });
+    rejectDuplicateNames(loaded, { name, source, definition });
     const wrong = checkPlugin(draft, ['engines', name], definition, ENGINE_OWN, ignored);
     const config = settingsOf(draft, ['engines', name], ENGINE_OWN);
     issues.push(...(wrong.length > 0 ? wrong : checkByPlugin(draft, ['engines', name], definition, config)));
@@ -219,7 +219,7 @@ async function loadBrokers(
     if (!enabled) continue;
     const plugin = await at(draft, ['brokers', name], () => loadBroker(use, plugins));
     const { definition, source } = plugin;
-    refuseNamesakes(loaded, { name, source, definition });
+    rejectDuplicateNames(loaded, { name, source, definition });
     const wrong = checkPlugin(draft, ['brokers', name], definition, BROKER_OWN, ignored);
     const config = settingsOf(draft, ['brokers', name], BROKER_OWN);
     issues.push(...(wrong.length > 0 ? wrong : checkByPlugin(draft, ['brokers', name], definition, config)));
@@ -229,7 +229,7 @@ async function loadBrokers(
   return loaded;
 }
 
-/** Settings beside the plug-in's own. */
+/** Settings that core adds to those of the plug-in. */
 const ENGINE_OWN: Readonly<Record<string, JsonSchema>> = { use: { type: 'string' } };
 const BROKER_OWN: Readonly<Record<string, JsonSchema>> = { use: { type: 'string' }, enabled: { type: 'boolean' } };
 
@@ -244,7 +244,9 @@ function checkPlugin(
   return check(draft, path, schemaOf(definition.configSchema, own), ignored);
 }
 
-/** By a plug-in's own: compiled once, however many instances there are and however often the configuration is read. */
+/**
+ * Cached by the plug-in's own schema, so that each is compiled once regardless of the number of instances and reloads.
+ */
 const schemas: ReadonlyMap<object, WeakMap<JsonSchema, JsonSchema>> = new Map([
   [ENGINE_OWN, new WeakMap()],
   [BROKER_OWN, new WeakMap()],
@@ -254,7 +256,7 @@ function schemaOf(configSchema: JsonSchema, own: Readonly<Record<string, JsonSch
   const known = schemas.get(own)?.get(configSchema);
   if (known !== undefined) return known;
   const inferred = inferUnits(configSchema);
-  // judged by checkDefinition to be an object schema
+  // checkDefinition has verified that this is an object schema
   const properties = (inferred.properties ?? {}) as Readonly<Record<string, JsonSchema>>;
   const schema: JsonSchema = { ...inferred, properties: { ...own, ...properties } };
   schemas.get(own)?.set(configSchema, schema);
@@ -273,20 +275,20 @@ interface Named {
   readonly definition: { readonly name: string };
 }
 
-/** Two plug-ins of one name would share metrics and messages. */
-function refuseNamesakes(loaded: readonly Named[], added: Named): void {
+/** Two plug-ins with the same name would be indistinguishable in metrics and messages. */
+function rejectDuplicateNames(loaded: readonly Named[], added: Named): void {
   const other = loaded.find(
     (known) => known.definition.name === added.definition.name && known.source !== added.source,
   );
   if (other !== undefined)
     throw new RobustError(
       'PLUGIN_NAME_CLASH',
-      `${other.name} (${other.source}) and ${added.name} (${added.source}) are two plug-ins that both call themselves "${added.definition.name}"`,
+      `${other.name} (${other.source}) and ${added.name} (${added.source}) are different plug-ins that are both named "${added.definition.name}"`,
       { hint: 'Use one of them, or rename one' },
     );
 }
 
-/** Runs a check; what an unknown environment variable set is taken out again with a warning. */
+/** Validates a section. Unknown settings that came from environment variables are removed with a warning. */
 function check(draft: Draft, path: Path, schema: JsonSchema, ignored: ConfigIssue[]): ConfigIssue[] {
   for (let round = 0; ; round++) {
     const issues = validatePart(draft, path, schema);
@@ -300,7 +302,7 @@ function check(draft: Draft, path: Path, schema: JsonSchema, ignored: ConfigIssu
   }
 }
 
-/** Says where in the config a plug-in was named when it can't be loaded. */
+/** If a plug-in fails to load, adds its location in the configuration to the error. */
 async function at<T>(draft: Draft, path: Path, run: () => Promise<T>): Promise<T> {
   try {
     return await run();

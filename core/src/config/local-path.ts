@@ -1,7 +1,8 @@
 import { sep } from 'node:path';
 
 /**
- * Paths are taken as they stand: no shell has seen them. What only a shell would understand, or another system, must not become the name of a folder.
+ * Paths are used literally, without shell expansion. Detects shell syntax and other systems' path syntax, which must
+ * not end up as a folder name.
  */
 export function pathFlaw(path: string): { readonly message: string; readonly hint: string } | undefined {
   const found = FLAWS.find(({ pattern, posix = false }) => pattern.test(path) && (!posix || sep === '/'));
@@ -10,7 +11,7 @@ export function pathFlaw(path: string): { readonly message: string; readonly hin
 
 interface PathFlaw {
   readonly pattern: RegExp;
-  /** Only where folders are separated by a slash. */
+  /** Applies only where the path separator is a slash. */
   readonly posix?: true;
   readonly message: string;
   readonly hint: string;
@@ -20,12 +21,12 @@ const FLAWS: readonly PathFlaw[] = [
   {
     pattern: /^~/,
     message: 'begins with ~, which only a shell turns into the home directory',
-    hint: 'Write the whole path, such as /srv/robust; a folder that is really named so is ./PATH',
+    hint: 'Write the whole path, such as /srv/robust; for a folder that really has this name, write ./PATH',
   },
   {
     pattern: /\$[({]|(^|[/\\])\$[A-Za-z_]|%[A-Za-z_]+%|\{\{/,
     message: 'has a variable that is not expanded',
-    hint: `Write the whole path, or \${NAME} in the configuration file; rename a folder that is really named so`,
+    hint: `Write the whole path, or \${NAME} in the configuration file; if a folder really has this name, rename it`,
   },
   {
     // `"C:\temp"` has a tab in it
@@ -42,7 +43,7 @@ const FLAWS: readonly PathFlaw[] = [
   {
     pattern: /\\/,
     posix: true,
-    message: 'is written as on Windows',
-    hint: 'Put / between folders, and no drive in front',
+    message: 'is a Windows path',
+    hint: 'Use / between folders, and no drive letter',
   },
 ];

@@ -29,27 +29,27 @@ export const META_SCHEMA: JsonSchema = {
       enum: ['level', 'raft', 'etcd'],
       default: 'level',
       description:
-        'level: a database in the data directory, until the node founds or joins a cluster; raft: a member of a cluster; etcd: an etcd that you run',
+        'level: a database in the data directory, until the node creates or joins a cluster; raft: a member of a cluster; etcd: an etcd cluster that you run',
     },
     host: {
       type: 'string',
       format: 'bind-host',
       minLength: 1,
       default: '127.0.0.1',
-      description: 'Of a member: address to bind for the others',
+      description: 'For a Raft member: address to bind for the other members',
     },
     port: {
       type: 'integer',
       minimum: 1,
       maximum: 65_535,
       default: 9646,
-      description: 'Of a member: port for the others',
+      description: 'For a Raft member: port for the other members',
     },
     advertised: {
       type: 'string',
       format: 'host-port',
       pattern: '^(\\[.+\\]|[^:]+):[0-9]+$',
-      description: 'Of a member: host:port where the others reach it, if not by host and port',
+      description: 'For a Raft member: host:port at which the other members reach it, if it differs from host and port',
     },
     insecure: NODE_INSECURE_SCHEMA,
     seeds: {
@@ -57,7 +57,7 @@ export const META_SCHEMA: JsonSchema = {
       maxItems: 16,
       items: { type: 'string', format: 'host-port', pattern: '^(\\[.+\\]|[^:]+):[0-9]+$', description: 'host:port' },
       description:
-        'Addresses of members, tried when the stored ones do not answer. A node with an empty disk does not found a cluster while one of them answers',
+        'Addresses of members, tried when the stored ones do not answer. A node with an empty disk does not create a new cluster while one of them answers',
     },
     endpoints: {
       type: 'array',
@@ -69,16 +69,16 @@ export const META_SCHEMA: JsonSchema = {
         pattern: '^https?://[^/]+/?$',
         description: 'http://host:port, or https://host:port',
       },
-      description: 'URLs of the members of the etcd',
+      description: 'URLs of the etcd members',
     },
     prefix: {
       type: 'string',
       minLength: 1,
       maxLength: 100,
       default: 'robustmq/',
-      description: 'Beginning of all keys in the etcd; clusters that share one each need their own',
+      description: 'Prefix of all keys in etcd; clusters that share an etcd each need their own',
     },
-    user: { type: 'string', minLength: 1, description: 'User of the etcd' },
+    user: { type: 'string', minLength: 1, description: 'User name for etcd' },
     password: { type: 'string', secret: true, description: 'Password of the user' },
     tls: {
       type: 'object',
@@ -88,13 +88,12 @@ export const META_SCHEMA: JsonSchema = {
         authorities: {
           type: 'string',
           format: 'pem-file',
-          description:
-            'PEM file of the authorities that may sign the certificate of the etcd; the usual ones by default',
+          description: 'PEM file with the certificate authorities trusted for etcd; the standard ones by default',
         },
         certificate: {
           type: 'string',
           format: 'pem-file',
-          description: 'PEM file with the certificate of this node, where the etcd asks for one',
+          description: 'PEM file with the client certificate of this node, if etcd requires one',
         },
         key: { type: 'string', format: 'pem-file', description: 'PEM file with its private key' },
       },
@@ -102,7 +101,7 @@ export const META_SCHEMA: JsonSchema = {
   },
 };
 
-/** What goes together and what does not. */
+/** Checks for invalid combinations of settings. */
 export function metaIssues(draft: Draft, values: MetaValues): ConfigIssue[] {
   const { use, host, advertised, endpoints, user, password, tls } = values;
   const issue = (name: string, message: string, hint: string): ConfigIssue[] => {
@@ -112,12 +111,16 @@ export function metaIssues(draft: Draft, values: MetaValues): ConfigIssue[] {
   if (use !== 'etcd' && endpoints.length > 0)
     return issue('endpoints', `has no effect while meta.use is ${use}`, 'Set meta.use to etcd');
   if ((host === '0.0.0.0' || host === '::') && advertised === undefined)
-    return issue('host', `${host} is no address to reach this node at`, 'Set meta.advertised to host:port, too');
+    return issue(
+      'host',
+      `${host} is a wildcard address, which other nodes cannot connect to`,
+      'Also set meta.advertised to host:port',
+    );
   if (use === 'etcd' && endpoints.length === 0)
-    return issue('use', 'an etcd needs endpoints', 'Set meta.endpoints to the URLs of its members');
+    return issue('use', 'etcd needs endpoints', 'Set meta.endpoints to the URLs of its members');
   if (password !== undefined && user === undefined)
-    return issue('password', 'is there without a user', 'Set meta.user, too');
+    return issue('password', 'is set without a user', 'Also set meta.user');
   if ((tls?.certificate === undefined) !== (tls?.key === undefined))
-    return issue('tls', 'certificate and key belong together', 'Set both or none');
+    return issue('tls', 'certificate and key must be set together', 'Set both or none');
   return [];
 }

@@ -2,7 +2,7 @@ import type { JsonSchema } from '../plugin/schema.ts';
 import { isObject } from './draft.ts';
 import { twoMeanings, type Unit } from './units.ts';
 
-/** What somebody probably did who wrote a value of another type than the schema asks for. */
+/** Guesses the mistake behind a value whose type does not match the schema. */
 export function mismatchHint(
   data: unknown,
   {
@@ -12,26 +12,26 @@ export function mismatchHint(
   }: { readonly type: unknown; readonly unit: Unit | undefined; readonly properties?: unknown },
 ): string | undefined {
   const types: readonly unknown[] = Array.isArray(type) ? type : [type];
-  if (data === null) return 'Write a value or remove the line; in YAML ~ is no value';
+  if (data === null) return 'Write a value or remove the line; in YAML ~ means null';
   if (types.includes('string') && (typeof data === 'number' || typeof data === 'boolean')) return 'Put it in quotes';
   if (typeof data !== 'string') return undefined;
   if (types.includes('integer') || types.includes('number')) return twoMeanings(data, unit);
   if (!types.includes('object')) return undefined;
-  if (/^\w+[:：]/.test(data)) return 'Write a colon and a space behind the name';
+  if (/^\w+[:：]/.test(data)) return 'Write a colon and a space after the name';
   const names = isObject(properties) ? Object.keys(properties) : [];
   return names.length === 0 || names.length > 16 ? undefined : `Its settings are ${names.join(', ')}`;
 }
 
-/** For another word for `never`, in a setting that takes it. */
+/** Suggests `never` for one of its synonyms, if the setting accepts it. */
 export function neverHint(data: unknown, { allowNever, unit, minimum }: JsonSchema): string | undefined {
   const takesNever = allowNever === true || (unit !== undefined && minimum === -1);
   const isSynonym = typeof data === 'string' && /^(for ?ever|infinit[ey]|inf|none|off)$/i.test(data.trim());
   return takesNever && isSynonym ? 'Did you mean never?' : undefined;
 }
 
-/** For a key that was never meant to be one. */
-export function strayHint(key: string): string | undefined {
+/** A hint for text that was parsed as a key by accident. */
+export function accidentalKeyHint(key: string): string | undefined {
   if (/^\/[/*]/.test(key)) return 'Comments begin with #';
   // in `{bytes: 10,000}` the comma ends the value
-  return /^[0-9]+$/.test(key) ? 'Numbers have no comma' : undefined;
+  return /^[0-9]+$/.test(key) ? 'Write numbers without commas' : undefined;
 }

@@ -18,7 +18,9 @@ interface PluginVariable {
 
 const pluginVariables: WeakMap<Draft, readonly PluginVariable[]> = new WeakMap();
 
-/** A variable names its setting so: `ROBUST_BROKERS__KAFKA__PORT`; `__` between levels, `_` between the words of a name. */
+/**
+ * Variable names look like `ROBUST_BROKERS__KAFKA__PORT`, with `__` between levels and `_` between the words of a name.
+ */
 export function applyEnv(draft: Draft, env: Readonly<Record<string, string | undefined>>): void {
   const deferred: PluginVariable[] = [];
   pluginVariables.set(draft, deferred);
@@ -46,12 +48,12 @@ export function applyPluginEnv(draft: Draft, instance: Path, schema: JsonSchema)
     const isOverridden = draft.exactOrigin(path) !== origin;
     if (isOverridden || instance.some((step, i) => step !== path[i])) continue;
     if (isSecretText(schema, path.slice(instance.length))) assign(draft, path, text, origin, parseSecret);
-    // throws the error that parseOrKeep put off
+    // throws the error that parseOrKeep deferred
     else parseValue(text, origin, path.join('.'));
   }
 }
 
-/** A map of secrets as a whole is not a text, but each of its entries is. */
+/** Whether the setting is a secret string. A map of secrets is not, but each of its entries is. */
 function isSecretText(schema: unknown, [step, ...rest]: Path, isInSecret = false): boolean {
   if (!isObject(schema)) return false;
   const { type, secret, items, properties, additionalProperties }: JsonSchema = schema;
@@ -69,7 +71,7 @@ function readSecret(file: string, origin: Origin, path: string): string {
   }
 }
 
-/** `--set brokers.kafka.port=9093`; `topics.0.engine=hot` or `topics[0].engine=hot` reach into a list. */
+/** `--set brokers.kafka.port=9093`. `topics.0.engine=hot` and `topics[0].engine=hot` address a list item. */
 export function applySet(draft: Draft, assignment: string): void {
   const origin: Origin = { kind: 'flag', text: `--set ${assignment}` };
   const equals = assignment.indexOf('=');
@@ -94,7 +96,11 @@ function assign(draft: Draft, path: Path, text: string, origin: Origin, parse: P
   const shown = path.join('.');
   if (path.some((step) => step === '')) throw overrideError(origin, shown, 'a level of the path is empty');
   if (!draft.set(path, parse(text, origin, shown), origin))
-    throw overrideError(origin, shown, 'there is no such place: a value or a shorter list is in the way');
+    throw overrideError(
+      origin,
+      shown,
+      'the path cannot be set: a parent is a plain value, or the list index is out of range',
+    );
 }
 
 /** A secret is taken literally, without a trailing line end, unless all of it is one quoted YAML string. */
@@ -122,15 +128,15 @@ function checkLength(given: string, origin: Origin, path: string): void {
   if (given.length > 65_536) throw overrideError(origin, path, 'the value is longer than 65536 characters');
 }
 
-/** A value as it would stand behind `key:` in the file. */
+/** Parses a value as if it followed `key:` in the file. */
 function parseValue(given: string, origin: Origin, path: string): Json {
   checkLength(given, origin, path);
-  // a file of variables from Windows leaves its line ends on them
+  // an env file from Windows leaves carriage returns on the values
   const text = given.trimEnd();
   const document = parseYaml(plainText(text));
   const [problem] = [...document.errors, ...document.warnings];
   const isCollection = /^\s*[[{]/.test(text);
-  // a text such as `a: b: c` or `@x` is no YAML; as a plain text it is fine unless it meant to be a list or map
+  // text such as `a: b: c` or `@x` is invalid YAML; accept it as a string unless it was meant to be a list or map
   if (problem !== undefined && isCollection)
     throw overrideError(origin, path, `the value is not valid YAML: ${problem.message.split('\n')[0]}`);
   if (problem !== undefined || isAlias(document.contents) || (isMap(document.contents) && !isCollection)) return text;
@@ -142,7 +148,7 @@ function parseValue(given: string, origin: Origin, path: string): Json {
   });
 }
 
-/** An existing key whatever its case and dashes; otherwise the words in camel case. */
+/** Matches an existing key, ignoring case and dashes. Otherwise converts the words to camel case. */
 function envStep(at: Json | undefined, part: string): string | number {
   if (Array.isArray(at) && /^[0-9]+$/.test(part)) return Number(part);
   const folded = fold(part);

@@ -2,7 +2,7 @@ import type { JsonSchema } from '../plugin/schema.ts';
 import type { Config } from './config.ts';
 import { dotted, isObject, type Json, type JsonObject, type Path } from './draft.ts';
 import { describeOrigin } from './issue.ts';
-import { COVER, redactUrl } from './redact-url.ts';
+import { redactUrl, SECRET_MASK } from './redact-url.ts';
 import { CORE_SCHEMA } from './schema.ts';
 import { printableValue } from './variables.ts';
 
@@ -14,21 +14,21 @@ export interface ConfigLine {
   readonly origin: string;
 }
 
-/** Every setting in force, with secrets covered. */
+/** All effective settings, with secrets masked. */
 export function configValues({ draft, engines, brokers }: Config): JsonObject {
   // the root is a map
   const shown = printableValue(draft, []) as JsonObject;
-  cover(shown, CORE_SCHEMA);
+  maskSecrets(shown, CORE_SCHEMA);
   for (const [part, plugins] of Object.entries({ engines, brokers })) {
     const instances = shown[part];
     for (const { name, definition } of plugins)
-      if (isObject(instances)) cover(instances[name], definition.configSchema);
+      if (isObject(instances)) maskSecrets(instances[name], definition.configSchema);
   }
   // the root is a map
   return withRedactedUrls(shown) as JsonObject;
 }
 
-/** Every setting in force with where it came from, in the order of the schema, with secrets covered. */
+/** All effective settings with their origins, in schema order, with secrets masked. */
 export function configLines(config: Config): ConfigLine[] {
   const { draft } = config;
   const lines: ConfigLine[] = [];
@@ -40,9 +40,14 @@ export function configLines(config: Config): ConfigLine[] {
         : [];
     if (entries.length === 0 && path.length > 0) {
       const origin = describeOrigin(draft.exactOrigin(path));
-      // a flag has its value in it, and a map or list there may hold a secret beside this setting
-      const mayHoldSecret = String(value).includes(COVER) || /^--set [^=]*=.*[{[\n]|^--set [^=]*=.*:\s/s.test(origin);
-      lines.push({ path: dotted(path), value, origin: mayHoldSecret ? origin.replace(/=.*/s, `=${COVER}`) : origin });
+      // a flag's origin includes its value, and a map or list there may contain a secret next to this setting
+      const mayHoldSecret =
+        String(value).includes(SECRET_MASK) || /^--set [^=]*=.*[{[\n]|^--set [^=]*=.*:\s/s.test(origin);
+      lines.push({
+        path: dotted(path),
+        value,
+        origin: mayHoldSecret ? origin.replace(/=.*/s, `=${SECRET_MASK}`) : origin,
+      });
     }
     for (const [key, inner] of entries) walk(inner, [...path, key]);
   };
@@ -57,12 +62,12 @@ function withRedactedUrls(value: Json): Json {
   return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, withRedactedUrls(inner)]));
 }
 
-function cover(values: Json | undefined, schema: JsonSchema): void {
+function maskSecrets(values: Json | undefined, schema: JsonSchema): void {
   if (!isObject(values)) return;
   const { properties = {} } = schema as { readonly properties?: Readonly<Record<string, JsonSchema>> };
   for (const [name, property] of Object.entries(properties)) {
     if (values[name] === undefined) continue;
-    if (property.secret === true) values[name] = COVER;
-    else cover(values[name], property);
+    if (property.secret === true) values[name] = SECRET_MASK;
+    else maskSecrets(values[name], property);
   }
 }

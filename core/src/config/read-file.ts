@@ -3,19 +3,19 @@ import { type Document, LineCounter, visit } from 'yaml';
 import { dataOf, parseYaml } from './document.ts';
 import { Draft, dotted, type Path, put } from './draft.ts';
 import { type ConfigCode, ConfigError, type ConfigIssue, type Origin } from './issue.ts';
-import { slipNear, syntaxFlaws } from './syntax.ts';
+import { mistakeNear, syntaxFlaws } from './syntax.ts';
 import { decodeText, plainText } from './text.ts';
 import { REFERENCE } from './variables.ts';
 
 export const CONFIG_LIMITS = {
-  /** Bytes of the file. */
+  /** The maximum file size. */
   fileBytes: 1_048_576,
-  /** Values in it once aliases are followed; a bomb of aliases ends here. */
+  /** The maximum number of values after aliases are expanded, which stops alias bombs. */
   values: 20_000,
   depth: 32,
 } as const;
 
-/** Reads one YAML file (JSON is YAML too) into a draft that knows line and column of everything in it. @throws ConfigError */
+/** Reads one YAML or JSON file into a draft that records the line and column of every value. @throws ConfigError */
 export async function readConfigFile(file: string, shownAs: string = file): Promise<Draft> {
   return parseConfig(decodeText(await readBounded(file, shownAs)), shownAs);
 }
@@ -41,7 +41,7 @@ export function parseConfig(text: string, file: string): Draft {
   const root = dataOf(document, written, { fail, mark, limits: CONFIG_LIMITS });
   if (root === null) return draft;
   if (typeof root !== 'object' || Array.isArray(root)) {
-    const { offset, message, hint } = slipNear(0, plain) ?? {
+    const { offset, message, hint } = mistakeNear(0, plain) ?? {
       offset: 0,
       message: 'the file must be a map of settings',
       hint: 'Start with a line such as "data: ./data"',
@@ -61,7 +61,10 @@ interface Parsed {
 /** Unicode noncharacters, which take the place of the braces of a reference during parsing. */
 const [OPEN, CLOSE] = ['\uFDD0', '\uFDD1'];
 
-/** `{ port: ${PORT} }` is not YAML because of the inner braces, but people write it. Valid YAML is never read differently. */
+/**
+ * `{ port: ${PORT} }` is not YAML because of the inner braces, but people write it. Valid YAML is never read
+ * differently.
+ */
 function parseWithReferences(text: string): Parsed {
   const asWritten = parseNested(text);
   if (asWritten.document?.errors.length === 0 || !text.includes('${')) return asWritten;
@@ -80,7 +83,7 @@ function parseNested(text: string): Parsed {
   const lines = new LineCounter();
   try {
     const document = parseYaml(text, { lineCounter: lines });
-    // or the parser turns that into an error of its own
+    // the parser may also report the overflow as one of its own errors
     const hasOverflowed = document.errors.some(({ message }) => message.includes('Maximum call stack'));
     return { document: hasOverflowed ? undefined : document, lines };
   } catch (error) {

@@ -1,12 +1,12 @@
 /** Printed in place of a secret. */
-export const COVER = '********';
+export const SECRET_MASK = '********';
 
-/** Hides the credentials and the query of a URL, also of one that does not parse. Other text is returned as it is. */
+/** Masks the credentials and the query of a URL, even one that does not parse. Other text is returned unchanged. */
 export function redactUrl(text: string): string {
   const [, scheme, rest = ''] = /^(\s*[a-z][a-z\d+.-]*:\/\/)(.*)$/is.exec(text) ?? [];
   if (scheme === undefined) return text;
   // either a password with ? or a query with @
-  if (/\?.*@/s.test(rest)) return scheme + COVER;
+  if (/\?.*@/s.test(rest)) return scheme + SECRET_MASK;
   // up to the last @, since a password may be unescaped; a user without a password is usually a token
-  return scheme + rest.replace(/^([^:/?#@]*:)?.*@/s, `$1${COVER}@`).replace(/\?.+/s, `?${COVER}`);
+  return scheme + rest.replace(/^([^:/?#@]*:)?.*@/s, `$1${SECRET_MASK}@`).replace(/\?.+/s, `?${SECRET_MASK}`);
 }

@@ -22,7 +22,7 @@ const port = (fallback: number, what: string): JsonSchema => ({
   minimum: 0,
   maximum: 65_535,
   default: fallback,
-  description: `Port of ${what}; 0 takes a free one`,
+  description: `Port of ${what}; 0 picks a free port`,
 });
 
 const section = (description: string, properties: Readonly<Record<string, JsonSchema>>): JsonSchema => ({
@@ -51,7 +51,9 @@ const size = (description: string, fallback?: number, minimum = 1): JsonSchema =
   ...(fallback === undefined ? {} : { default: fallback }),
 });
 
-/** The settings of a topic, as rules, `defaults` and the Admin HTTP take them. The defaults are those of the cluster. */
+/**
+ * The settings of a topic, as accepted by rules, `defaults` and the Admin API. The defaults are the cluster-wide ones.
+ */
 export const TOPIC_SETTINGS: Readonly<Record<string, JsonSchema>> = {
   engine: { type: 'string', default: 'local', description: 'Engine instance for new segments' },
   engineSettings: {
@@ -85,7 +87,7 @@ export const TOPIC_SETTINGS: Readonly<Record<string, JsonSchema>> = {
   deleteRetentionMs: orNever(duration('How long a compacted topic keeps a tombstone; never: keep all', 86_400_000, 0)),
   minCompactionLagMs: duration('Keep each record at least this long before compaction may drop it', 0, 0),
   maxCompactionLagMs: orNever(
-    duration('Compact once a record has waited this long, however little is new; no limit unless set'),
+    duration('Compact once a record has waited this long, regardless of `minDirtyRatio`; no limit unless set'),
   ),
   minDirtyRatio: {
     type: 'number',
@@ -95,7 +97,7 @@ export const TOPIC_SETTINGS: Readonly<Record<string, JsonSchema>> = {
     description: 'Compact a topic once this share of its bytes is new',
   },
   maxMessageBytes: size(
-    'Largest batch of records that a client may send; the default is lower where the engine takes less',
+    'Largest batch of records that a client may send; the default is lower if the engine has a lower limit',
     DEFAULT_MESSAGE_BYTES,
   ),
   messageTtlMs: duration(
@@ -106,7 +108,8 @@ export const TOPIC_SETTINGS: Readonly<Record<string, JsonSchema>> = {
   deadLetterTopic: {
     type: 'string',
     minLength: 1,
-    description: 'Topic for messages that consumers rejected, or gave back `maxDeliveries` times; none unless set',
+    description:
+      'Topic for messages that consumers rejected, or failed to process `maxDeliveries` times; none unless set',
   },
   maxDeliveries: {
     type: 'integer',
@@ -119,13 +122,14 @@ export const TOPIC_SETTINGS: Readonly<Record<string, JsonSchema>> = {
     minLength: 1,
     maxLength: 255,
     description:
-      "Refuse values that do not fit this subject of the schema registry; %t: the topic's name; none: take all",
+      "Reject values that do not conform to this schema registry subject; %t: the topic's name; none: accept all",
   },
-  keySchema: { type: 'string', minLength: 1, maxLength: 255, description: 'The same for keys' },
+  keySchema: { type: 'string', minLength: 1, maxLength: 255, description: 'Like `valueSchema`, for keys' },
   schemaFraming: {
     type: 'string',
     enum: ['any', 'confluent', 'plain'],
-    description: 'confluent: checked payloads must begin with a schema id; plain: they have none; any unless set',
+    description:
+      'confluent: validated payloads must begin with a schema id; plain: they have none; any (the default): either',
   },
   archive: section('Where and when old segments are archived', {
     to: {
@@ -145,7 +149,10 @@ export const TOPIC_SETTINGS: Readonly<Record<string, JsonSchema>> = {
   }),
 };
 
-/** The same settings without defaults, each optional: a rule, or a request to alter a topic (where `null` resets). */
+/**
+ * The same settings, all optional and without defaults. Used for rules and for requests to alter a topic, where `null`
+ * resets a setting.
+ */
 export function topicOverrides(options: { readonly nullable: boolean }): Readonly<Record<string, JsonSchema>> {
   return Object.fromEntries(
     Object.entries(TOPIC_SETTINGS).map(([name, schema]) => [name, withoutDefaults(schema, options.nullable)]),
@@ -155,7 +162,7 @@ export function topicOverrides(options: { readonly nullable: boolean }): Readonl
 function withoutDefaults(schema: JsonSchema, nullable: boolean): JsonSchema {
   const { default: _, ...rest } = schema;
   if (typeof rest.properties === 'object' && rest.properties !== null) {
-    // keywords are data here; `section` above made this one
+    // keywords are untyped here; `section` above built this schema
     const properties = rest.properties as Readonly<Record<string, JsonSchema>>;
     return {
       ...rest,
@@ -176,11 +183,11 @@ const PLUGIN_USE: JsonSchema = {
   description: 'A first-party name, a package, or a ./path',
 };
 
-/** All settings but the plug-ins' own, which are checked by the plug-ins' schemas afterwards. */
+/** All settings except the plug-ins' own, which are validated afterwards against the plug-ins' schemas. */
 export const CORE_SCHEMA: JsonSchema = {
   type: 'object',
   additionalProperties: false,
-  patternProperties: { '^x-': { description: 'Not a setting: a place for what anchors (&name) are used for' } },
+  patternProperties: { '^x-': { description: 'Not a setting: a place to define YAML anchors (&name)' } },
   properties: {
     data: {
       type: 'string',
@@ -188,11 +195,11 @@ export const CORE_SCHEMA: JsonSchema = {
       format: 'directory',
       minLength: 1,
       default: './data',
-      description: 'Data directory; a relative path in a file starts from the folder of the file',
+      description: "Data directory; a relative path in a file is resolved against that file's folder",
     },
     node: section('This node', {
-      id: { type: 'integer', minimum: 0, maximum: 2_147_483_647, default: 1, description: 'Number of the node' },
-      drainTimeoutMs: duration('How long a stop waits for requests in flight', 10_000, 0),
+      id: { type: 'integer', minimum: 0, maximum: 2_147_483_647, default: 1, description: 'Id of the node' },
+      drainTimeoutMs: duration('How long a shutdown waits for requests in flight', 10_000, 0),
       failureTimeoutMs: duration(
         'In a cluster: how long this node may miss heartbeats before its shards go to other nodes. Up to three times as long while it starts or is overloaded',
         2000,
@@ -203,7 +210,7 @@ export const CORE_SCHEMA: JsonSchema = {
         enum: ['copies', 'unclean', 'off'],
         default: 'copies',
         description:
-          'When the node compares its data with the other nodes before it counts. copies: its directory was copied or restored; unclean: also after every crash, for block-level snapshots; off: never, which also ends a wait',
+          'When a starting node checks its data against the other nodes before taking part in the cluster. copies: if its directory was copied or restored; unclean: also after every crash, for block-level snapshots; off: never, which also releases a node that is waiting for the check',
       },
       zone: {
         type: 'string',
@@ -219,11 +226,11 @@ export const CORE_SCHEMA: JsonSchema = {
       uniqueItems: true,
       items: { type: 'string', enum: [...NODE_ROLES] },
       description:
-        'What this node does in a cluster. meta: keeps the metadata; broker: owns shards and serves clients; journal: keeps replicas',
+        'What this node does in a cluster. meta: stores the metadata; broker: owns shards and serves clients; journal: stores replicas',
     },
     engines: {
       type: 'object',
-      description: 'Engine instances by name; `local` (local-file) and `memory` (memory) are always there',
+      description: 'Engine instances by name; `local` (local-file) and `memory` (memory) always exist',
       default: {},
       propertyNames: INSTANCE_NAME,
       additionalProperties: { type: 'object', required: ['use'], properties: { use: PLUGIN_USE } },
@@ -242,13 +249,13 @@ export const CORE_SCHEMA: JsonSchema = {
             type: 'string',
             minLength: 1,
             maxLength: 249,
-            description: 'A pattern over topic names: * stands for any run of characters, ? for one',
+            description: 'Pattern for topic names: * matches any number of characters, ? matches one',
           },
           ...topicOverrides({ nullable: false }),
         },
       },
     },
-    defaults: section('Settings of topics, unless the topic or a rule says otherwise', TOPIC_SETTINGS),
+    defaults: section('Default settings of topics, which a topic or a rule can override', TOPIC_SETTINGS),
     autoCreateTopics: {
       type: 'boolean',
       default: true,
@@ -279,12 +286,12 @@ export const CORE_SCHEMA: JsonSchema = {
         minimum: 0,
         maximum: 100_000_000,
         default: 10_000_000,
-        description: 'Most messages that wait in the cluster, at 16 bytes of memory each',
+        description: 'Maximum number of pending delayed messages in the cluster; each uses 16 bytes of memory',
       },
     }),
-    admin: section('Admin HTTP: health, metrics, topics', {
+    admin: section('Admin API: health, metrics, topics', {
       host: { type: 'string', format: 'bind-host', minLength: 1, default: '127.0.0.1', description: 'Address to bind' },
-      port: port(9644, 'the Admin HTTP'),
+      port: port(9644, 'the Admin API'),
       tls: TLS_SCHEMA,
       insecure: INSECURE_SCHEMA,
       allowedHosts: {
@@ -292,7 +299,7 @@ export const CORE_SCHEMA: JsonSchema = {
         maxItems: 100,
         items: { type: 'string', pattern: '^(\\*\\.)?[A-Za-z0-9._-]+$', description: 'A host name without a port' },
         description:
-          "Host names that browsers may use without a login, beside IP addresses and the node's own names; *.example.com for all subdomains",
+          "Host names that browsers may use without a login, in addition to IP addresses and the node's own names; *.example.com for all subdomains",
       },
     }),
     access: ACCESS_SCHEMA,
@@ -314,7 +321,7 @@ export const CORE_SCHEMA: JsonSchema = {
     }),
     memory: section('Memory for requests', {
       requestBytes: size(
-        'Limit for requests between socket and engine, of all brokers together',
+        'Memory limit for requests between socket and engine, shared by all brokers',
         134_217_728,
         4_194_304,
       ),
@@ -325,14 +332,14 @@ export const CORE_SCHEMA: JsonSchema = {
         localPath: true,
         format: 'directory',
         minLength: 1,
-        description: 'A directory; a relative path in a file starts from the folder of the file',
+        description: "A directory; a relative path in a file is resolved against that file's folder",
       },
-      engine: { type: 'string', minLength: 1, description: 'An instance of the engine s3: its bucket' },
+      engine: { type: 'string', minLength: 1, description: 'An s3 engine instance, whose bucket is used' },
     }),
     storage: section('Storage layer', {
       deleteGraceMs: duration('How long a replaced or dropped segment stays readable', 60_000, 0),
       maintenanceIntervalMs: duration(
-        'Time between two rounds of retention, merging, compaction, archiving and moves to another engine',
+        'Interval between rounds of retention, merging, compaction, archiving and moves to another engine',
         30_000,
         10,
       ),
@@ -342,11 +349,11 @@ export const CORE_SCHEMA: JsonSchema = {
         minimum: 1,
         maximum: 64,
         default: 2,
-        description: 'Shards whose segments are archived, restored or moved to another engine at once',
+        description: 'Number of shards whose segments are archived, restored or moved to another engine concurrently',
       },
-      manifestIntervalMs: duration('Time between two manifests, which list what an archive holds', 60_000, 10),
+      manifestIntervalMs: duration('Interval between manifests, which list the contents of an archive', 60_000, 10),
       maxClockStepMs: duration(
-        'When the clock is further ahead than this of when the data was last used, nothing is deleted by age until `robust-server clock accept`',
+        'If the clock is more than this ahead of the time when the data was last used, nothing is deleted by age until you run `robust-server clock accept`',
         86_400_000,
       ),
       shardWindowBytes: size('Limit for appends of one shard that are not durable yet', 8_388_608, 2_097_152),
@@ -355,13 +362,15 @@ export const CORE_SCHEMA: JsonSchema = {
 };
 
 export interface PluginSchemas {
-  /** By the name that stands behind `use`. */
+  /** Keyed by the value of `use`. */
   readonly engines: ReadonlyMap<string, JsonSchema>;
   /** By the broker's name in the config. */
   readonly brokers: ReadonlyMap<string, JsonSchema>;
 }
 
-/** One JSON Schema (draft-07) for the whole file, for editors: core's settings and those of the plug-ins at hand. */
+/**
+ * One JSON Schema (draft-07) for the whole file, for editors. It covers the settings of core and of the given plug-ins.
+ */
 export function composeSchema(plugins: PluginSchemas): JsonSchema {
   const properties = recordOf(CORE_SCHEMA.properties);
   const engines = recordOf(properties.engines);
@@ -408,14 +417,17 @@ function withOwn(schema: JsonSchema, own: JsonSchema): JsonSchema {
   return { ...schema, properties: { ...own, ...recordOf(inferUnits(schema).properties) } };
 }
 
-/** Editors don't know our own keywords: of `unit` they get the texts it allows as a pattern, the others go. */
+/**
+ * Editors don't know our custom keywords, so `unit` becomes a pattern of the strings it allows, and the others are
+ * removed.
+ */
 function editorForm(schema: JsonSchema): JsonSchema {
   const walk = (value: unknown): unknown => {
     if (Array.isArray(value)) return value.map(walk);
     if (typeof value !== 'object' || value === null) return value;
     const entries = Object.fromEntries(
       Object.entries(value)
-        // below `properties` it would be a setting of that name, and no boolean
+        // under `properties` the key would be a setting with that name, whose value is not a boolean
         .filter(([key, inner]) => inner !== true || (key !== 'localPath' && key !== 'secret'))
         .filter(([key, inner]) => key !== 'format' || !FORMATS.has(inner))
         .map(([key, inner]) => [key, walk(inner)]),

@@ -3,7 +3,7 @@ import type { Config, ConfiguredEngine, CoreValues } from './config.ts';
 import type { Draft } from './draft.ts';
 import type { ConfigIssue } from './issue.ts';
 
-/** `from`: where a relative path starts. */
+/** `from` is the directory against which a relative path is resolved. */
 export function snapshotsOf({ snapshots = {} }: CoreValues, from: string): NonNullable<Config['snapshots']> {
   return snapshots.dir === undefined ? snapshots : { dir: resolve(from, snapshots.dir) };
 }
@@ -15,9 +15,9 @@ export function snapshotIssues(
 ): ConfigIssue[] {
   if (engine === undefined) return [];
   const at = { code: 'CONFIG_VALUE', origin: draft.origin(['snapshots', 'engine']), path: 'snapshots.engine' } as const;
-  if (dir !== undefined) return [{ ...at, message: 'snapshots.dir is set, too', hint: 'Set one of the two' }];
+  if (dir !== undefined) return [{ ...at, message: 'snapshots.dir is also set', hint: 'Set one of the two' }];
   const able = engines.filter(({ definition }) => definition.openBlobs !== undefined).map(({ name }) => name);
   if (able.includes(engine)) return [];
-  const hint = able.length > 0 ? `Name one of: ${able.join(', ')}` : 'Add an instance of s3, or set snapshots.dir';
-  return [{ ...at, message: `"${engine}" is no engine instance that can keep snapshots`, hint }];
+  const hint = able.length > 0 ? `Use one of: ${able.join(', ')}` : 'Add an instance of s3, or set snapshots.dir';
+  return [{ ...at, message: `"${engine}" is not an engine instance that can store snapshots`, hint }];
 }

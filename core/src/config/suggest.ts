@@ -13,19 +13,19 @@ export function suggest(given: string, known: Iterable<string>): string | undefi
   return best;
 }
 
-/** `Did you mean x?`, or the list of what there is when nothing is close. */
+/** `Did you mean x?`, or the list of known names if none is close. */
 export function didYouMean(given: string, known: Iterable<string>): string | undefined {
   const names = [...known];
   const best = suggest(given, names);
   if (best !== undefined) return `Did you mean ${best}?`;
-  return names.length === 0 || names.length > 16 ? undefined : `There is ${names.toSorted().join(', ')}`;
+  return names.length === 0 || names.length > 16 ? undefined : `Available: ${names.toSorted().join(', ')}`;
 }
 
 function fold(name: string): string {
   return name.slice(0, 64).normalize('NFKC').toLowerCase().replace(/[-_ ]/g, '');
 }
 
-/** Levenshtein with swaps of neighbours, given up at `limit`. */
+/** Levenshtein distance with transpositions. Returns `limit` early if the lengths differ by that much. */
 function editDistance(a: string, b: string, limit: number): number {
   if (Math.abs(a.length - b.length) >= limit) return limit;
   let beforeLast: number[] = [];

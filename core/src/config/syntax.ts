@@ -2,7 +2,7 @@ import type { YAMLError } from 'yaml';
 import { ALIAS } from './document.ts';
 import type { ConfigCode } from './issue.ts';
 
-/** What is wrong with the text of a file, at which character. */
+/** A syntax error and its character offset in the file. */
 export interface SyntaxFlaw {
   readonly code: ConfigCode;
   readonly offset: number;
@@ -10,27 +10,30 @@ export interface SyntaxFlaw {
   readonly hint?: string | undefined;
 }
 
-/** What the parser's first error comes from, where people's usual slips explain it; else the errors as they are. */
+/**
+ * Returns the common mistake that explains the parser's first error, if there is one. Otherwise returns the parser's
+ * errors.
+ */
 export function syntaxFlaws(errors: readonly YAMLError[], text: string): SyntaxFlaw[] {
   const [first] = errors;
   if (first === undefined) return [];
-  const slip = first.code === 'DUPLICATE_KEY' ? undefined : slipNear(first.pos[0], text);
+  const slip = first.code === 'DUPLICATE_KEY' ? undefined : mistakeNear(first.pos[0], text);
   return slip === undefined ? errors.map(flawOf) : [slip];
 }
 
-interface Slip {
-  /** It ends with the character to look at. */
+interface CommonMistake {
+  /** The match ends at the offending character. */
   readonly pattern: RegExp;
-  /** The parser may stumble far from it. */
+  /** The parser may report its error far from the mistake. */
   readonly anywhere?: true;
-  /** No slip in JSON. */
+  /** Not a mistake in JSON. */
   readonly block?: true;
   readonly code?: ConfigCode;
   readonly message: string;
   readonly hint: string;
 }
 
-const SLIPS: readonly Slip[] = [
+const COMMON_MISTAKES: readonly CommonMistake[] = [
   {
     pattern: /^[^#]*?[\uFFFD\0]/,
     anywhere: true,
@@ -41,7 +44,7 @@ const SLIPS: readonly Slip[] = [
   {
     pattern: /^\s*`(?=``)/,
     anywhere: true,
-    message: 'a line with ``` belongs to the page that the text was copied from',
+    message: 'a line with ``` is left over from the page that the text was copied from',
     hint: 'Remove it',
   },
   { pattern: /^ *\t(?=\s*\S)/, block: true, message: 'the line begins with a tab', hint: 'Indent with spaces' },
@@ -51,18 +54,18 @@ const SLIPS: readonly Slip[] = [
     hint: 'Type plain quotes (")',
   },
   { pattern: /^[^#"']*?[：，]/, message: 'the line has a full-width colon or comma', hint: 'Type : or , and a space' },
-  { pattern: /^\s*\/(?=[/*])/, message: 'this is no comment in YAML', hint: 'Begin comments with #' },
+  { pattern: /^\s*\/(?=[/*])/, message: 'this is not a comment in YAML', hint: 'Begin comments with #' },
   {
     pattern: /^\s*[A-Za-z]\w*:(?=[^\s/\\])/,
-    message: 'a space is missing behind the colon',
+    message: 'a space is missing after the colon',
     hint: 'Write it as name: value',
   },
 ];
 
-/** A usual slip in the line of this character or the one above. */
-export function slipNear(at: number, text: string): SyntaxFlaw | undefined {
+/** Finds a common mistake in the line of this character or the line above. */
+export function mistakeNear(at: number, text: string): SyntaxFlaw | undefined {
   const near = text.lastIndexOf('\n', text.lastIndexOf('\n', at - 1) - 1) + 1;
-  const slips = /^\s*\{/.test(text) ? SLIPS.filter(({ block }) => block !== true) : SLIPS;
+  const slips = /^\s*\{/.test(text) ? COMMON_MISTAKES.filter(({ block }) => block !== true) : COMMON_MISTAKES;
   let offset = 0;
   for (const line of text.split('\n')) {
     for (const { pattern, anywhere = false, code: own = 'CONFIG_SYNTAX', message, hint } of slips) {
@@ -83,13 +86,13 @@ function flawOf(error: YAMLError): SyntaxFlaw {
       return {
         code: 'CONFIG_DUPLICATE_KEY',
         offset,
-        message: 'this key stands here for the second time',
+        message: 'this key appears twice',
         hint: 'Keep one of the two',
       };
     case 'BAD_ALIAS':
       return { code, offset, message: ALIAS[0], hint: ALIAS[1] };
     case 'BAD_SCALAR_START':
-      return { code, offset, message, hint: 'Put a text in quotes' };
+      return { code, offset, message, hint: 'Put the string in quotes' };
     case 'BAD_DQ_ESCAPE':
       return { code, offset, message, hint: 'Use single quotes: in double ones \\ begins an escape' };
     case 'MULTIPLE_DOCS':

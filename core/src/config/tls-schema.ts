@@ -3,7 +3,7 @@ import type { JsonSchema } from '../plugin/schema.ts';
 export interface TlsValues {
   readonly certificate: string;
   readonly key: string;
-  /** With it every client has to show a certificate that one of these authorities has signed. */
+  /** If set, every client must present a certificate signed by one of these authorities. */
   readonly clientAuthorities?: string;
 }
 
@@ -12,17 +12,17 @@ export const TLS_SCHEMA: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   required: ['certificate', 'key'],
-  description: 'TLS 1.2 and 1.3. The files are read again when they change.',
+  description: 'TLS 1.2 and 1.3. The files are reloaded when they change.',
   properties: {
     certificate: {
       type: 'string',
-      description: 'PEM file with the certificate, and behind it those that lead to its authority.',
+      description: 'PEM file with the certificate, followed by any intermediate certificates.',
     },
     key: { type: 'string', description: 'PEM file with its private key, without a passphrase.' },
     clientAuthorities: {
       type: 'string',
       description:
-        'PEM file of certificate authorities. With it each client needs a certificate signed by one of them (mutual TLS).',
+        'PEM file of certificate authorities. If set, each client needs a certificate signed by one of them (mutual TLS).',
     },
   },
 };

@@ -5,8 +5,9 @@ import { parseNumber, parseUnit } from './units.ts';
 type Step = string | number;
 
 /**
- * Walks schema and data together. Where a text, as people write it, has one meaning for the type that the schema asks for, `set` gets that:
- * `10m` is 600000, "4" is 4, `Yes` is true, `delete,compact` is the choice `compact,delete`.
+ * Walks schema and data together, and calls `set` for each string that converts unambiguously to the schema's type:
+ * `10m` becomes 600000, "4" becomes 4, `Yes` becomes true, and `delete,compact` becomes the enum value
+ * `compact,delete`.
  */
 export function applyTypes(schema: JsonSchema, data: Json, set: (path: Step[], value: Json) => void): void {
   walk({ root: schema, set }, schema, data, { path: [], depth: 0, certain: true });
@@ -20,13 +21,13 @@ interface Walk {
 interface Place {
   readonly path: Step[];
   readonly depth: number;
-  /** Not in one branch of a choice: another one may take the text as it is. */
+  /** False inside a branch of a union, where another branch may accept the string unchanged. */
   readonly certain: boolean;
 }
 
 function walk(job: Walk, schema: unknown, data: Json, place: Place): void {
   if (typeof schema !== 'object' || schema === null || place.depth > 64) return;
-  // an object that is a schema: its keywords are looked at one by one below
+  // a schema object; each keyword's type is checked below
   const keywords = schema as JsonSchema;
   const again = (inner: unknown, value: Json, step?: Step, certain = place.certain): void =>
     walk(job, inner, value, {
@@ -46,7 +47,7 @@ function walk(job: Walk, schema: unknown, data: Json, place: Place): void {
   if (typed !== undefined) {
     job.set(place.path, typed);
   } else if (Array.isArray(data)) {
-    // it is refused anyway
+    // validation rejects it anyway
     if (typeof keywords.maxItems === 'number' && data.length > keywords.maxItems) return;
     for (const [i, item] of data.entries()) again(keywords.items, item, i);
   } else if (isObject(data)) {
@@ -58,7 +59,7 @@ function walk(job: Walk, schema: unknown, data: Json, place: Place): void {
   }
 }
 
-/** Undefined when the data is to stay as it is. */
+/** Returns undefined if the value needs no conversion. */
 function typedValue(schema: JsonSchema, data: Json, certain: boolean): Json | undefined {
   const { type, unit, enum: choices } = schema;
   if (schema.allowNever === true && (typeof data === 'string' ? parseUnit('ms', data) : data) === -1)
@@ -78,8 +79,8 @@ function typedValue(schema: JsonSchema, data: Json, certain: boolean): Json | un
 }
 
 /**
- * What `never` means where a schema has `allowNever`. A duration becomes the largest one, as in Kafka, so that no code that
- * compares or stores it needs a special case. A section becomes -1 for each of its limits.
+ * What `never` means where a schema has `allowNever`. A duration becomes the largest one, as in Kafka, so that no code
+ * that compares or stores it needs a special case. A section becomes -1 for each of its limits.
  */
 function neverOf({ properties }: JsonSchema): Json {
   if (!isRecord(properties)) return Number.MAX_SAFE_INTEGER;
@@ -92,12 +93,12 @@ function ageLimitOf(data: Json): Json | undefined {
   return ms === undefined ? undefined : { ms };
 }
 
-/** In any letter case; of a list with commas, in any order and as a list of YAML too. */
+/** Matches an enum value case-insensitively. A comma-separated value also matches in any order, or as a YAML list. */
 function choiceOf(choices: readonly unknown[], data: Json): string | undefined {
   const given = Array.isArray(data) ? data.join(',') : data;
   if (typeof given !== 'string' || choices.includes(given)) return undefined;
   const same = choices.filter((choice) => typeof choice === 'string' && folded(choice) === folded(given));
-  // two that differ in letter case alone are none of them
+  // if two values differ only in case, neither matches
   return same.length === 1 ? String(same[0]) : undefined;
 }
 

@@ -1,13 +1,16 @@
 /**
- * Durations and sizes as people write them: `10m`, `1h30m`, `128MiB`. A schema asks for them with the keyword `unit` (`'ms'` or
- * `'bytes'`) beside `type: integer`; in the config either the plain number or the text may stand there.
+ * Human-readable durations and sizes: `10m`, `1h30m`, `128MiB`. A schema enables them with the keyword `unit` (`'ms'`
+ * or `'bytes'`) next to `type: integer`. The configuration may then contain either a plain number or such a string.
  */
 
 export type Unit = 'ms' | 'bytes';
 
 type Measure = readonly [name: string, factor: number, words: string];
 
-/** Words are regular expressions in small letters, for any letter case. Only minutes need their small m: M could be a month. */
+/**
+ * The words are lower case regular expressions that match in any case. The exception is `m` for minutes, since `M`
+ * could mean months.
+ */
 const DURATIONS: readonly Measure[] = [
   ['w', 604_800_000, 'w|weeks?'],
   ['d', 86_400_000, 'd|days?'],
@@ -35,7 +38,7 @@ const AMOUNT = `${WHOLE}(?:\\.[0-9]+)?`;
 const DURATION = `(${AMOUNT}) *(${DURATIONS.map(anyCase).join('|')})(?![A-Za-z])`;
 const SIZE = `(${AMOUNT}) *(${SIZES.map(anyCase).join('|')})`;
 
-/** What may stand where a unit is asked for, as a regular expression an editor understands. */
+/** The strings accepted for each unit, as regular expressions that editors understand. */
 export const UNIT_PATTERNS: Readonly<Record<Unit, string>> = {
   ms: `^ *(${WHOLE}|${anyCase('never|unlimited')}|${DURATION}( *${DURATION})*) *$`,
   bytes: `^ *(${WHOLE}|${anyCase('never|unlimited')}|${SIZE}) *$`,
@@ -46,10 +49,10 @@ export const UNIT_EXAMPLES: Readonly<Record<Unit, string>> = {
   bytes: 'a size such as 64KiB, 128MiB or 10GB (a plain number is bytes)',
 };
 
-/** The number of milliseconds or bytes, or undefined when the text is no such thing. `never` and `unlimited` are -1. */
+/** The number of milliseconds or bytes, or undefined if the text is invalid. `never` and `unlimited` are -1. */
 export function parseUnit(unit: Unit, given: string): number | undefined {
   if (given.length > 64) return undefined;
-  // spaces and digits of other kinds become plain ones
+  // normalize Unicode spaces and digits
   const text = given.normalize('NFKC').trim();
   const plain = parseNumber(text);
   if (plain !== undefined) return Number.isSafeInteger(plain) && !text.includes('.') ? plain : undefined;
@@ -69,7 +72,7 @@ export function parseNumber(text: string): number | undefined {
   return new RegExp(`^[-+]?${AMOUNT}$`).test(text) ? Number(text.replaceAll('_', '')) : undefined;
 }
 
-/** Why a text is no number, duration or size though it looks like one: it has two meanings. */
+/** A hint for text that looks like a number, duration or size but is rejected as ambiguous. */
 export function twoMeanings(text: string, unit?: Unit): string | undefined {
   const [, first = '', rest = ''] = /^([0-9]{1,3})((?:[.,][0-9]{3})+)(?![0-9.,])/.exec(text.trim()) ?? [];
   if (rest !== '') {
@@ -91,7 +94,7 @@ export function formatUnit(unit: Unit, value: number): string {
   return unit === 'ms' ? formatDuration(value) : formatSize(value);
 }
 
-/** Editors' patterns have no flag for it. */
+/** Makes a pattern case-insensitive, since patterns for editors cannot have flags. */
 function anyCase(of: string | Measure): string {
   const words = typeof of === 'string' ? of : of[2];
   return words
@@ -108,7 +111,7 @@ function formatDuration(value: number): string {
   let rest = value;
   let text = '';
   for (const [name, factor] of DURATIONS) {
-    // a retention of 7d is no 1w to most people
+    // most people expect a retention of 7d, not 1w
     if (name === 'w' || rest < factor) continue;
     text += `${Math.floor(rest / factor)}${name}`;
     rest %= factor;

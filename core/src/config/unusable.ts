@@ -1,6 +1,6 @@
 /** Values that match their schema and still cannot work: `check` fails on them, and `start` warns and continues. */
 import { RobustError } from '../errors.ts';
-import { checkPolicyPart, type Holders } from '../topics/check-policy.ts';
+import { checkPolicyPart, type EngineInfos } from '../topics/check-policy.ts';
 import { globMatches } from '../topics/settings.ts';
 import type { Config } from './config.ts';
 import { dotted, type Path } from './draft.ts';
@@ -26,7 +26,7 @@ export function unusable(
 }
 
 function topicRuleIssues({ draft, engines, policy }: Pick<Config, 'draft' | 'engines' | 'policy'>): ConfigIssue[] {
-  const holders: Holders = new Map(
+  const holders: EngineInfos = new Map(
     engines.map(({ name, definition }) => [name, { name, definition, capabilities: definition.capabilities }]),
   );
   const issue = (path: Path, message: string, hint?: string): ConfigIssue => ({
@@ -53,7 +53,7 @@ function topicRuleIssues({ draft, engines, policy }: Pick<Config, 'draft' | 'eng
       const path: Path = ['topics', at];
       const never = neverMatches(match, policy.rules.slice(0, at));
       if (never !== undefined) return [issue([...path, 'match'], never.message, never.hint)];
-      // what the defaults get wrong is told once
+      // an error in the defaults is reported only once
       return defaults.length > 0 ? [] : held(path, overrides);
     }),
   ];
@@ -71,13 +71,13 @@ function neverMatches(
   const first = before.find((rule) => covers(rule.match, match));
   if (first === undefined) return undefined;
   return {
-    message: `${JSON.stringify(match)} is never reached: the rule ${JSON.stringify(first.match)} before it takes all that it matches`,
+    message: `${JSON.stringify(match)} is never reached: the rule ${JSON.stringify(first.match)} before it matches all of its topics`,
     hint: 'The first rule that matches wins: put this one before it',
   };
 }
 
 /** Every name that `pattern` matches is matched by `wider`, too. */
 function covers(wider: string, pattern: string): boolean {
-  // as little and as much as a star can stand for; the sign is in no pattern
+  // try a short and a long expansion of each star, with a character that occurs in no pattern
   return ['', '\0\0\0\0'].every((run) => globMatches(wider, pattern.replaceAll('*', run).replaceAll('?', '\0')));
 }

@@ -5,15 +5,15 @@ import { type Draft, dotted, isObject, type Json, type Path } from './draft.ts';
 import { schemaFailureCause } from './formats.ts';
 import type { ConfigCode, ConfigIssue } from './issue.ts';
 import { pathFlaw } from './local-path.ts';
-import { mismatchHint, neverHint, strayHint } from './mismatch.ts';
+import { accidentalKeyHint, mismatchHint, neverHint } from './mismatch.ts';
 import { didYouMean, suggest } from './suggest.ts';
 import { applyTypes } from './typed-values.ts';
 import { formatUnit, UNIT_EXAMPLES, type Unit } from './units.ts';
 import { printableValue } from './variables.ts';
 
 /**
- * Checks the part of a draft at `path` against a schema: texts become what they mean, defaults are filled in, and each thing
- * that is wrong becomes one issue with its place.
+ * Validates the part of a draft at `path` against a schema. Converts strings to their types, fills in defaults, and
+ * returns one issue, with its location, for each problem.
  */
 export function validatePart(draft: Draft, path: Path, schema: JsonSchema): ConfigIssue[] {
   const part = draft.get(path);
@@ -23,19 +23,19 @@ export function validatePart(draft: Draft, path: Path, schema: JsonSchema): Conf
     const at = [...path, ...inner];
     const parent = draft.get(at.slice(0, -1));
     const key = at.at(-1);
-    // in place: the draft keeps where the text stood
+    // replace in place, so that the draft keeps the value's origin
     if (isObject(value)) draft.set(at, value, draft.origin(at));
     else if (Array.isArray(parent)) parent[Number(key)] = value;
     else if (isObject(parent) && key !== undefined) parent[String(key)] = value;
   });
   if (validate(part)) return [];
-  return mostTelling(validate.errors ?? []).map((error) => toIssue(draft, path, error));
+  return mostRelevant(validate.errors ?? []).map((error) => toIssue(draft, path, error));
 }
 
-/** A request can have a mistake in every other byte, and each takes time to describe. */
+/** A request can contain an error in every other byte, and each takes time to describe. */
 const MAX_REPORTED = 100;
 
-/** Checks plain data, from a request for instance, in the same way. The data is changed: texts become what they mean. */
+/** Like `validatePart`, for plain data such as a request body. Converts strings to their types in place. */
 export function validateData(data: Json, schema: JsonSchema): { readonly path: string; readonly message: string }[] {
   const validate = compile(schema);
   const holder: { root: Json } = { root: data };
@@ -48,7 +48,7 @@ export function validateData(data: Json, schema: JsonSchema): { readonly path: s
     else if (isObject(at) && last !== undefined) at[String(last)] = value;
   });
   if (validate(data)) return [];
-  return mostTelling(validate.errors?.slice(0, MAX_REPORTED) ?? []).map((error) => {
+  return mostRelevant(validate.errors?.slice(0, MAX_REPORTED) ?? []).map((error) => {
     const { path, message, hint } = describe(error);
     return { path: dotted(path), message: hint === undefined ? message : `${message}. ${hint}` };
   });
@@ -56,7 +56,7 @@ export function validateData(data: Json, schema: JsonSchema): { readonly path: s
 
 const compiled: WeakMap<JsonSchema, ValidateFunction> = new WeakMap();
 
-/** @throws PLUGIN_INVALID when the schema itself is wrong: core's own are right, so it is a plug-in's. */
+/** @throws PLUGIN_INVALID if the schema itself is invalid. Core's schemas are valid, so it must be a plug-in's. */
 export function compile(schema: JsonSchema): ValidateFunction {
   const known = compiled.get(schema);
   if (known !== undefined) return known;
@@ -66,7 +66,7 @@ export function compile(schema: JsonSchema): ValidateFunction {
     validate = shared.compile(schema);
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
-    throw new RobustError('PLUGIN_INVALID', `configSchema is no valid JSON Schema (draft-07): ${reason}`, {
+    throw new RobustError('PLUGIN_INVALID', `configSchema is not a valid JSON Schema (draft-07): ${reason}`, {
       cause: error,
     });
   }
@@ -76,7 +76,10 @@ export function compile(schema: JsonSchema): ValidateFunction {
 
 let shared: Ajv | undefined;
 
-/** Made for a start in milliseconds: schemas are not checked against the schema of schemas, since compiling finds what is wrong with them, too. */
+/**
+ * Tuned for fast startup. Schemas are not validated against the meta-schema, since compiling them also finds their
+ * errors.
+ */
 function createAjv(): Ajv {
   const ajv = new Ajv({
     allErrors: true,
@@ -106,8 +109,11 @@ function createAjv(): Ajv {
   return ajv;
 }
 
-/** Of the errors of a choice's branches only the choice itself is told; `if` repeats what `then` says. */
-function mostTelling(errors: readonly ErrorObject[]): ErrorObject[] {
+/**
+ * Drops redundant errors: those of a union's branches (the union's own error is kept), and those of `if`, which repeat
+ * `then`.
+ */
+function mostRelevant(errors: readonly ErrorObject[]): ErrorObject[] {
   const choices = errors.filter((error) => error.keyword === 'anyOf' || error.keyword === 'oneOf');
   const telling = errors.filter(
     (error) =>
@@ -134,7 +140,7 @@ interface Described {
   readonly hint: string | undefined;
 }
 
-/** `printable` is what the message may quote of the value. */
+/** `printable` is the form of the value that is safe to quote. */
 function describe(error: ErrorObject, printable: unknown = error.data): Described {
   const path = parsePointer(error.instancePath);
   const schema: Record<string, unknown> = isRecord(error.parentSchema) ? error.parentSchema : {};
@@ -149,7 +155,7 @@ function describe(error: ErrorObject, printable: unknown = error.data): Describe
         code: 'CONFIG_UNKNOWN_KEY',
         path: [...path, key],
         message: 'there is no such setting',
-        hint: strayHint(key) ?? didYouMean(key, known),
+        hint: accidentalKeyHint(key) ?? didYouMean(key, known),
       };
     }
     case 'required': {
@@ -159,7 +165,7 @@ function describe(error: ErrorObject, printable: unknown = error.data): Describe
         code: 'CONFIG_MISSING',
         path: [...path, key],
         message: 'this setting is missing',
-        hint: other === undefined ? undefined : `Is it meant by ${other}?`,
+        hint: other === undefined ? undefined : `Is ${other} a typo for it?`,
       };
     }
     case 'type':
@@ -227,7 +233,10 @@ function bound(path: Path, data: unknown, words: string, limit: unknown, unit: U
   return { code: 'CONFIG_VALUE', path, message: `is ${text(data)}, ${words} ${text(limit)}`, hint: undefined };
 }
 
-/** ajv's pointers don't tell an index from a key of digits; a list has no keys of digits, and maps here have none either. */
+/**
+ * ajv's pointers don't distinguish a list index from a numeric key. No map here has numeric keys, so digits are an
+ * index.
+ */
 function parsePointer(text: string): (string | number)[] {
   return text
     .split('/')

@@ -19,7 +19,7 @@ interface Expansion {
   readonly written: string;
   readonly value: string;
   readonly names: readonly string[];
-  /** Of the first reference that could not be expanded. */
+  /** Why the first unexpandable reference failed. */
   readonly problem: Problem | undefined;
   readonly isSecret: boolean;
 }
@@ -27,12 +27,13 @@ interface Expansion {
 type Problem = Required<Pick<ConfigIssue, 'message' | 'hint'>>;
 
 const expansions: WeakMap<Draft, readonly Expansion[]> = new WeakMap();
-/** The places of values that are `$NAME` as a whole, where that variable is set. */
+/** The paths of values that consist only of `$NAME`, where that variable is set. */
 const unbraced: WeakMap<Draft, readonly Path[]> = new WeakMap();
 
 /**
  * Expands the values that came from the file. It runs after parsing, so a variable cannot change the structure of the
- * configuration; the schema later turns text into numbers and booleans. A reference that cannot be expanded stays as written.
+ * configuration; the schema later turns text into numbers and booleans. A reference that cannot be expanded stays as
+ * written.
  */
 export function expandVariables(draft: Draft, env: Environment): void {
   const found: Expansion[] = [];
@@ -64,7 +65,7 @@ export function variableIssues(draft: Draft): ConfigIssue[] {
   );
 }
 
-/** `$NAME` is valid as a literal text, so it is a warning for `check` too. */
+/** `$NAME` is valid as a literal string, so even `check` only warns about it. */
 export function variableWarnings(draft: Draft): ConfigIssue[] {
   return (unbraced.get(draft) ?? [])
     .filter((path) => !isDisabled(draft, path))
@@ -85,7 +86,7 @@ export function isReferenced(draft: Draft, name: string): boolean {
   return (expansions.get(draft) ?? []).some(({ names }) => names.includes(name));
 }
 
-/** A copy of the value at `path`, in which secrets from variables appear as the file has them. */
+/** A copy of the value at `path`, with secrets that came from variables shown unexpanded. */
 export function printableValue(draft: Draft, path: Path): Json | undefined {
   const secrets = new Map(secretsOf(draft).map((secret) => [pointer(secret.path), secret.written]));
   const copy = (at: Path, value: Json): Json => {
@@ -100,7 +101,7 @@ export function printableValue(draft: Draft, path: Path): Json | undefined {
   return value === undefined ? undefined : copy(path, value);
 }
 
-/** The same for a message that a plug-in wrote about its settings at `path`. */
+/** Like `printableValue`, for a plug-in's message about its settings at `path`. */
 export function printableMessage(draft: Draft, path: Path, message: string): string {
   return secretsOf(draft)
     .filter((secret) => secret.value !== '' && pointer(secret.path).startsWith(`${pointer(path)}/`))

@@ -1,7 +1,8 @@
 /**
- * The fold of idempotent producers: what each one has appended, so that a batch that is sent again is not appended again. A function of the
- * log alone, so it survives failover, tiering and compaction. Rules as in Kafka's producer state (KIP-98, KIP-360): the last five batches of
- * a producer are remembered; sequences count records, per producer and epoch, and wrap at 2^31.
+ * The state of idempotent producers: what each has appended, so that a retried batch is not appended twice. It is
+ * derived from the log alone, so it survives failover, tiering and compaction. The rules are those of Kafka's producer
+ * state (KIP-98, KIP-360): the last five batches of a producer are remembered; sequences count records, per producer
+ * and epoch, and wrap at 2^31.
  */
 import type { ProducerState } from '../adapter.ts';
 import type { BatchHeader } from '../batch/header.ts';
@@ -9,9 +10,12 @@ import { isControl, nextOffset } from '../batch/header.ts';
 import { StorageError } from '../errors.ts';
 
 export const REMEMBERED_BATCHES = 5;
-/** Producers of one shard; beyond that the longest idle ones are forgotten. Bounds the encoded state to about 600 KB. */
+/**
+ * Maximum producers per shard. Beyond that, the longest idle ones are evicted. Bounds the encoded state to about 600
+ * KB.
+ */
 export const MAX_PRODUCERS = 5000;
-/** A producer that has been silent for this long is forgotten. */
+/** A producer that has been idle for this long is forgotten. */
 export const PRODUCER_IDLE_MS: number = 24 * 60 * 60 * 1000;
 
 export interface RememberedBatch {
@@ -25,9 +29,9 @@ interface Producer {
   epoch: number;
   /** Oldest first. */
   batches: RememberedBatch[];
-  /** Wall time of the append, or of the recovery in which the log was folded again. */
+  /** Wall time of the append, or of the recovery that replayed the log. */
   lastSeen: number;
-  /** The number of its newest transaction that has a marker here, in whatever epoch; 0: none. */
+  /** The number of its newest transaction that has a marker in this shard, in any epoch. 0 if there is none. */
   ended: number;
 }
 
@@ -50,10 +54,10 @@ export class Producers {
     if (known === undefined) return NEW; // forgotten or never seen: nothing to compare with (KIP-360)
     if (header.producerEpoch > known.epoch) return startsAtZero(header);
     if (header.producerEpoch < known.epoch) throw fenced(header, known.epoch);
-    return judge(header, known.batches);
+    return checkSequence(header, known.batches);
   }
 
-  /** `isBusy`: those with an open transaction are not forgotten. */
+  /** @param isBusy whether a producer has an open transaction, which protects it from eviction */
   apply(header: BatchHeader, now: number, isBusy: (producerId: number) => boolean = () => false): void {
     if (header.producerId < 0) return;
     const { producerId, producerEpoch } = header;
@@ -61,10 +65,10 @@ export class Producers {
     if (producer === undefined || producer.epoch !== producerEpoch) {
       producer = { epoch: producerEpoch, batches: [], lastSeen: now, ended: producer?.ended ?? 0 };
     }
-    this.#producers.delete(producerId); // to the end: the map is in order of last use
+    this.#producers.delete(producerId); // move it to the end: the map is in order of last use
     this.#producers.set(producerId, producer);
     producer.lastSeen = now;
-    // what ends a transaction has no sequence; a higher epoch in it fences what the older one still sends
+    // a transaction marker has no sequence; a higher epoch in it fences later batches of the older epoch
     if (!isControl(header)) producer.batches.push(remember(header));
     if (producer.batches.length > REMEMBERED_BATCHES) producer.batches.shift();
     if (this.#producers.size > MAX_PRODUCERS)
@@ -82,7 +86,7 @@ export class Producers {
     }
   }
 
-  /** The newest that was seen of the producer; undefined when it is not known. */
+  /** The newest epoch seen for the producer, or `undefined` if the producer is unknown. */
   epochOf(producerId: number): number | undefined {
     return this.#producers.get(producerId)?.epoch;
   }
@@ -126,7 +130,10 @@ export class Producers {
       this.noteEnded(Number(bytes.readBigInt64BE(at)), Number(bytes.readBigInt64BE(at + 8)));
   }
 
-  /** count u32, then per producer: id i64, epoch i16, last seen i64, batches u8, and per batch first i32, last i32, base i64, next i64. */
+  /**
+   * count u32, then per producer: id i64, epoch i16, last seen i64, batches u8, and per batch first i32, last i32, base
+   * i64, next i64.
+   */
   encode(): Uint8Array {
     let batches = 0;
     for (const producer of this.#producers.values()) batches += producer.batches.length;
@@ -147,7 +154,7 @@ export class Producers {
     return bytes;
   }
 
-  /** @throws RangeError on bytes that {@link encode} did not make; the caller turns it into CORRUPT. */
+  /** @throws RangeError on bytes that {@link encode} did not produce; the caller turns it into CORRUPT. */
   static decode(encoded: Uint8Array): Producers {
     const bytes = Buffer.from(encoded.buffer, encoded.byteOffset, encoded.byteLength);
     const producers = new Producers();
@@ -175,8 +182,11 @@ export class Producers {
   }
 }
 
-/** Judges a batch of a known epoch by what came before it, oldest first; at least one, or anything goes. */
-export function judge(header: BatchHeader, before: readonly RememberedBatch[]): SequenceVerdict {
+/**
+ * Checks the sequence of a batch of a known epoch against the previous batches, oldest first. If there are none, any
+ * sequence is accepted.
+ */
+export function checkSequence(header: BatchHeader, before: readonly RememberedBatch[]): SequenceVerdict {
   const newest = before.at(-1);
   if (newest === undefined) return NEW;
   const last = lastSequence(header);
@@ -184,10 +194,10 @@ export function judge(header: BatchHeader, before: readonly RememberedBatch[]): 
   if (same !== undefined) return { kind: 'duplicate', base: same.base, next: same.next };
   const expected = (newest.lastSequence + 1) % 2 ** 31;
   if (header.baseSequence === expected) return NEW;
-  // also what lies behind: a client takes "duplicate" for "stored", so that is said only with the stored batch in hand
+  // older sequences fail too: a client reads "duplicate" as "stored", so that is reported only for a remembered batch
   throw new StorageError(
     'SEQUENCE_GAP',
-    `producer ${header.producerId} sent sequence ${header.baseSequence}, ${expected} comes next`,
+    `producer ${header.producerId} sent sequence ${header.baseSequence}, expected ${expected}`,
   );
 }
 
@@ -202,7 +212,7 @@ export function startsAtZero(header: BatchHeader): SequenceVerdict {
 export function fenced(header: BatchHeader, epoch: number): StorageError {
   return new StorageError(
     'PRODUCER_FENCED',
-    `producer ${header.producerId} sent epoch ${header.producerEpoch}, epoch ${epoch} is in force`,
+    `producer ${header.producerId} sent epoch ${header.producerEpoch}, but the current epoch is ${epoch}`,
   );
 }
 

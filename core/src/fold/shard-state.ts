@@ -1,7 +1,7 @@
 /**
- * All folds of one shard together, as the `state` that every segment carries at its base:
+ * All state that is derived from a shard's log. Every segment stores a snapshot of it at its base offset, as `state`:
  *
- *     magic "RF", version u8, then per fold: tag u8, length u32, bytes
+ *     magic "RF", version u8, then per section: tag u8, length u32, bytes
  */
 import type { ProducerState } from '../adapter.ts';
 import { type BatchHeader, isControl, isTransactional } from '../batch/header.ts';
@@ -26,7 +26,10 @@ export class ShardState {
     this.transactions = transactions;
   }
 
-  /** Folds in one committed batch, which lies at `at`. Called once for each, in offset order. @returns the transaction that it has aborted */
+  /**
+   * Applies the committed batch at position `at`. Called once per batch, in offset order.
+   * @returns the transaction that the batch aborted, if any
+   */
   apply(header: BatchHeader, bytes: Uint8Array, at: number, now: number): AbortedTransaction | undefined {
     const aborted = this.transactions.apply(header, bytes, at, now);
     this.producers.apply(header, now, (id) => this.transactions.firstOf(id) !== undefined);

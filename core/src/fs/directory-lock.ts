@@ -5,14 +5,14 @@ import { StorageError } from '../errors.ts';
 import { isDiskFull } from './disk-full.ts';
 
 /**
- * By real path. LevelDB must not be asked for these again: it would open and close the file, and with any descriptor of a file a process loses its
- * fcntl lock on it.
+ * The locks that this process holds, by real path. LevelDB must not be asked to lock these again: it would open and
+ * close the file, and closing any descriptor of a file releases the process's fcntl lock on it.
  */
 const held = new Map<string, ClassicLevel>();
 
 /**
- * Takes `dir` (which exists) for this process until `release` or the end of the process, kill -9 included. Node has no flock: a small
- * level database in the directory holds an fcntl lock, which the kernel drops with the process.
+ * Locks the existing directory `dir` until `release` is called or the process ends, even by kill -9. Node has no flock,
+ * so a small LevelDB database in the directory holds an fcntl lock, which the kernel releases when the process ends.
  * @throws DIRECTORY_LOCKED, DISK_FULL
  */
 export async function lockDirectory(dir: string): Promise<{ release(): Promise<void> }> {

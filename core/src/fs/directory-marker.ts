@@ -4,8 +4,9 @@ import type { Clock, Timer } from '../world.ts';
 import { nodeFileSystem } from './node-file-system.ts';
 
 /**
- * When a directory is suspected of being restored from a backup. `copies`: its files were copied. `unclean`: also after every stop that was not clean, because
- * a block-level snapshot of a running node looks like a crash. `off`: never, and an earlier suspicion is dropped.
+ * When a directory is suspected of being restored from a backup. `copies`: its files were copied. `unclean`: also after
+ * every stop that was not clean, because a block-level snapshot of a running node looks like a crash. `off`: never, and
+ * an earlier suspicion is dropped.
  */
 export type RestoreCheck = 'copies' | 'unclean' | 'off';
 
@@ -20,7 +21,10 @@ export interface DirectoryMarker {
 }
 
 const FILE = 'MARKER';
-/** A restore into the existing directory, as rsync does it, skips unchanged files. Replacing the marker regularly makes it one of the changed files. */
+/**
+ * A restore into the existing directory, as rsync does it, skips unchanged files. Replacing the marker regularly makes
+ * it one of the changed files.
+ */
 const RENEW_MS = 10_000;
 
 interface Identity {
@@ -35,8 +39,9 @@ interface Contents extends Identity {
 }
 
 /**
- * The marker is a file that records its own inode number and birth time, which a copy cannot preserve. A missing marker is created and trusted. The caller must
- * hold the directory's lock. A marker that cannot be written, as on a full disk, is not an error: the previous one stays valid.
+ * The marker is a file that records its own inode number and birth time, which a copy cannot preserve. A missing marker
+ * is created and trusted. The caller must hold the directory's lock. A marker that cannot be written, as on a full
+ * disk, is not an error: the previous one stays valid.
  */
 export async function openDirectoryMarker(
   dir: string,

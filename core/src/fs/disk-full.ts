@@ -1,4 +1,6 @@
-/** True for an error that a full disk or a quota gave, whoever wraps it; LevelDB says it only in words. */
+/**
+ * Whether the error or one of its causes is due to a full disk or a quota. LevelDB reports this only in the message.
+ */
 export function isDiskFull(error: unknown): boolean {
   for (let at = error; at instanceof Error; at = at.cause) {
     const { code } = at as NodeJS.ErrnoException;

@@ -3,7 +3,10 @@ import { dirname, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import type { FileHandle, FileSystem } from '../world.ts';
 
-/** The real file system. What it creates is private to the user. Plain descriptors and callbacks: about half the cost per call of `node:fs/promises`. */
+/**
+ * The real file system. Files that it creates are private to the user. It uses plain descriptors and callbacks, which
+ * cost about half as much per call as `node:fs/promises`.
+ */
 export const nodeFileSystem: FileSystem = {
   open: async (path, flags) => new NodeFile(await open(path, flags, 0o600)),
   rename: promisify(fs.rename),

@@ -11,8 +11,8 @@ export function createSyncFileSystem(options?: { readonly platform?: NodeJS.Plat
 }
 
 /**
- * Replaces O_DSYNC by a sync after each write. On macOS an O_DSYNC write may stay in the drive's cache; only F_FULLFSYNC
- * flushes that, and libuv uses it for `fsync` and `fdatasync` there.
+ * Replaces O_DSYNC by a sync after each write. On macOS an O_DSYNC write may stay in the drive's cache; only
+ * F_FULLFSYNC flushes that, and libuv uses it for `fsync` and `fdatasync` there.
  */
 function syncAfterWrites(direct: SyncFileSystem): SyncFileSystem {
   const durable = new Set<number>();
@@ -78,7 +78,9 @@ const FLAGS: Readonly<Record<Parameters<SyncFileSystem['open']>[1], number>> = {
   'wx+ds': O_RDWR | O_CREAT | O_EXCL | O_DSYNC,
 };
 
-/** A short write is rare (a signal, the end of the medium); the next call goes on or says why not. */
+/**
+ * Finishes a short write, which is rare (a signal, a full disk). The next call either continues or throws the reason.
+ */
 function writeRest(fd: number, buffers: readonly Uint8Array[], position: number, skip: number): void {
   let at = 0;
   for (const buffer of buffers) {

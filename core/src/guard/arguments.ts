@@ -1,4 +1,4 @@
-/** What may be handed to an engine: each check throws INVALID_ARGUMENT (or the code it names) and lets nothing else through. */
+/** Validates the arguments passed to an engine. Each check throws INVALID_ARGUMENT unless it documents another code. */
 import { checkShape, MAX_OFFSET } from '../batch/check.ts';
 import { int32At, int64At } from '../batch/fields.ts';
 import { BATCH_HEADER_BYTES, BATCH_LOG_OVERHEAD, BATCH_MAGIC, CODECS } from '../batch/header.ts';
@@ -11,7 +11,7 @@ export const MAX_LIST = 10_000;
 const SEGMENT_ID = /^[a-z0-9._-]{1,128}$/;
 
 export function checkSegmentId(id: unknown): asserts id is string {
-  // `.` and `..` match the pattern, and are no file names
+  // `.` and `..` match the pattern, but are not valid file names
   if (typeof id !== 'string' || !SEGMENT_ID.test(id) || id === '.' || id === '..')
     throw invalid(
       `${JSON.stringify(id)} is not a segment id`,
@@ -21,7 +21,7 @@ export function checkSegmentId(id: unknown): asserts id is string {
 
 export function checkPrefix(prefix: unknown): asserts prefix is string {
   if (typeof prefix !== 'string' || (prefix !== '' && !SEGMENT_ID.test(prefix)))
-    throw invalid(`${JSON.stringify(prefix)} is not the beginning of a segment id`);
+    throw invalid(`${JSON.stringify(prefix)} is not a prefix of a segment id`);
 }
 
 export function checkOffset(offset: unknown, what: string): asserts offset is number {
@@ -36,7 +36,7 @@ export function checkEpoch(epoch: unknown): asserts epoch is number {
 }
 
 export function checkState(state: unknown): asserts state is Uint8Array {
-  if (!(state instanceof Uint8Array)) throw invalid('The state of a segment is bytes');
+  if (!(state instanceof Uint8Array)) throw invalid('The state of a segment must be a Uint8Array');
   if (state.length > MAX_STATE_BYTES)
     throw invalid(`The state has ${state.length} bytes, the limit is ${MAX_STATE_BYTES}`);
 }
@@ -47,15 +47,17 @@ export function checkCount(value: unknown, what: string, most: number): asserts 
 }
 
 /**
- * One batch of an append: whole, dense, at `base`, of a size the engine takes. Allocates nothing when all is well.
- * @returns one past its last offset. @throws BATCH_INVALID, BATCH_TOO_LARGE
+ * Checks one batch of an append: it is complete, has consecutive offsets from `base`, and fits the engine's size limit.
+ * Allocates nothing on success.
+ * @returns one past its last offset.
+ * @throws BATCH_INVALID, BATCH_TOO_LARGE
  */
 export function checkAppendedBatch(batch: Uint8Array, base: number, maxBatchBytes: number): number {
-  if (!(batch instanceof Uint8Array)) throw invalid('A batch is bytes');
+  if (!(batch instanceof Uint8Array)) throw invalid('A batch must be a Uint8Array');
   if (batch.length > maxBatchBytes)
     throw new StorageError(
       'BATCH_TOO_LARGE',
-      `A batch of ${batch.length} bytes, the engine takes at most ${maxBatchBytes}`,
+      `A batch has ${batch.length} bytes, but the engine accepts at most ${maxBatchBytes}`,
     );
   if (
     batch.length < BATCH_HEADER_BYTES ||
@@ -69,7 +71,7 @@ export function checkAppendedBatch(batch: Uint8Array, base: number, maxBatchByte
     const header = checkShape(batch);
     throw new StorageError(
       'BATCH_INVALID',
-      `${batch.length} bytes hold a batch of ${header.bytes}; one each is wanted`,
+      `A buffer of ${batch.length} bytes holds a batch of ${header.bytes}; each buffer must hold exactly one batch`,
     );
   }
   const lastOffsetDelta = int32At(batch, 23);
@@ -80,7 +82,7 @@ export function checkAppendedBatch(batch: Uint8Array, base: number, maxBatchByte
     );
   const found = int64At(batch, 0);
   if (found !== base)
-    throw new StorageError('BATCH_INVALID', `A batch says offset ${found} where ${base} is next: offsets are dense`);
+    throw new StorageError('BATCH_INVALID', `A batch has offset ${found}, but ${base} is next: offsets are dense`);
   return base + lastOffsetDelta + 1;
 }
 

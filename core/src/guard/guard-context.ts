@@ -2,22 +2,22 @@ import { isStorageError, type StorageCode, StorageError } from '../errors.ts';
 import type { Clock, Counter, Histogram, Metrics } from '../world.ts';
 
 export interface GuardOptions {
-  /** The instance's name: label of its metrics, and part of its messages. */
+  /** The instance's name, used in metric labels and messages. */
   readonly instance: string;
   readonly clock: Clock;
   readonly metrics: Metrics;
-  /** Told of an answer that the contract rules out and that was put right, so that nobody above notices. Once a writer. */
+  /** Called when the guard silently corrects a result that violates the contract. At most once per writer. */
   readonly onCorrected?: (what: string, where: string) => void;
 }
 
 const SECONDS = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10];
 
-/** What all guarded parts of one engine instance share: its name, its measures, and how its failures become errors. */
+/** State shared by all guard objects of one engine instance: its name, its metrics and its error conversion. */
 export class GuardContext {
   readonly instance: string;
   readonly clock: Clock;
   readonly maxBatchBytes: number;
-  /** All batches of one append: what every engine's window has room for. */
+  /** The limit on all batches of one append, which fits in every engine's window. */
   readonly maxAppendBytes: number;
   readonly appendSeconds: Histogram;
   readonly appendBytes: Counter;
@@ -55,7 +55,7 @@ export class GuardContext {
     metrics.gauge('robust_engine_open_writers', 'Segments open for writing', () => this.openWriters, labels);
   }
 
-  /** A failure of the engine as a typed error; one that it typed itself stays what it is. Counted. */
+  /** Converts an engine failure to a typed error and counts it. A storage error is returned unchanged. */
   failure(error: unknown, what: string, where: string, code: 'IO_ERROR' | 'WRITER_FAILED' = 'IO_ERROR'): StorageError {
     const typed = isStorageError(error)
       ? error
@@ -68,11 +68,14 @@ export class GuardContext {
     return typed;
   }
 
-  /** The engine gave an answer that its contract rules out: nothing it says about this segment can be relied upon. */
+  /**
+   * The error for a result that violates the contract. Nothing that the engine reports about this segment can be
+   * trusted.
+   */
   violation(what: string, where: string, code: 'IO_ERROR' | 'WRITER_FAILED' | 'CORRUPT' = 'IO_ERROR'): StorageError {
     return new StorageError(code, `Engine instance ${this.instance} broke its contract: ${what}`, {
       where,
-      hint: 'This is a fault of the engine: report it to its author, who can prove a fix with the conformance suite',
+      hint: 'This is a bug in the engine: report it to its author, who can verify a fix with the conformance suite',
     });
   }
 

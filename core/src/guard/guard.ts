@@ -1,6 +1,7 @@
 /**
- * Core's side of every engine. What an engine is given has been checked, what it gives is checked before anyone relies on it, and
- * whatever goes wrong ends in a typed error. So an engine stays a small driver, and its promises hold even where it is careless.
+ * The wrapper that core puts around every engine. It validates arguments, checks results before anything relies on
+ * them, and converts every failure to a typed error. An engine can therefore stay a small driver, and the contract
+ * holds even where the engine is careless.
  */
 import type {
   ArchiveShelf,
@@ -36,7 +37,7 @@ import { VerifiedIngest } from './verify-ingest.ts';
 
 export type { GuardOptions } from './guard-context.ts';
 
-/** Wraps an engine. The result keeps every promise of {@link StorageEngine} that can be kept from outside. */
+/** Wraps an engine. The result enforces every guarantee of {@link StorageEngine} that can be enforced from outside. */
 export function guardEngine(
   engine: StorageEngine,
   definition: Pick<EngineDefinition, 'name' | 'capabilities'>,
@@ -49,7 +50,7 @@ class GuardedEngine implements StorageEngine {
   readonly #inner: StorageEngine;
   readonly #definition: Pick<EngineDefinition, 'name' | 'capabilities'>;
   readonly #context: GuardContext;
-  /** Undefined for engines that see to it themselves. */
+  /** Undefined for engines that check for existing ids themselves. */
   readonly #taken: TakenIds | undefined;
   readonly #writers = new Set<GuardedWriter>();
   readonly #dropWriter = (writer: GuardedWriter): void => void this.#writers.delete(writer);
@@ -100,7 +101,7 @@ class GuardedEngine implements StorageEngine {
     return {
       place: async (id) => {
         checkSegmentId(id);
-        return await this.#call('say where it lies', id, () => shelf.place(id));
+        return await this.#call('locate a segment', id, () => shelf.place(id));
       },
       putManifest: async (number, bytes) => {
         checkCount(number, 'number', Number.MAX_SAFE_INTEGER);
@@ -119,9 +120,9 @@ class GuardedEngine implements StorageEngine {
     checkOffset(base, 'base');
     checkEpoch(epoch);
     checkState(state);
-    if (typeof config !== 'object' || config === null) throw invalid('The settings of a segment are an object');
+    if (typeof config !== 'object' || config === null) throw invalid('The settings of a segment must be an object');
     if (!this.#definition.capabilities.append)
-      throw new StorageError('NOT_SUPPORTED', `Engine ${this.#definition.name} takes whole segments only`, {
+      throw new StorageError('NOT_SUPPORTED', `Engine ${this.#definition.name} accepts whole segments only`, {
         where: `segment ${id} of ${this.#context.instance}`,
         hint: 'Write to another engine, and archive sealed segments to this one',
       });
@@ -129,7 +130,7 @@ class GuardedEngine implements StorageEngine {
     const inner = await (this.#taken?.create(id, make) ?? make());
     const writer = new GuardedWriter(inner, this.#context, id, base, this.#dropWriter);
     this.#writers.add(writer);
-    return await this.#orClosed(writer, () => {
+    return await this.#checkOrClose(writer, () => {
       const { base: found, end, sealed } = writer.offsets();
       if (found !== base || end !== base || sealed)
         throw this.#violation(`a new segment at ${base} has base ${found}, end ${end}, sealed ${sealed}`, id);
@@ -141,11 +142,11 @@ class GuardedEngine implements StorageEngine {
     checkEpoch(options.epoch);
     const recovered = await this.#call('recover', id, () => this.#inner.recover(id, options));
     if (!Number.isSafeInteger(recovered?.end) || recovered.end < 0)
-      throw this.#violation(`recover says end ${String(recovered?.end)}`, id);
+      throw this.#violation(`recover returned end ${String(recovered?.end)}`, id);
     const { end, checkpoint, mayBeShort } = recovered;
     if (checkpoint === undefined || isCheckpoint(checkpoint, end)) return recovered;
-    // the segment has it all, too
-    this.#context.onCorrected(`recover gave a checkpoint that can't be one, with end ${end}`, `segment ${id}`);
+    // the checkpoint is optional: the state can be rebuilt from the segment
+    this.#context.onCorrected(`recover returned an invalid checkpoint, with end ${end}`, `segment ${id}`);
     return { end, ...(mayBeShort && { mayBeShort }) };
   }
 
@@ -157,7 +158,7 @@ class GuardedEngine implements StorageEngine {
     checkState(options.state);
     if (options.end < options.base) throw invalid(`end ${options.end} is below base ${options.base}`);
     if (typeof options.uid !== 'string' || options.uid.length < 1 || options.uid.length > 128)
-      throw invalid('A uid has 1 to 128 characters');
+      throw invalid('A uid must have 1 to 128 characters');
     const verified = new VerifiedIngest(options, this.#context.maxBatchBytes);
     const take = (): Promise<IngestResult> =>
       this.#call('ingest', id, () => this.#inner.ingest(id, options, verified.pass(batches)));
@@ -167,15 +168,15 @@ class GuardedEngine implements StorageEngine {
     } catch (error) {
       throw verified.sourceError ?? error;
     }
-    if (verified.sourceError !== undefined) throw this.#violation('ingest took a source that failed', id);
+    if (verified.sourceError !== undefined) throw this.#violation('ingest succeeded although its source failed', id);
     const { expected } = verified;
     if (expected !== undefined && (result?.bytes !== expected.bytes || result.crc !== expected.crc))
       throw this.#violation(
-        `ingest says ${result?.bytes} bytes, digest ${result?.crc}; it was given ${expected.bytes}, ${expected.crc}`,
+        `ingest returned ${result?.bytes} bytes, digest ${result?.crc}; it was given ${expected.bytes}, ${expected.crc}`,
         id,
       );
     if (!isCount(result?.bytes) || !isCount(result.crc))
-      throw this.#violation(`ingest says ${String(result?.bytes)} bytes, digest ${String(result?.crc)}`, id);
+      throw this.#violation(`ingest returned ${String(result?.bytes)} bytes, digest ${String(result?.crc)}`, id);
     return result;
   }
 
@@ -183,7 +184,7 @@ class GuardedEngine implements StorageEngine {
     checkSegmentId(id);
     const inner = await this.#call('open a reader', id, () => this.#inner.openReader(id));
     const reader = new GuardedReader(inner, this.#context, id, false);
-    return await this.#orClosed(reader, () => {
+    return await this.#checkOrClose(reader, () => {
       if (!reader.offsets().sealed) throw this.#violation('it opened a reader of a segment that is not sealed', id);
     });
   }
@@ -199,19 +200,20 @@ class GuardedEngine implements StorageEngine {
     if (after !== undefined) checkSegmentId(after);
     checkCount(limit, 'limit', MAX_LIST);
     const ids = await this.#call('list', prefix, () => this.#inner.list(options));
-    if (!Array.isArray(ids) || ids.length > limit) throw this.#violation(`list gave more than ${limit} ids`, prefix);
+    if (!Array.isArray(ids) || ids.length > limit)
+      throw this.#violation(`list returned more than ${limit} ids`, prefix);
     let last = after;
     for (const id of ids) {
       if (typeof id !== 'string' || !id.startsWith(prefix) || (last !== undefined && id <= last))
-        throw this.#violation(`list gave ${String(id)} with prefix "${prefix}" after ${String(last)}`, prefix);
+        throw this.#violation(`list returned ${String(id)} with prefix "${prefix}" after ${String(last)}`, prefix);
       last = id;
     }
     return ids;
   }
 
   async maintain(options: MaintainOptions): Promise<void> {
-    if (!(options.requestBudget >= 0)) throw invalid(`${String(options.requestBudget)} is not a budget of requests`);
-    await this.#call('do its housekeeping', 'all', async () => this.#inner.maintain?.(options));
+    if (!(options.requestBudget >= 0)) throw invalid(`${String(options.requestBudget)} is not a valid request budget`);
+    await this.#call('run maintenance', 'all', async () => this.#inner.maintain?.(options));
   }
 
   close(): Promise<void> {
@@ -240,8 +242,8 @@ class GuardedEngine implements StorageEngine {
     }
   }
 
-  /** What was opened and can't be given out is closed again: nobody else could. */
-  async #orClosed<T extends SegmentReader>(opened: T, check: () => void): Promise<T> {
+  /** Closes `opened` if the check fails, since the caller never receives it. */
+  async #checkOrClose<T extends SegmentReader>(opened: T, check: () => void): Promise<T> {
     try {
       check();
       return opened;
@@ -262,5 +264,5 @@ function isCheckpoint({ at, state }: SegmentCheckpoint, end: number): boolean {
 }
 
 function isCount(value: unknown): boolean {
-  return Number.isSafeInteger(value) && (value as number) >= 0; // a whole number, as was just checked
+  return Number.isSafeInteger(value) && (value as number) >= 0; // checked to be an integer
 }

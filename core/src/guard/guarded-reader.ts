@@ -5,7 +5,7 @@ import { checkCount, checkOffset, invalid } from './arguments.ts';
 import type { GuardContext } from './guard-context.ts';
 import { type ReadVerdict, verifyRead } from './verify-read.ts';
 
-/** The reading side of a segment, of a writer too: arguments checked before, every answer checked after. */
+/** Guards the read methods of a segment reader or writer: validates arguments and checks every result. */
 export class GuardedReader implements SegmentReader {
   readonly #inner: SegmentReader;
   readonly #context: GuardContext;
@@ -24,8 +24,8 @@ export class GuardedReader implements SegmentReader {
   }
 
   offsets(): SegmentOffsets {
-    this.#refuseClosed();
-    const offsets = this.#ask(() => this.#inner.offsets());
+    this.#throwIfClosed();
+    const offsets = this.#callSync(() => this.#inner.offsets());
     if (!(Number.isSafeInteger(offsets?.base) && Number.isSafeInteger(offsets.committed)))
       throw this.#violation(`offsets are base ${offsets?.base}, committed ${offsets?.committed}`);
     const { base, committed, end, sealed } = offsets;
@@ -43,8 +43,8 @@ export class GuardedReader implements SegmentReader {
   }
 
   async state(): Promise<SegmentState> {
-    this.#refuseClosed();
-    const state = await this.#wait('read the state', () => this.#inner.state());
+    this.#throwIfClosed();
+    const state = await this.#callAsync('read the state', () => this.#inner.state());
     if (!(state instanceof Uint8Array) || state.length > MAX_STATE_BYTES)
       throw this.#violation('the state is not bytes within the limit');
     return state;
@@ -64,7 +64,7 @@ export class GuardedReader implements SegmentReader {
         { where: `segment ${this.#id}`, offsets: { start: base, end: committed } },
       );
     if (options.signal?.aborted === true) throw aborted(this.#id);
-    const read = await this.#wait('read', () => this.#inner.read(from, options));
+    const read = await this.#callAsync('read', () => this.#inner.read(from, options));
     const good = this.#verify(from, committed, read);
     this.#context.readBytes.value += good.bytes.length;
     return good;
@@ -72,8 +72,8 @@ export class GuardedReader implements SegmentReader {
 
   async offsetForTimestamp(timestamp: number): Promise<number | undefined> {
     if (!Number.isSafeInteger(timestamp)) throw invalid(`${String(timestamp)} is not a timestamp in milliseconds`);
-    this.#refuseClosed();
-    const offset = await this.#wait('look up a timestamp', () => this.#inner.offsetForTimestamp(timestamp));
+    this.#throwIfClosed();
+    const offset = await this.#callAsync('look up a timestamp', () => this.#inner.offsetForTimestamp(timestamp));
     if (offset === undefined) return undefined;
     const { base, committed } = this.offsets();
     if (!Number.isSafeInteger(offset) || offset < base || offset >= committed)
@@ -82,13 +82,13 @@ export class GuardedReader implements SegmentReader {
   }
 
   close(): Promise<void> {
-    this.#closing ??= this.#wait('close', () => this.#inner.close());
+    this.#closing ??= this.#callAsync('close', () => this.#inner.close());
     return this.#closing;
   }
 
   #verify(from: number, committedBefore: number, read: SegmentRead): SegmentRead {
-    if (!(read?.bytes instanceof Uint8Array)) throw this.#violation('a read gave no bytes');
-    // an open segment may have grown meanwhile; once this is closed nobody can tell how far
+    if (!(read?.bytes instanceof Uint8Array)) throw this.#violation('read did not return a Uint8Array');
+    // an open segment may have grown meanwhile; after close, its committed offset cannot be queried
     const { base, committed } =
       this.#closing === undefined
         ? this.offsets()
@@ -102,24 +102,22 @@ export class GuardedReader implements SegmentReader {
     const { next, bytes } = verdict;
     if (next !== undefined) {
       if (bytes < read.bytes.length) return { bytes: read.bytes.subarray(0, bytes), next };
-      if (read.next !== next) throw this.#violation(`a read up to ${next} says to go on at ${read.next}`);
+      if (read.next !== next) throw this.#violation(`a read up to ${next} returned next ${read.next}`);
       return read;
     }
-    // no batch: at the end, or in a hole that reaches the end
+    // no batch: valid only at the end, or in a gap that extends to the end
     const atEnd = from === committedBefore && read.next === from;
     if (!atEnd && (this.#dense || read.next !== committed))
-      throw this.#violation(
-        `a read from ${from} gave nothing below ${committedBefore}, and says to go on at ${read.next}`,
-      );
+      throw this.#violation(`a read from ${from} returned no data below ${committedBefore}, and next ${read.next}`);
     return read;
   }
 
-  #refuseClosed(): void {
+  #throwIfClosed(): void {
     if (this.#closing !== undefined || this.#context.closed)
       throw new StorageError('CLOSED', 'The reader is closed', { where: this.#where() });
   }
 
-  #ask<T>(call: () => T): T {
+  #callSync<T>(call: () => T): T {
     try {
       return call();
     } catch (error) {
@@ -127,7 +125,7 @@ export class GuardedReader implements SegmentReader {
     }
   }
 
-  async #wait<T>(what: string, call: () => Promise<T>): Promise<T> {
+  async #callAsync<T>(what: string, call: () => Promise<T>): Promise<T> {
     try {
       return await call();
     } catch (error) {
@@ -145,5 +143,5 @@ export class GuardedReader implements SegmentReader {
 }
 
 function aborted(id: string): StorageError {
-  return new StorageError('ABORTED', 'The caller no longer waits', { where: `segment ${id}` });
+  return new StorageError('ABORTED', 'The caller aborted the wait', { where: `segment ${id}` });
 }

@@ -5,10 +5,13 @@ import type { GuardContext } from './guard-context.ts';
 import { GuardedReader } from './guarded-reader.ts';
 import { type Appended, Inflight } from './inflight.ts';
 
-/** How long appends behind a failed one may take to let go of their bytes before they are given up. */
+/**
+ * After a failed append, how long the engine has to release the buffers of later appends before they are rejected
+ * anyway.
+ */
 const FAIL_GRACE_MS = 1000;
 
-/** Refusals after which a writer goes on as if the append had not been asked for. */
+/** Rejections after which the writer continues as if the append had never been made. */
 const REFUSALS: ReadonlySet<StorageCode> = new Set<StorageCode>([
   'OFFSET_MISMATCH',
   'BACKPRESSURE',
@@ -20,12 +23,12 @@ const REFUSALS: ReadonlySet<StorageCode> = new Set<StorageCode>([
   'INVALID_ARGUMENT',
 ]);
 
-/** A wait for credit that ends for these reasons says nothing bad about the writer. */
-const ENDINGS: ReadonlySet<StorageCode> = new Set<StorageCode>(['SEGMENT_SEALED', 'CLOSED', 'ABORTED']);
+/** A wait for credit that ends with one of these codes does not mean that the writer has failed. */
+const HARMLESS_WAIT_ERRORS: ReadonlySet<StorageCode> = new Set<StorageCode>(['SEGMENT_SEALED', 'CLOSED', 'ABORTED']);
 
 /**
- * The writing side of a segment. Appends are dispatched as they are called and settled in the order of their calls, whatever order the
- * engine settles in: one promise each, nothing else that an append alone would pay for.
+ * Guards a segment writer. Appends are dispatched immediately and settled in call order, regardless of the order in
+ * which the engine settles them. The only overhead per append is one promise.
  */
 export class GuardedWriter implements SegmentWriter {
   readonly #inner: SegmentWriter;
@@ -35,21 +38,24 @@ export class GuardedWriter implements SegmentWriter {
   readonly #onClose: (writer: GuardedWriter) => void;
   #state: 'open' | 'sealing' | 'closed' = 'open';
   #failure: StorageError | undefined;
-  /** The end of what was dispatched. */
+  /** The end offset of the appends dispatched so far. */
   #end: number;
-  /** Given to the engine and not settled, in the order of the calls. Nothing waits here unless the engine answers out of order. */
+  /**
+   * Appends dispatched to the engine and not yet settled, in call order. A completed one waits here only if the engine
+   * answers out of order.
+   */
   readonly #inFlight: Inflight[] = [];
-  /** One has failed for good: those behind it wait for the engine to let go of their bytes. */
+  /** True after a fatal failure, while later appends wait for the engine to release their buffers. */
   #failing = false;
-  /** Appends up to this one were dispatched behind one that was refused: the engine must refuse them too. */
+  /** Appends up to this one were dispatched after a rejected one, so the engine must reject them too. */
   #failedUntil: Inflight | undefined;
   #control: Promise<unknown> = Promise.resolve();
   #seal: Promise<{ readonly end: number }> | undefined;
   #closing: Promise<void> | undefined;
   #left = false;
   #noCredit: { readonly bytes: number } | undefined;
-  /** It was told that the engine answers out of order. */
-  #toldOfOrder = false;
+  /** True once an out-of-order acknowledgement has been reported. */
+  #reportedOutOfOrder = false;
 
   constructor(
     inner: SegmentWriter,
@@ -75,10 +81,10 @@ export class GuardedWriter implements SegmentWriter {
     let next = base;
     let bytes = 0;
     try {
-      if (!this.#mayGoOn()) throw this.#refusal();
-      if (signal?.aborted === true) throw this.#error('ABORTED', 'The append was given up before it began');
+      if (!this.#isUsable()) throw this.#refusal();
+      if (signal?.aborted === true) throw this.#error('ABORTED', 'The append was aborted before it began');
       checkOffset(base, 'base');
-      if (!Array.isArray(batches) || batches.length === 0) throw invalid('An append without batches');
+      if (!Array.isArray(batches) || batches.length === 0) throw invalid('An append needs at least one batch');
       if (base !== this.#end) throw this.#mismatch(base);
       for (const batch of batches) {
         next = checkAppendedBatch(batch, next, this.#context.maxBatchBytes);
@@ -88,7 +94,7 @@ export class GuardedWriter implements SegmentWriter {
       if (bytes > this.#context.maxAppendBytes)
         throw this.#error(
           'BATCH_TOO_LARGE',
-          `One append of ${bytes} bytes, the limit is ${this.#context.maxAppendBytes}`,
+          `An append has ${bytes} bytes, the limit is ${this.#context.maxAppendBytes}`,
         );
       if (!this.#hasCredit(bytes)) return this.#refuseForCredit(bytes);
     } catch (error) {
@@ -98,7 +104,7 @@ export class GuardedWriter implements SegmentWriter {
   }
 
   ready(bytes: number): Promise<void> | undefined {
-    if (!this.#mayGoOn()) return Promise.reject(this.#refusal());
+    if (!this.#isUsable()) return Promise.reject(this.#refusal());
     if (!Number.isSafeInteger(bytes) || bytes < 0 || bytes > this.#context.maxAppendBytes)
       return Promise.reject(
         invalid(`ready(${String(bytes)}): an append has 0 to ${this.#context.maxAppendBytes} bytes`),
@@ -109,7 +115,7 @@ export class GuardedWriter implements SegmentWriter {
     } catch (error) {
       wait = Promise.reject(error);
     }
-    // there is room: an append of that size need not hear the answer to an older question first
+    // credit is available, so an append of this size need not wait for an earlier `ready` call to resolve
     if (wait === undefined && this.#noCredit !== undefined && bytes >= this.#noCredit.bytes) this.#noCredit = undefined;
     return wait?.then(
       () => {
@@ -122,7 +128,7 @@ export class GuardedWriter implements SegmentWriter {
   }
 
   flush(): Promise<void> {
-    return this.#oneAtATime(async () => {
+    return this.#serialize(async () => {
       if (this.#state === 'closed' || this.#context.closed) throw this.#refusal();
       if (this.#failure !== undefined) return await this.#settled();
       await this.#wait('flush', () => this.#inner.flush());
@@ -135,22 +141,23 @@ export class GuardedWriter implements SegmentWriter {
   }
 
   readonly #checkpoint = (checkpoint: SegmentCheckpoint): Promise<void> =>
-    this.#oneAtATime(async () => {
-      if (!this.#mayGoOn()) throw this.#refusal();
+    this.#serialize(async () => {
+      if (!this.#isUsable()) throw this.#refusal();
       const { at, state } = checkpoint;
       checkOffset(at, 'at');
       checkState(state);
       const { base, committed } = this.offsets();
-      if (at < base || at > committed) throw invalid(`A checkpoint at ${at}, committed is ${base} to ${committed}`);
-      // it says nothing about the writer: if that has failed, the next append will tell
+      if (at < base || at > committed)
+        throw invalid(`A checkpoint at ${at} is outside the committed range ${base} to ${committed}`);
+      // a failed checkpoint does not fail the writer; if the writer has failed, the next append reports it
       await this.#wait('store a checkpoint', async () => this.#inner.checkpoint?.(checkpoint));
     });
 
   seal(): Promise<{ readonly end: number }> {
     if (this.#seal === undefined) {
-      if (!this.#mayGoOn('sealing')) return Promise.reject(this.#refusal());
+      if (!this.#isUsable('sealing')) return Promise.reject(this.#refusal());
       this.#state = 'sealing';
-      this.#seal = this.#oneAtATime(() => this.#sealOnce());
+      this.#seal = this.#serialize(() => this.#sealOnce());
     }
     return this.#seal;
   }
@@ -176,7 +183,7 @@ export class GuardedWriter implements SegmentWriter {
     return this.#closing;
   }
 
-  /** Ends the wait of whatever the engine left unsettled when it was closed. */
+  /** Rejects the appends that the engine left unsettled when it was closed. */
   async abandon(): Promise<void> {
     this.#state = 'closed';
     if (this.#inFlight[0] !== undefined) {
@@ -195,7 +202,7 @@ export class GuardedWriter implements SegmentWriter {
   ): Promise<Appended> {
     let inner: Promise<Appended>;
     try {
-      // the wait is this wrapper's to stop, so the engine needs no signal
+      // this wrapper handles the abort, so the engine gets no signal
       inner = Promise.resolve(
         this.#inner.append(batches, options.signal === undefined ? options : { base: options.base }),
       );
@@ -220,11 +227,14 @@ export class GuardedWriter implements SegmentWriter {
     return entry.promise;
   }
 
-  /** `arrived` has landed: it is settled, and what has landed behind it, unless something before it is still on its way. */
+  /**
+   * Called when the engine has completed `arrived`. Settles it and the completed appends after it, unless an earlier
+   * append is still in flight.
+   */
   #settleInOrder(arrived: Inflight): void {
     if (this.#failing) return;
     if (this.#inFlight[0] !== arrived) {
-      if (arrived.landed !== undefined && 'appended' in arrived.landed) this.#tellOfOrder();
+      if (arrived.landed !== undefined && 'appended' in arrived.landed) this.#reportOutOfOrder();
       return;
     }
     for (let entry = this.#inFlight[0]; entry?.landed !== undefined && !this.#failing; entry = this.#inFlight[0]) {
@@ -232,7 +242,7 @@ export class GuardedWriter implements SegmentWriter {
         if ('failure' in entry.landed) throw entry.landed.failure;
         const { appended } = entry.landed;
         this.#check(entry, appended);
-        this.#takeOut(entry);
+        this.#dequeue(entry);
         this.#context.appendSeconds.observe((this.#context.clock.monotonic() - entry.startedMs) / 1000);
         this.#context.appendBytes.value += entry.bytes;
         entry.succeed(appended);
@@ -243,28 +253,31 @@ export class GuardedWriter implements SegmentWriter {
     }
   }
 
-  #tellOfOrder(): void {
-    if (this.#toldOfOrder) return;
-    this.#toldOfOrder = true;
-    this.#context.onCorrected('an append was acknowledged before the one in front of it', this.#where());
+  #reportOutOfOrder(): void {
+    if (this.#reportedOutOfOrder) return;
+    this.#reportedOutOfOrder = true;
+    this.#context.onCorrected('an append was acknowledged before an earlier one', this.#where());
   }
 
   #check(entry: Inflight, appended: Appended): void {
     if (appended?.next !== entry.next)
       throw this.#context.violation(
-        `append up to ${entry.next} says ${appended?.next}`,
+        `append up to ${entry.next} returned next ${appended?.next}`,
         this.#where(),
         'WRITER_FAILED',
       );
     if (this.#failedUntil !== undefined)
       throw this.#context.violation(
-        `append at ${entry.base} taken behind a refused one`,
+        `append at ${entry.base} was accepted after a rejected one`,
         this.#where(),
         'WRITER_FAILED',
       );
   }
 
-  /** Closing tells nothing of an append that the engine had been given: it may be durable by then, or become so at the next start. */
+  /**
+   * CLOSED has an unknown outcome for an append that was already dispatched: it may be durable, or become so at the
+   * next start.
+   */
   #dispatched(error: StorageError): StorageError {
     if (error.code !== 'CLOSED' || error.outcome === 'unknown') return error;
     return this.#error('CLOSED', 'Closed before the append settled', 'unknown', error);
@@ -275,21 +288,21 @@ export class GuardedWriter implements SegmentWriter {
     this.#reject(entry, error);
     if (error.outcome === 'none' && REFUSALS.has(error.code)) {
       if (failed) return;
-      // nothing of it was taken, so what was dispatched behind it has no place any more
+      // nothing was written, so the appends dispatched after it now have the wrong offsets
       this.#end = entry.base;
       this.#failedUntil = this.#inFlight.at(-1);
       return;
     }
     this.#failure = error;
-    if (this.#inFlight[0] !== undefined) void this.#failBehind(error);
+    if (this.#inFlight[0] !== undefined) void this.#failLaterAppends(error);
   }
 
-  async #failBehind(error: StorageError): Promise<void> {
+  async #failLaterAppends(error: StorageError): Promise<void> {
     this.#failing = true;
     const behind = [...this.#inFlight];
-    // the engine holds their bytes until it has let go of each
+    // the engine may use their buffers until each has settled
     await this.#withinGrace(Promise.allSettled(behind.map((late) => late.inner)));
-    const lost = new StorageError('WRITER_FAILED', 'An append in front of this one failed', {
+    const lost = new StorageError('WRITER_FAILED', 'An earlier append failed', {
       where: this.#where(),
       cause: error,
     });
@@ -299,13 +312,13 @@ export class GuardedWriter implements SegmentWriter {
 
   /** `entry` is the first in flight. */
   #reject(entry: Inflight, error: StorageError): void {
-    this.#takeOut(entry);
+    this.#dequeue(entry);
     entry.fail(error);
     entry.leave();
   }
 
   /** `entry` is the first in flight. */
-  #takeOut(entry: Inflight): void {
+  #dequeue(entry: Inflight): void {
     this.#inFlight.shift();
     this.#context.inFlightBytes -= entry.bytes;
     if (entry === this.#failedUntil) this.#failedUntil = undefined;
@@ -313,7 +326,7 @@ export class GuardedWriter implements SegmentWriter {
 
   async #sealOnce(): Promise<{ readonly end: number }> {
     try {
-      if (!this.#mayGoOn('sealing')) throw this.#refusal();
+      if (!this.#isUsable('sealing')) throw this.#refusal();
       const { end } = await this.#inner.seal();
       await this.#settled();
       if (this.#failure !== undefined) throw this.#refusal();
@@ -322,7 +335,7 @@ export class GuardedWriter implements SegmentWriter {
       return { end };
     } catch (error) {
       const typed = this.#context.failure(error, 'seal', this.#where(), 'WRITER_FAILED');
-      // refused for now (a full disk): it may be asked again; anything else is for `recover`
+      // a temporary rejection (a full disk) may be retried; anything else needs `recover`
       if (typed.outcome === 'none' && typed.retryable) this.#seal = undefined;
       else this.#failure ??= typed;
       throw typed;
@@ -346,12 +359,12 @@ export class GuardedWriter implements SegmentWriter {
     this.#onClose(this);
   }
 
-  #mayGoOn(also?: 'sealing'): boolean {
+  #isUsable(also?: 'sealing'): boolean {
     return (this.#state === 'open' || this.#state === also) && this.#failure === undefined && !this.#context.closed;
   }
 
   #hasCredit(bytes: number): boolean {
-    // one waiter stands for all refusals, or a caller who ignores them would pile them up in the engine
+    // keep a single waiter for all rejections, or a caller that ignores them would pile up waiters in the engine
     if (this.#noCredit !== undefined && bytes >= this.#noCredit.bytes) return false;
     let wait: Promise<void> | undefined;
     try {
@@ -364,34 +377,34 @@ export class GuardedWriter implements SegmentWriter {
     const noCredit = { bytes };
     this.#noCredit = noCredit;
     wait.then(
-      () => this.#creditAgain(noCredit),
+      () => this.#creditRestored(noCredit),
       (error: unknown) => {
-        this.#creditAgain(noCredit);
+        this.#creditRestored(noCredit);
         this.#failWaiting(error);
       },
     );
     return false;
   }
 
-  #creditAgain(noCredit: object): void {
+  #creditRestored(noCredit: object): void {
     if (this.#noCredit === noCredit) this.#noCredit = undefined;
   }
 
-  /** A writer that was fenced has no credit either, and says so by rejecting: that is the better answer. */
+  /** Waits briefly first: a fenced writer also has no credit and rejects `ready`, which is the more useful error. */
   async #refuseForCredit(bytes: number): Promise<never> {
     await null;
     await null;
-    if (!this.#mayGoOn()) throw this.#refusal();
+    if (!this.#isUsable()) throw this.#refusal();
     throw this.#error('BACKPRESSURE', `No credit for ${bytes} bytes: wait for ready()`);
   }
 
   #failWaiting(error: unknown): StorageError {
     const typed = this.#context.failure(error, 'give credit', this.#where(), 'WRITER_FAILED');
-    if (!ENDINGS.has(typed.code)) this.#failure ??= typed;
+    if (!HARMLESS_WAIT_ERRORS.has(typed.code)) this.#failure ??= typed;
     return typed;
   }
 
-  /** All appends so far: those that are called from now on are not waited for. */
+  /** Resolves when all appends so far have settled. Later appends are not waited for. */
   #settled(): Promise<void> {
     const last = this.#inFlight.at(-1);
     return last === undefined ? Promise.resolve() : new Promise((resolve) => last.onLeave(resolve));
@@ -408,7 +421,7 @@ export class GuardedWriter implements SegmentWriter {
     });
   }
 
-  #oneAtATime<T>(run: () => Promise<T>): Promise<T> {
+  #serialize<T>(run: () => Promise<T>): Promise<T> {
     const turn = this.#control.then(run);
     this.#control = turn.catch(ignore);
     return turn;
@@ -429,13 +442,13 @@ export class GuardedWriter implements SegmentWriter {
     return new StorageError(cause.code === 'FENCED' ? 'FENCED' : 'WRITER_FAILED', 'The writer has failed', {
       outcome: 'none',
       where: this.#where(),
-      hint: 'Recover the segment and go on in a new one',
+      hint: 'Recover the segment and continue in a new one',
       cause,
     });
   }
 
   #mismatch(base: number): StorageError {
-    return new StorageError('OFFSET_MISMATCH', `An append at ${base} where ${this.#end} is next`, {
+    return new StorageError('OFFSET_MISMATCH', `An append starts at ${base}, but ${this.#end} is next`, {
       where: this.#where(),
       offsets: { start: this.#end, end: this.#end },
     });

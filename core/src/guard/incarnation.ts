@@ -4,20 +4,21 @@ import type { Meta } from '../meta/port.ts';
 import { rowCodec } from '../meta/row.ts';
 import type { Random } from '../world.ts';
 
-/** What Meta remembers of an engine instance: `instances/<name>`. */
+/** The Meta row `instances/<name>`, which identifies an engine instance. */
 interface InstanceRow {
   readonly use: string;
   readonly incarnation: string;
 }
 
 const ROW = rowCodec<InstanceRow>('I', 1, ({ use, incarnation }) => {
-  if (typeof use !== 'string' || typeof incarnation !== 'string') throw new Error('use and incarnation are texts');
+  if (typeof use !== 'string' || typeof incarnation !== 'string')
+    throw new Error('use and incarnation must be strings');
   return { use, incarnation };
 });
 
 /**
- * Compares the medium an instance found with the one Meta remembers under its name. Without that, an emptied disk would look like a
- * new one, and what was lost like what never was.
+ * Compares the storage medium that an instance found with the one recorded in Meta under its name. Without this check,
+ * a wiped disk would look like a new one, and data loss would go unnoticed.
  * @throws INSTANCE_CHANGED, CORRUPT, FORMAT_TOO_NEW
  */
 export async function confirmIncarnation(
@@ -39,7 +40,7 @@ export async function confirmIncarnation(
       guards: [{ key, revision: entry?.revision ?? 0 }],
       puts: [{ key, value: ROW.encode(row) }],
     });
-    // otherwise somebody wrote it meanwhile: judge again
+    // otherwise the row was written concurrently, so check again
     if (result.ok) return;
   }
 }
@@ -53,9 +54,9 @@ function refuseChange(
   if (known.use !== found.use)
     throw new StorageError('INSTANCE_CHANGED', `It was ${known.use}, the config now says ${found.use}`, {
       where: `engine instance ${instance}`,
-      hint: `Give the new one a name of its own in the config, and move topics to it with \`topic alter --engine\``,
+      hint: `Give the new instance a different name in the config, and move topics to it with \`topic alter --engine\``,
     });
-  // what such an engine held went with its process: a new medium each time is its nature
+  // such an engine loses its data with the process, so a new incarnation at each start is expected
   if (capabilities.durability === 'none') return;
   throw new StorageError(
     'INSTANCE_CHANGED',

@@ -3,19 +3,19 @@ import type { EngineContext, EngineDefinition, StorageEngine } from '../engine.t
 import { ENGINE_API_VERSION } from '../engine.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import { lockDirectory } from '../fs/directory-lock.ts';
-import { isServed } from '../plugin/api-version.ts';
+import { isSupportedVersion } from '../plugin/api-version.ts';
 import type { EngineInstance } from '../storage-options.ts';
+import { EngineHealthTracker } from './engine-health-tracker.ts';
 import { type GuardOptions, guardEngine } from './guard.ts';
-import { HealthBoard } from './health-board.ts';
 import { confirmIncarnation } from './incarnation.ts';
 import { metaOfInstance } from './scoped-meta.ts';
 
 export interface OpenInstanceOptions extends Omit<EngineContext, 'health' | 'lock' | 'node' | 'usage'> {
   /** 1 by default. */
   readonly node?: number;
-  /** Nobody counts by default. */
+  /** By default, usage is not recorded. */
   readonly usage?: EngineContext['usage'];
-  /** The whole of it: the engine gets its own part only. */
+  /** The whole Meta. The engine gets only a scoped view. */
   readonly meta: EngineContext['meta'];
   /** The real one by default. */
   readonly lock?: EngineContext['lock'];
@@ -30,8 +30,8 @@ export interface OpenEngineInstance extends EngineInstance {
 const MIN_BATCH_BYTES = 1024 * 1024;
 
 /**
- * Opens one configured engine: checks its contract version and claims, gives it its world, wraps it, and makes sure that it found the
- * medium that Meta knows under this name.
+ * Opens one configured engine: checks its contract version and capabilities, builds its context, wraps it in the guard,
+ * and verifies that it found the medium that Meta has recorded under this name.
  * @throws NOT_SUPPORTED, INSTANCE_CHANGED, DIRECTORY_LOCKED, and what the engine throws
  */
 export async function openInstance(
@@ -41,7 +41,7 @@ export async function openInstance(
   checkDefinition(definition);
   const { instance, clock, metrics, meta, random, logger, node = 1 } = options;
   const known = await nameInMeta(meta, { instance, node, placement: definition.capabilities.placement });
-  const health = new HealthBoard(clock, (report) => {
+  const health = new EngineHealthTracker(clock, (report) => {
     logger[report.status === 'ok' ? 'info' : 'warn']({ engine: instance, ...report }, 'engine health');
   });
   const ctx: EngineContext = {
@@ -56,7 +56,7 @@ export async function openInstance(
     health: (report) => health.report(report),
   };
   const warn = (what: string, where: string): void =>
-    logger.warn({ engine: instance, where, what }, 'the engine broke its contract; core has put it right');
+    logger.warn({ engine: instance, where, what }, 'the engine broke its contract; core corrected the result');
   const { onCorrected = warn } = options;
   let engine: StorageEngine | undefined;
   try {
@@ -84,7 +84,10 @@ export async function openInstance(
   };
 }
 
-/** What lies on a disk of its own on each node is as many media as there are nodes: the first node's has the plain name. */
+/**
+ * An engine with `node` placement has a separate medium on each node, so each needs its own name. The founding node
+ * uses the plain name.
+ */
 async function nameInMeta(
   meta: EngineContext['meta'],
   { instance, node, placement }: { instance: string; node: number; placement: 'node' | 'cluster' },
@@ -95,19 +98,23 @@ async function nameInMeta(
 
 /** True when this core can use an engine that was written for contract `asked`. */
 export function servesApiVersion(asked: number): boolean {
-  return isServed(asked, ENGINE_API_VERSION);
+  return isSupportedVersion(asked, ENGINE_API_VERSION);
 }
 
 function checkDefinition(definition: EngineDefinition): void {
   const { name, apiVersion, capabilities } = definition;
   if (!servesApiVersion(apiVersion))
     throw new StorageError('NOT_SUPPORTED', `Engine ${name} was written for contract ${apiVersion}`, {
-      hint: `This core serves contract ${ENGINE_API_VERSION}: install a version of the engine made for it`,
+      hint: `This core supports contract ${ENGINE_API_VERSION}: install a version of the engine made for it`,
     });
   if (!Number.isSafeInteger(capabilities.maxBatchBytes) || capabilities.maxBatchBytes < MIN_BATCH_BYTES)
-    throw new StorageError('NOT_SUPPORTED', `Engine ${name} takes batches of ${capabilities.maxBatchBytes} bytes`, {
-      hint: `Every engine takes at least ${MIN_BATCH_BYTES} bytes`,
-    });
+    throw new StorageError(
+      'NOT_SUPPORTED',
+      `Engine ${name} accepts batches of only ${capabilities.maxBatchBytes} bytes`,
+      {
+        hint: `Every engine must accept at least ${MIN_BATCH_BYTES} bytes`,
+      },
+    );
 }
 
 async function open(definition: EngineDefinition, ctx: EngineContext): Promise<StorageEngine> {
@@ -128,7 +135,7 @@ async function open(definition: EngineDefinition, ctx: EngineContext): Promise<S
   try {
     await engine?.close();
   } catch {
-    // what is wrong with it is said below
+    // the error below is the one to report
   }
   throw new StorageError('IO_ERROR', `Engine ${definition.name} opened without an incarnation`, { where });
 }

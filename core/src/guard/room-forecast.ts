@@ -2,7 +2,10 @@ import type { EngineForecast, ForecastLoad } from '../engine.ts';
 
 const GB = 1e9;
 
-/** What a load will cost on an engine that pays for room and for no request. `perGbMonth` is the price of 1 GB for a month. */
+/**
+ * The cost forecast for an engine that pays for capacity but not for requests. `perGbMonth` is the price of 1 GB for a
+ * month.
+ */
 export function roomForecast(storedBytes: number, perGbMonth: number): EngineForecast {
   return {
     putsPerHour: 0,
@@ -14,7 +17,7 @@ export function roomForecast(storedBytes: number, perGbMonth: number): EngineFor
   };
 }
 
-/** What a load keeps, once its retention is reached. */
+/** The steady-state size of a load, once retention applies. */
 export function keptBytes({
   bytesPerSecond,
   retentionMs,

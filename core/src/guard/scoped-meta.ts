@@ -1,11 +1,11 @@
 import type { Meta, MetaCommitResult, MetaEntry, MetaEvent, MetaMutation } from '../meta/port.ts';
 
-/** An engine instance's own part of Meta: what `EngineContext.meta` and `ArchiveReader.adopt` are given. */
+/** An engine instance's own part of Meta, as passed to `EngineContext.meta` and `ArchiveReader.adopt`. */
 export function metaOfInstance(meta: Meta, instance: string): Meta {
   return scopedMeta(meta, `engines/${instance}/`);
 }
 
-/** Meta as one plug-in sees it: every key lies behind `prefix`, and nothing else can be reached. */
+/** A plug-in's view of Meta: every key is prefixed with `prefix`, and no other key is reachable. */
 function scopedMeta(meta: Meta, prefix: string): Meta {
   const inner = (key: string): string => prefix + key;
   const outer = (key: string): string => key.slice(prefix.length);

@@ -2,7 +2,8 @@ import type { ExistingSegment, IngestResult, SegmentId } from '../engine.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 
 /**
- * Makes segments of an engine that says what it holds: of free ids only, one at a time for each id; and who brings the same copy again is told how the first one went.
+ * Serializes `create` and `ingest` per id, for engines that implement `existing`. Only unused ids reach the engine, and
+ * a repeated ingest with the same uid gets the original result.
  */
 export class TakenIds {
   readonly #find: (id: SegmentId) => Promise<ExistingSegment | undefined>;
@@ -13,20 +14,20 @@ export class TakenIds {
   }
 
   create<T>(id: SegmentId, make: () => Promise<T>): Promise<T> {
-    return this.#alone(id, async () => {
+    return this.#serialize(id, async () => {
       if ((await this.#find(id)) !== undefined) throw exists(id);
       return await make();
     });
   }
 
   ingest(id: SegmentId, uid: string, take: () => Promise<IngestResult>): Promise<IngestResult> {
-    return this.#alone(id, async () => {
+    return this.#serialize(id, async () => {
       const before = await this.#find(id);
       if (before !== undefined) return sameCopy(id, before, uid);
       try {
         return await take();
       } catch (error) {
-        // others write to the store as well, or an attempt that seemed to fail had not
+        // another writer took the id, or an earlier attempt succeeded although it seemed to fail
         const meanwhile = isStorageError(error, 'SEGMENT_EXISTS') ? await this.#find(id) : undefined;
         if (meanwhile === undefined) throw error;
         return sameCopy(id, meanwhile, uid);
@@ -34,7 +35,7 @@ export class TakenIds {
     });
   }
 
-  #alone<T>(id: SegmentId, run: () => Promise<T>): Promise<T> {
+  #serialize<T>(id: SegmentId, run: () => Promise<T>): Promise<T> {
     const turn = (this.#last.get(id) ?? Promise.resolve()).then(run, run);
     this.#last.set(id, turn);
     const over = (): void => {
@@ -51,5 +52,5 @@ function sameCopy(id: SegmentId, { uid, bytes, crc }: ExistingSegment, wanted: s
 }
 
 function exists(id: SegmentId): StorageError {
-  return new StorageError('SEGMENT_EXISTS', 'There is such a segment', { where: `segment ${id}`, outcome: 'none' });
+  return new StorageError('SEGMENT_EXISTS', 'The segment already exists', { where: `segment ${id}`, outcome: 'none' });
 }

@@ -4,7 +4,7 @@ import type { IngestOptions, IngestResult } from '../engine.ts';
 import { StorageError } from '../errors.ts';
 import { invalid } from './arguments.ts';
 
-/** Passes chunks on to an engine that takes a segment in, checks each batch on its way, and knows what the engine must answer. */
+/** Passes chunks to an engine's `ingest`, validates each batch, and computes the result that the engine must return. */
 export class VerifiedIngest {
   readonly #options: IngestOptions;
   readonly #maxBatchBytes: number;
@@ -12,7 +12,7 @@ export class VerifiedIngest {
   #bytes = 0;
   #crc = 0;
   #complete = false;
-  /** What went wrong on the caller's side. */
+  /** The error from the caller's source, if any. */
   sourceError: unknown;
 
   constructor(options: IngestOptions, maxBatchBytes: number) {
@@ -24,7 +24,7 @@ export class VerifiedIngest {
   async *pass(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     try {
       for await (const chunk of source) {
-        if (!(chunk instanceof Uint8Array)) throw invalid('A chunk of batches is bytes');
+        if (!(chunk instanceof Uint8Array)) throw invalid('A chunk of batches must be a Uint8Array');
         if (chunk.length === 0) continue;
         this.#take(chunk);
         yield chunk;
@@ -36,7 +36,7 @@ export class VerifiedIngest {
     this.#complete = true;
   }
 
-  /** Undefined unless the engine has taken every batch: again with the same uid, it need not. */
+  /** Undefined unless the engine has consumed every batch, which a repeated ingest with the same uid need not do. */
   get expected(): IngestResult | undefined {
     return this.#complete ? { bytes: this.#bytes, crc: this.#crc } : undefined;
   }
@@ -48,18 +48,18 @@ export class VerifiedIngest {
         if (!Number.isSafeInteger(header.baseOffset) || header.baseOffset < this.#next)
           throw new StorageError(
             'BATCH_INVALID',
-            `A batch of offset ${header.baseOffset} where ${this.#next} is the lowest`,
+            `A batch has offset ${header.baseOffset}, but the lowest allowed is ${this.#next}`,
           );
         this.#next = nextOffset(header);
         if (this.#next > this.#options.end)
           throw new StorageError(
             'BATCH_INVALID',
-            `A batch up to ${this.#next}, the segment ends at ${this.#options.end}`,
+            `A batch extends to ${this.#next}, but the segment ends at ${this.#options.end}`,
           );
         if (header.bytes > this.#maxBatchBytes)
           throw new StorageError(
             'BATCH_TOO_LARGE',
-            `A batch of ${header.bytes} bytes, the engine takes ${this.#maxBatchBytes}`,
+            `A batch has ${header.bytes} bytes, but the engine accepts at most ${this.#maxBatchBytes}`,
           );
         this.#bytes += header.bytes;
         this.#crc = headerDigest(this.#crc, chunk, at);

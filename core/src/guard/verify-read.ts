@@ -9,20 +9,21 @@ export interface ReadClaim {
   readonly base: number;
   readonly from: number;
   readonly committed: number;
-  /** True when offsets can't have holes: the segment was appended to. Unknown counts as false. */
+  /** True if the segment was written by appends, so its offsets can't have gaps. False if unknown. */
   readonly dense: boolean;
 }
 
 export interface ReadVerdict {
   /** One past the last offset; `undefined` without a batch. */
   readonly next: number | undefined;
-  /** How many of the bytes are good: less than all in front of a batch whose CRC is wrong. */
+  /** The number of valid bytes. Less than the whole read if a batch has a wrong CRC. */
   readonly bytes: number;
 }
 
 /**
- * Checks what an engine read before anyone sees it: whole batches with their CRC intact, offsets that go up, the first one covering
- * `from`, nothing at or past `committed`. What lies before a wrong CRC is good: the next read begins there, and says what is wrong.
+ * Verifies an engine's read before it is returned: whole batches with valid CRCs, increasing offsets, a first batch
+ * that covers `from`, and nothing at or past `committed`. The batches before a wrong CRC are accepted; the next read
+ * starts at the damaged batch and reports the error.
  * @throws CORRUPT, with the segment and the position
  */
 export function verifyRead(bytes: Uint8Array, claim: ReadClaim): ReadVerdict {
@@ -41,7 +42,7 @@ export function verifyRead(bytes: Uint8Array, claim: ReadClaim): ReadVerdict {
         next,
       );
     if (next === undefined ? end <= claim.from : base < next)
-      throw corrupt(`a batch of offsets ${base} to ${end} where ${next ?? claim.from} is wanted`, claim, at, next);
+      throw corrupt(`a batch of offsets ${base} to ${end} where ${next ?? claim.from} was expected`, claim, at, next);
     if (claim.dense && (next === undefined ? base > claim.from : base !== next))
       throw corrupt(`a batch of offset ${base} where ${next ?? claim.from} was appended`, claim, at, next);
     next = end;
@@ -50,7 +51,7 @@ export function verifyRead(bytes: Uint8Array, claim: ReadClaim): ReadVerdict {
   return { next, bytes: at };
 }
 
-/** Undefined for a wrong CRC behind good batches. */
+/** Returns undefined for a wrong CRC that follows valid batches. */
 function batchSize(bytes: Uint8Array, at: number, claim: ReadClaim, next: number | undefined): number | undefined {
   let size: number;
   try {
@@ -58,7 +59,7 @@ function batchSize(bytes: Uint8Array, at: number, claim: ReadClaim, next: number
   } catch (error) {
     throw corrupt(isStorageError(error) ? error.message : 'no batch', claim, at, next, error);
   }
-  if (size === 0) throw corrupt(`${bytes.length - at} bytes that are no whole batch`, claim, at, next);
+  if (size === 0) throw corrupt(`${bytes.length - at} bytes that are not a whole batch`, claim, at, next);
   const stored = uint32At(bytes, at + 17);
   const actual = crc32c(bytes.subarray(at + CRC_FROM, at + size)) >>> 0;
   if (actual !== stored && next !== undefined) return undefined;

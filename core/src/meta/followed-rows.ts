@@ -4,10 +4,10 @@ import type { Clock, Logger, Random } from '../world.ts';
 import type { Meta, MetaGuard } from './port.ts';
 import type { RowCodec } from './row.ts';
 
-/** How long a watch that has failed waits before it is begun anew. */
-const PAUSE_MS = 1000;
-/** How often a change is tried when others change the same row meanwhile. */
-const TRIES = 10;
+/** Delay before a failed watch is restarted. */
+const RETRY_DELAY_MS = 1000;
+/** Maximum attempts of a change that conflicts with concurrent changes of the same row. */
+const MAX_ATTEMPTS = 10;
 
 export interface FollowedRowsOptions<Row> {
   readonly meta: Meta;
@@ -16,9 +16,9 @@ export interface FollowedRowsOptions<Row> {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** Told of each row that came, changed or, with `undefined`, went; whoever has changed it; `key` is without the prefix. */
+  /** Called for each row that any node adds, changes or deletes (`undefined`). `key` excludes the prefix. */
   readonly took?: (key: string, known: FollowedRow<Row> | undefined) => void;
-  /** Told after rows have changed, of all of them at once. */
+  /** Called once after each batch of changes. */
   readonly changed?: () => void;
 }
 
@@ -27,12 +27,15 @@ export interface FollowedRow<Row> {
   readonly revision: number;
 }
 
-/** The rows below one prefix of Meta, in memory and kept up to date by a watch: few and small, asked on every request. */
+/**
+ * An in-memory copy of the rows under one prefix of Meta, kept up to date by a watch. For small sets of rows that are
+ * read on every request.
+ */
 export class FollowedRows<Row> {
   readonly #options: FollowedRowsOptions<Row>;
   readonly #rows = new Map<string, FollowedRow<Row>>();
-  /** Deleted, at a revision that the watch has not reached: it may still tell of them as they were. */
-  readonly #gone = new Map<string, number>();
+  /** Rows deleted at a revision that the watch has not reached yet. It may still deliver their older values. */
+  readonly #tombstones = new Map<string, number>();
   readonly #stop = new AbortController();
   #revision = 0;
   #following: Promise<void> = Promise.resolve();
@@ -52,12 +55,12 @@ export class FollowedRows<Row> {
     return this.#rows.size;
   }
 
-  /** `key`: without the prefix. */
+  /** @param key without the prefix */
   get(key: string): Row | undefined {
     return this.#rows.get(key)?.row;
   }
 
-  /** Of the commit that wrote the row; 0: there is none. A guard for who changes it. */
+  /** The revision of the commit that wrote the row, or 0 if there is no row. Use it to guard a change. */
   revisionOf(key: string): number {
     return this.#rows.get(key)?.revision ?? 0;
   }
@@ -67,13 +70,13 @@ export class FollowedRows<Row> {
   }
 
   /**
-   * Durable once resolved, and seen by this node at once. `change` is given the row as it is and returns it as it should be, `undefined` for none; it
-   * may be asked again when somebody else was faster.
+   * Updates a row. The update is durable and visible on this node once the promise resolves. `change` receives the
+   * current row and returns the new one, or `undefined` to delete it. It is called again after a conflict.
    */
   async change(key: string, change: (row: Row | undefined) => Row | undefined): Promise<Row | undefined> {
     const { meta, prefix, codec, random } = this.#options;
     const full = prefix + key;
-    for (let tries = 0; tries < TRIES; tries++) {
+    for (let tries = 0; tries < MAX_ATTEMPTS; tries++) {
       const found = await meta.get(full);
       const row = change(found && codec.decode(found.value, full));
       if (row === undefined && found === undefined) return undefined;
@@ -88,13 +91,18 @@ export class FollowedRows<Row> {
       this.#options.changed?.();
       return row;
     }
-    throw new StorageError('META_UNAVAILABLE', `${full} is changed by others all the time`, { outcome: 'none' });
+    throw new StorageError('META_UNAVAILABLE', `${full} could not be updated because of repeated concurrent changes`, {
+      outcome: 'none',
+    });
   }
 
-  /** A row that this node has written by itself, or deleted, ahead of the watch. What is older than what is known does not count. */
+  /**
+   * Applies a row that this node has written or deleted, without waiting for the watch. Revisions older than the known
+   * one are ignored.
+   */
   take(key: string, row: Row | undefined, revision: number): void {
     const known = this.#rows.get(key);
-    const last = known?.revision ?? this.#gone.get(key) ?? 0;
+    const last = known?.revision ?? this.#tombstones.get(key) ?? 0;
     if (last > revision || (last === revision && row !== undefined)) return;
     const { took } = this.#options;
     if (row !== undefined) {
@@ -102,7 +110,7 @@ export class FollowedRows<Row> {
       took?.(key, { row, revision });
       return;
     }
-    if (revision > this.#revision) this.#gone.set(key, revision);
+    if (revision > this.#revision) this.#tombstones.set(key, revision);
     if (this.#rows.delete(key)) took?.(key, undefined);
   }
 
@@ -151,14 +159,14 @@ export class FollowedRows<Row> {
         if (signal.aborted) return;
         isBehind = true;
         if (isStorageError(error, 'META_COMPACTED')) continue;
-        logger.error({ err: error, prefix }, 'the watch of Meta failed');
-        await sleep({ clock, signal }, PAUSE_MS);
+        logger.error({ err: error, prefix }, 'the Meta watch failed');
+        await sleep({ clock, signal }, RETRY_DELAY_MS);
       }
     }
   }
 
   #caughtUp(revision: number): void {
     this.#revision = revision;
-    for (const [key, gone] of this.#gone) if (gone <= revision) this.#gone.delete(key);
+    for (const [key, gone] of this.#tombstones) if (gone <= revision) this.#tombstones.delete(key);
   }
 }

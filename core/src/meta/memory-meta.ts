@@ -10,7 +10,7 @@ import {
 import { applyMeta, emptyMetaState, MetaClientSession, type MetaLogEntry, settleMeta } from './state-machine.ts';
 import { WatchHub } from './watch-hub.ts';
 
-/** Meta in the memory of one process, for tests of core and of engines. The same rules as the durable one, minus the disk. */
+/** An in-memory Meta for tests of core and of engines. It follows the same rules as the durable one. */
 export class MemoryMeta implements Meta {
   readonly #rows = new Map<string, MetaEntry>();
   readonly #state = emptyMetaState();
@@ -18,7 +18,7 @@ export class MemoryMeta implements Meta {
   readonly #hub = new WatchHub(0);
 
   constructor() {
-    this.#take({ type: 'session-begun', session: this.#client.name });
+    this.#apply({ type: 'session-begun', session: this.#client.name });
   }
 
   async get(key: string): Promise<MetaEntry | undefined> {
@@ -36,7 +36,7 @@ export class MemoryMeta implements Meta {
 
   async commit(mutation: MetaMutation): Promise<MetaCommitResult> {
     checkMutation(mutation);
-    const [result] = this.#take({ type: 'mutations', mutations: [this.#client.send(mutation)] });
+    const [result] = this.#apply({ type: 'mutations', mutations: [this.#client.send(mutation)] });
     if (result === undefined || !('ok' in result)) throw result;
     return result;
   }
@@ -51,7 +51,7 @@ export class MemoryMeta implements Meta {
     return this.#hub.watch(options);
   }
 
-  #take(entry: MetaLogEntry): ReturnType<typeof applyMeta>['results'] {
+  #apply(entry: MetaLogEntry): ReturnType<typeof applyMeta>['results'] {
     const outcome = applyMeta(entry, this.#state, (key) => this.#rows.get(key)?.revision ?? 0);
     settleMeta(entry, outcome, this.#state);
     for (const { revision, events } of outcome.commits) {

@@ -6,20 +6,23 @@
 import { StorageError } from '../errors.ts';
 
 export const META_LIMITS = {
-  /** Operations (guards, puts and deletes) of one commit. */
+  /** Maximum operations (guards, puts and deletes) per commit. */
   operations: 128,
-  /** Bytes of all keys and values of one commit. */
+  /** Maximum bytes of all keys and values per commit. */
   bytes: 1_048_576,
-  /** Bytes of one key. */
+  /** Maximum bytes per key. */
   keyBytes: 512,
-  /** Rows of one page of `list`. */
+  /** Maximum rows per page of `list`. */
   page: 1000,
 } as const;
 
 export interface MetaEntry {
   readonly key: string;
   readonly value: Uint8Array;
-  /** Of the commit that wrote this value. Above 0, and higher with each commit, not always by one. */
+  /**
+   * The revision of the commit that wrote this value. Revisions are positive and increase with each commit, not always
+   * by one.
+   */
   readonly revision: number;
 }
 
@@ -30,7 +33,7 @@ export interface MetaGuard {
 }
 
 export interface MetaMutation {
-  /** Names this mutation, so that it is applied once however often it is sent. Unique; a UUID will do. */
+  /** A unique id, such as a UUID, so that the mutation is applied only once however often it is sent. */
   readonly id: string;
   readonly guards?: readonly MetaGuard[];
   readonly puts?: readonly { readonly key: string; readonly value: Uint8Array }[];
@@ -39,7 +42,7 @@ export interface MetaMutation {
 
 export type MetaCommitResult =
   | { readonly ok: true; readonly revision: number }
-  /** A guard did not hold: `key` is the first one that did not, `revision` its revision now. */
+  /** A guard failed: `key` is the first that failed, and `revision` is its current revision. */
   | { readonly ok: false; readonly key: string; readonly revision: number };
 
 export type MetaEvent =
@@ -48,27 +51,31 @@ export type MetaEvent =
 
 export interface Meta {
   get(key: string): Promise<MetaEntry | undefined>;
-  /** Keys with `prefix`, above `after` when given, in ascending order; `revision` is that of the state the page shows. */
+  /**
+   * Keys with `prefix`, above `after` when given, in ascending order; `revision` is that of the state the page shows.
+   */
   list(options: { readonly prefix: string; readonly after?: string; readonly limit?: number }): Promise<{
     readonly entries: readonly MetaEntry[];
     readonly revision: number;
-    /** True when there are more behind the last one. */
+    /** True if more entries follow the last one. */
     readonly more: boolean;
   }>;
   /**
-   * All of it or nothing, durable once resolved. Sent again with the same id it is not applied again and gives the same result, a refusal too: each
-   * client's last 4,096 are remembered, or those of the last ten minutes. A key that is put and deleted at once is deleted.
-   * @throws META_UNAVAILABLE (outcome unknown: send the same id again, or read), META_LIMIT (none).
+   * Applies the mutation atomically. It is durable once the promise resolves. A retry with the same id is not applied
+   * again and returns the same result, even a failed guard: each client's last 4,096 results are remembered, or those
+   * of the last ten minutes. A key that is both put and deleted is deleted.
+   * @throws META_UNAVAILABLE (outcome unknown: retry with the same id, or read), META_LIMIT (not applied).
    */
   commit(mutation: MetaMutation): Promise<MetaCommitResult>;
   /**
-   * One round trip; each mutation is atomic alone, in order, and within the limits. When it rejects any part of them may have been applied: send all of
-   * them again with the same ids. Whoever has hundreds sends some at a time.
+   * Commits several mutations in order, in one round trip. Each is atomic on its own and must be within the limits. If
+   * the call rejects, any of them may have been applied: retry all with the same ids. Split hundreds of mutations over
+   * several calls.
    */
   commitEach(mutations: readonly MetaMutation[]): Promise<MetaCommitResult[]>;
   /**
-   * Changes of keys with `prefix` made by commits after revision `from`, in order, each commit's events together.
-   * @throws META_COMPACTED when the changes from there on are no longer kept: list again and watch from that revision.
+   * Yields the changes to keys with `prefix` after revision `from`, in order, grouped by commit.
+   * @throws META_COMPACTED if those changes are no longer retained: list again and watch from that revision.
    */
   watch(options: {
     readonly prefix: string;
@@ -77,7 +84,7 @@ export interface Meta {
   }): AsyncIterable<readonly MetaEvent[]>;
 }
 
-/** Checks a mutation against the limits of the port. @returns its bytes; @throws META_LIMIT */
+/** Checks a mutation against {@link META_LIMITS}. @returns its size in bytes; @throws META_LIMIT */
 export function checkMutation(mutation: MetaMutation): number {
   const guards = mutation.guards ?? [];
   const puts = mutation.puts ?? [];

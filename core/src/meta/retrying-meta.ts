@@ -2,14 +2,15 @@ import { isStorageError, StorageError } from '../errors.ts';
 import type { Clock } from '../world.ts';
 import type { Meta, MetaCommitResult, MetaEntry, MetaMutation } from './port.ts';
 
-/** Mutations of one round trip: the port limits each of them, and asks for some at a time. */
-const TOGETHER = 200;
+/** Mutations per round trip. Meta limits the size of each mutation, and expects callers to split large sets. */
+const COMMIT_BATCH_SIZE = 200;
 const FIRST_RETRY_MS = 20;
 const MAX_RETRY_MS = 1000;
 
 /**
- * Meta for engines: what came back unknown is sent again under the same id until it is known, or the engine closes. So a lost reply is
- * never taken for a refusal, and nobody deletes what may have become referenced.
+ * Meta for engines. A call with an unknown outcome is retried with the same id until the outcome is known or the engine
+ * closes. A lost reply is therefore never treated as a rejection, and no data is deleted that may have become
+ * referenced.
  */
 export class RetryingMeta {
   readonly #meta: Meta;
@@ -30,11 +31,11 @@ export class RetryingMeta {
     return this.retry(() => this.#meta.list(options));
   }
 
-  /** All rows with `prefix`, page by page: what changes meanwhile may be seen or not. */
+  /** All rows with `prefix`, page by page. Concurrent changes may or may not be seen. */
   async *rows(prefix: string, after?: string): AsyncGenerator<MetaEntry> {
     for (let last = after; ; ) {
-      const asked = { prefix, ...(last === undefined ? {} : { after: last }) };
-      const page = await this.list(asked);
+      const request = { prefix, ...(last === undefined ? {} : { after: last }) };
+      const page = await this.list(request);
       yield* page.entries;
       last = page.entries.at(-1)?.key;
       if (!page.more || last === undefined) return;
@@ -47,20 +48,20 @@ export class RetryingMeta {
 
   async commitEach(mutations: readonly MetaMutation[]): Promise<MetaCommitResult[]> {
     const results: MetaCommitResult[] = [];
-    for (let at = 0; at < mutations.length; at += TOGETHER) {
-      const some = mutations.slice(at, at + TOGETHER);
+    for (let at = 0; at < mutations.length; at += COMMIT_BATCH_SIZE) {
+      const some = mutations.slice(at, at + COMMIT_BATCH_SIZE);
       results.push(...(await this.retry(() => this.#meta.commitEach(some))));
     }
     return results;
   }
 
-  /** What waits ends with CLOSED, outcome unknown. */
+  /** Pending calls fail with CLOSED and an unknown outcome. */
   close(): void {
     this.#closed = true;
     for (const wake of this.#wakers) wake();
   }
 
-  /** For any other call that rests on Meta and may be repeated. */
+  /** Retries any other idempotent call that depends on Meta. */
   async retry<T>(call: () => Promise<T>): Promise<T> {
     for (let delay = FIRST_RETRY_MS; ; delay = Math.min(2 * delay, MAX_RETRY_MS)) {
       if (this.#closed) throw closed();

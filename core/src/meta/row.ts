@@ -1,6 +1,6 @@
 /**
- * How core writes its rows in Meta: the magic `RM`, a format version, a kind, then JSON. Each kind has one codec, so that a row is never
- * read as something else, and an older binary says that it can't read a newer row instead of dropping fields.
+ * The encoding of core's rows in Meta: the magic `RM`, a format version, a kind, then JSON. Each kind has one codec, so
+ * a row is never read as another kind, and an older binary rejects a newer row instead of dropping fields.
  */
 import { StorageError } from '../errors.ts';
 
@@ -10,7 +10,7 @@ export interface RowCodec<Row> {
   decode(value: Uint8Array, key: string): Row;
 }
 
-/** `kind` is one ASCII letter; `check` narrows what JSON gave, or throws. */
+/** `kind` is one ASCII letter. `check` validates the parsed JSON, or throws. */
 export function rowCodec<Row>(
   kind: string,
   version: number,
@@ -29,7 +29,8 @@ export function rowCodec<Row>(
           hint: 'Start the newer build that wrote it',
         });
       try {
-        return check(JSON.parse(bytes.toString('utf8', 4)) as Record<string, unknown>); // an object or `check` fails
+        // `check` fails if it is not an object
+        return check(JSON.parse(bytes.toString('utf8', 4)) as Record<string, unknown>);
       } catch (cause) {
         throw new StorageError('CORRUPT', `unreadable Meta row of kind ${kind}`, { where: key, cause });
       }

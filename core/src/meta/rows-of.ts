@@ -1,6 +1,6 @@
 import type { Meta, MetaEntry } from './port.ts';
 
-/** Every row below a prefix, in order of their keys, page by page. */
+/** Every row under a prefix, in key order, page by page. */
 export async function* rowsOf(meta: Meta, prefix: string): AsyncGenerator<MetaEntry> {
   for (let after: string | undefined, more = true; more; ) {
     const page = await meta.list({ prefix, ...(after === undefined ? {} : { after }) });

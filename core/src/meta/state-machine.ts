@@ -1,15 +1,19 @@
 /**
- * What Meta makes of the entries of its log. The same entries in the same order give the same results and events everywhere: nothing here
- * knows a clock, chance, a disk or a network. Hosts bring the log and keep the rows: a database for a single node, a map for tests.
+ * Meta's deterministic state machine. The same log entries in the same order produce the same results and events
+ * everywhere: nothing here uses a clock, randomness, a disk or a network. The host supplies the log and stores the
+ * rows: in a database for a single node, in a map for tests.
  *
  *     const outcome = applyMeta(entry, state, revisionOf); // changes nothing
- *     // the host stores what outcome.commits tell of
+ *     // the host stores outcome.commits
  *     settleMeta(entry, outcome, state); // the next entry sees it
  */
 import { StorageError } from '../errors.ts';
 import type { MetaCommitResult, MetaEvent, MetaMutation } from './port.ts';
 
-/** Mutations of one client whose results are kept: also those that were refused, or a late copy could succeed where the first one did not. */
+/**
+ * How many mutation results are kept per client. Rejections are kept too, or a late duplicate could succeed where the
+ * original failed.
+ */
 export const META_OPEN_MUTATIONS = 4096;
 
 export type MetaLogEntry =
@@ -19,38 +23,38 @@ export type MetaLogEntry =
 
 export interface SentMutation {
   readonly session: string;
-  /** Of the mutation in its session, from 1; a copy has the same. */
+  /** The mutation's sequence number in its session, starting at 1. A retry has the same number. */
   readonly number: number;
-  /** The client has the results up to this number, and wants none of them again. */
+  /** The client has received the results up to this number and will not request them again. */
   readonly seen: number;
   readonly mutation: MetaMutation;
 }
 
-/** What there is beside the rows. */
+/** Meta's state other than the rows. */
 export interface MetaState {
-  /** Of the newest commit. */
+  /** The revision of the newest commit. */
   revision: number;
-  /** Of the formats that every node reads. */
+  /** The level of the formats that every node can read. */
   featureLevel: number;
   readonly sessions: Map<string, MetaSession>;
 }
 
 export interface MetaSession {
   seen: number;
-  /** By number, above `seen`. */
+  /** Results by mutation number, for numbers above `seen`. */
   readonly results: Map<number, MetaCommitResult>;
 }
 
 export interface MetaCommit {
   readonly revision: number;
-  /** Of the mutation. */
+  /** The mutation's id. */
   readonly id: string;
-  /** The rows that change; what is not there is not deleted again. */
+  /** The rows that change. Deleting a missing row produces no event. */
   readonly events: readonly MetaEvent[];
 }
 
 export interface MetaOutcome {
-  /** Of each mutation, in order. An error goes to the client alone. */
+  /** The result of each mutation, in order. An error is only returned to the client. */
   readonly results: readonly (MetaCommitResult | StorageError)[];
   readonly commits: readonly MetaCommit[];
 }
@@ -59,7 +63,10 @@ export function emptyMetaState(revision = 0): MetaState {
   return { revision, featureLevel: 0, sessions: new Map() };
 }
 
-/** @param revisionOf the revision of a row before this entry, 0 where there is none; asked for the keys of {@link keysOfMutation} */
+/**
+ * @param revisionOf a row's revision before this entry, or 0 if it does not exist; called for the keys of
+ * {@link keysOfMutation}
+ */
 export function applyMeta(entry: MetaLogEntry, state: MetaState, revisionOf: (key: string) => number): MetaOutcome {
   const results: (MetaCommitResult | StorageError)[] = [];
   const commits: MetaCommit[] = [];
@@ -89,7 +96,7 @@ export function applyMeta(entry: MetaLogEntry, state: MetaState, revisionOf: (ke
   return { results, commits };
 }
 
-/** Takes over what an entry has decided, once that is durable. */
+/** Applies an entry's outcome to the state, once the outcome is durable. */
 export function settleMeta(entry: MetaLogEntry, outcome: MetaOutcome, state: MetaState): void {
   switch (entry.type) {
     case 'session-begun':
@@ -107,12 +114,12 @@ export function settleMeta(entry: MetaLogEntry, outcome: MetaOutcome, state: Met
   }
 }
 
-/** The rows whose revisions decide about a mutation. */
+/** The keys whose revisions determine a mutation's outcome. */
 export function keysOfMutation({ guards = [], deletes = [] }: MetaMutation): string[] {
   return [...guards.map(({ key }) => key), ...deletes];
 }
 
-/** What becomes of each key. Where a commit puts and deletes one, delete wins; of two values the last. */
+/** The final value of each key. A delete wins over a put of the same key, and the last of several puts wins. */
 export function changesOfMutation({ puts = [], deletes = [] }: MetaMutation): Map<string, Uint8Array | undefined> {
   const changes = new Map<string, Uint8Array | undefined>();
   for (const { key, value } of puts) changes.set(key, value);
@@ -120,7 +127,10 @@ export function changesOfMutation({ puts = [], deletes = [] }: MetaMutation): Ma
   return changes;
 }
 
-/** A client's side of its session: an id keeps its number, and so its result, until {@link META_OPEN_MUTATIONS} newer ones have been sent. */
+/**
+ * The client side of a session. A mutation id keeps its number, and so its result, until {@link META_OPEN_MUTATIONS}
+ * newer ones have been sent.
+ */
 export class MetaClientSession {
   readonly name: string;
   /** By id, oldest first. */
@@ -131,7 +141,7 @@ export class MetaClientSession {
     this.name = name;
   }
 
-  /** Not for more than {@link META_OPEN_MUTATIONS} at once: the oldest of them would count as seen. */
+  /** At most {@link META_OPEN_MUTATIONS} may be outstanding, or the oldest would count as seen. */
   send(mutation: MetaMutation): SentMutation {
     let number = this.#numbers.get(mutation.id);
     if (number === undefined) {
@@ -151,13 +161,13 @@ function decidedBefore(
   if (session === undefined) return refused(`the session ${name} has ended, or never began`);
   const known = session.results.get(number);
   if (known !== undefined) return known;
-  if (number <= session.seen) return refused(`a late copy: its result has been seen (${name}/${number})`);
+  if (number <= session.seen) return refused(`a late duplicate: its result has been seen (${name}/${number})`);
   if (number > Math.max(session.seen, seen) + META_OPEN_MUTATIONS)
     return new StorageError('META_LIMIT', `more than ${META_OPEN_MUTATIONS} mutations of a session are open`);
   return undefined;
 }
 
-/** For good: sent again it is refused again. */
+/** A permanent rejection: a retry is rejected too. */
 function refused(message: string): StorageError {
   return new StorageError('META_UNAVAILABLE', message, { outcome: 'none', retryable: false });
 }
@@ -177,6 +187,6 @@ function remember(sent: SentMutation, result: MetaCommitResult | StorageError | 
   if (result !== undefined && 'ok' in result) session.results.set(sent.number, result);
   while (session.seen < sent.seen && session.results.size > 0) session.results.delete(++session.seen);
   session.seen = Math.max(session.seen, sent.seen);
-  // one that came after the client had given it up
+  // the mutation arrived after the client had abandoned it
   if (sent.number <= session.seen) session.results.delete(sent.number);
 }

@@ -7,7 +7,7 @@ interface Commit {
   readonly events: readonly MetaEvent[];
 }
 
-/** Keeps the newest commits of a Meta implementation in memory and hands them to watchers, each at its own pace. */
+/** Keeps the newest commits of a Meta implementation in memory and delivers them to each watcher at its own pace. */
 export class WatchHub {
   readonly #kept: number;
   readonly #commits: Commit[] = [];
@@ -16,7 +16,9 @@ export class WatchHub {
   readonly #sleeping = new Set<() => void>();
   #closed = false;
 
-  /** @param kept commits at least: those that are made while somebody lists what to watch from then on */
+  /**
+   * @param kept the minimum number of commits to retain; must cover those made between a client's list and its watch
+   */
   constructor(revision: number, kept = 2000) {
     this.#from = revision;
     this.#kept = kept;
@@ -31,7 +33,7 @@ export class WatchHub {
     this.#wakeAll();
   }
 
-  /** What changed up to this revision is not known here: who has not seen all of it lists again. */
+  /** Skips the changes up to this revision, which are not known here. Watchers that are behind it must list again. */
   skipTo(revision: number): void {
     this.#commits.length = 0;
     this.#from = revision;

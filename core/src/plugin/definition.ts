@@ -1,5 +1,5 @@
 import { RobustError } from '../errors.ts';
-import { isServed } from './api-version.ts';
+import { isSupportedVersion } from './api-version.ts';
 import type { PluginSource } from './resolve.ts';
 import type { JsonSchema } from './schema.ts';
 
@@ -8,15 +8,18 @@ export type PluginKind = 'engine' | 'broker';
 export interface DefinitionCheck {
   readonly use: string;
   readonly source: PluginSource;
-  /** The API version that this server serves. */
+  /** The API version that this server supports. */
   readonly wanted: number;
-  /** The first-party names, which nobody else may use. */
+  /** The first-party names, which are reserved. */
   readonly table: { has(name: string): boolean };
 }
 
 const DURABILITIES = ['none', 'fsync', 'pipeline', 'quorum', 'object-store'];
 
-/** Checks what a plug-in exports, version first: a plug-in of another version may have other fields. @throws RobustError */
+/**
+ * Checks what a plug-in exports, version first: a plug-in of another version may have other fields.
+ * @throws RobustError
+ */
 export function checkDefinition(kind: PluginKind, value: Record<string, unknown>, check: DefinitionCheck): void {
   const who = `${kind} ${check.use} (${check.source.text})`;
   const invalid: Invalid = (field, problem) =>
@@ -26,10 +29,10 @@ export function checkDefinition(kind: PluginKind, value: Record<string, unknown>
 
   const { apiVersion, name } = value;
   if (typeof apiVersion !== 'number') throw invalid('apiVersion', 'is not a number');
-  if (!isServed(apiVersion, check.wanted))
+  if (!isSupportedVersion(apiVersion, check.wanted))
     throw new RobustError(
       'PLUGIN_API_VERSION',
-      `${who} was written for ${kind} API ${apiVersion}, this server serves ${check.wanted}`,
+      `${who} was written for ${kind} API ${apiVersion}, this server supports ${check.wanted}`,
       { hint: apiVersion > check.wanted ? 'Upgrade the server, or install an older plug-in' : 'Upgrade the plug-in' },
     );
   if (typeof name !== 'string' || !/^[a-z0-9][a-z0-9-]{0,62}$/.test(name))
@@ -37,10 +40,10 @@ export function checkDefinition(kind: PluginKind, value: Record<string, unknown>
   const expected = check.source.expectedName;
   if (expected !== undefined && name !== expected) throw invalid('name', `is "${name}", expected "${expected}"`);
   if (check.source.kind !== 'first-party' && check.table.has(name))
-    throw new RobustError('PLUGIN_NAME_CLASH', `${who} calls itself "${name}", which is a name of this server's own`, {
-      hint: 'The plug-in must take another name',
+    throw new RobustError('PLUGIN_NAME_CLASH', `${who} is named "${name}", which is reserved for a built-in plug-in`, {
+      hint: 'The plug-in must use another name',
     });
-  if (typeof value.version !== 'string' || value.version === '') throw invalid('version', 'is not a text');
+  if (typeof value.version !== 'string' || value.version === '') throw invalid('version', 'is not a non-empty string');
   if (typeof value.open !== 'function') throw invalid('open', 'is not a function');
   checkSchema(value.configSchema, invalid);
   if (kind === 'engine') checkCapabilities(value.capabilities, invalid);

@@ -5,16 +5,16 @@ import { systemClock } from '../system.ts';
 import { checkDefinition, type PluginKind } from './definition.ts';
 import { type PluginSource, resolvePlugin } from './resolve.ts';
 
-/** The plug-ins a server brings along: name to a function that imports it. Core itself knows none. */
+/** The server's built-in plug-ins: maps each name to a function that imports it. Core itself has none. */
 export type PluginTable = ReadonlyMap<string, () => Promise<unknown>>;
 
 export interface LoadOptions {
-  /** The folder that `./path` and packages are looked for from: the config file's. */
+  /** The folder from which `./path` and packages are resolved: that of the config file. */
   readonly from: string;
   readonly table: PluginTable;
 }
 
-/** What can go wrong on the way to a plug-in. Documented in docs/metrics-and-errors.md. */
+/** The error codes for loading a plug-in. Documented in docs/metrics-and-errors.md. */
 export const PLUGIN_CODES = [
   'PLUGIN_NOT_FOUND',
   'PLUGIN_LOAD_FAILED',
@@ -26,13 +26,13 @@ export const PLUGIN_CODES = [
 
 export type PluginCode = (typeof PLUGIN_CODES)[number];
 
-const LONGEST_IMPORT_MS = 30_000;
+const IMPORT_TIMEOUT_MS = 30_000;
 
 export interface LoadedPlugin<Definition> {
   readonly definition: Definition;
   /** `first-party`, `package robust-engine-x`, or the path of a file. */
   readonly source: string;
-  /** What was imported, for whoever must do it again in another process; `undefined` for what the server brings along. */
+  /** The imported URL, so that another process can import it too; `undefined` for a built-in plug-in. */
   readonly url: string | undefined;
 }
 
@@ -40,7 +40,7 @@ export interface LoadedPlugin<Definition> {
 export async function loadEngine(use: string, options: LoadOptions): Promise<LoadedPlugin<EngineDefinition>> {
   const { value, source } = await load('engine', use, options);
   checkDefinition('engine', value, { use, source, wanted: ENGINE_API_VERSION, table: options.table });
-  // checkDefinition has looked at every field
+  // checkDefinition has validated every field
   return { definition: value as unknown as EngineDefinition, source: source.text, url: urlOf(source) };
 }
 
@@ -48,7 +48,7 @@ export async function loadEngine(use: string, options: LoadOptions): Promise<Loa
 export async function loadBroker(use: string, options: LoadOptions): Promise<LoadedPlugin<BrokerDefinition>> {
   const { value, source } = await load('broker', use, options);
   checkDefinition('broker', value, { use, source, wanted: BROKER_API_VERSION, table: options.table });
-  // checkDefinition has looked at every field
+  // checkDefinition has validated every field
   return { definition: value as unknown as BrokerDefinition, source: source.text, url: urlOf(source) };
 }
 
@@ -67,7 +67,9 @@ async function load(
     : resolvePlugin(kind, use, options);
   let module: unknown;
   try {
-    module = await ended(found === undefined ? import(source.kind === 'first-party' ? '' : source.url) : found());
+    module = await withImportTimeout(
+      found === undefined ? import(source.kind === 'first-party' ? '' : source.url) : found(),
+    );
   } catch (error) {
     const reason = error instanceof Error ? error.message.split('\n')[0] : String(error);
     throw new RobustError(
@@ -82,14 +84,14 @@ async function load(
   return { value: definitionOf(kind, use, source, module), source };
 }
 
-/** A top-level await in a plug-in may never settle: then Node would end the process with 13 and no word, or wait for good. */
-async function ended(importing: Promise<unknown>): Promise<unknown> {
+/** A top-level await in a plug-in may never settle. Node would then exit silently with code 13, or hang forever. */
+async function withImportTimeout(importing: Promise<unknown>): Promise<unknown> {
   let end = (): void => {};
   const never = new Promise<never>((_, reject) => {
-    // a turn later, so that the process is alive again for what follows
+    // reject on the next iteration, which keeps the process alive to handle the error
     end = () => void setImmediate(() => reject(new Error('its import never ends (a top-level await?)')));
   });
-  const bound = systemClock.timer(LONGEST_IMPORT_MS, end);
+  const bound = systemClock.timer(IMPORT_TIMEOUT_MS, end);
   // nothing is left that could settle it
   process.once('beforeExit', end);
   try {

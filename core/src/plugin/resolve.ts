@@ -7,7 +7,7 @@ import { suggest } from '../config/suggest.ts';
 import { RobustError } from '../errors.ts';
 import type { PluginKind } from './definition.ts';
 
-/** Where a plug-in was found. `expectedName`: what it must call itself, when the name was how it was found. */
+/** Where a plug-in was found. `expectedName` is the name that it must declare, if it was found by name. */
 export type PluginSource =
   | { readonly kind: 'first-party'; readonly text: string; readonly expectedName: string }
   | { readonly kind: 'package'; readonly text: string; readonly url: string; readonly expectedName: string | undefined }
@@ -15,7 +15,10 @@ export type PluginSource =
 
 const PACKAGE_NAME = /^(@[a-z0-9~-][a-z0-9._~-]*\/)?[a-z0-9~-][a-z0-9._~-]*$/;
 
-/** `./path`, then `robust-engine-x`, then the package `x`; each from the config's folder, then from the server's. @throws PLUGIN_NOT_FOUND */
+/**
+ * `./path`, then `robust-engine-x`, then the package `x`; each from the config's folder, then from the server's.
+ * @throws PLUGIN_NOT_FOUND
+ */
 export function resolvePlugin(
   kind: PluginKind,
   use: string,
@@ -58,7 +61,7 @@ function findPackage(name: string, from: string): string | undefined {
     try {
       manifest = nodeModule.findPackageJSON(name, pathToFileURL(base));
     } catch {
-      // not there: the next place
+      // not found here; try the next location
     }
     const folder = manifest === undefined ? undefined : dirname(manifest);
     const file = folder === undefined ? undefined : (exported(folder) ?? required(name, base));
@@ -84,7 +87,7 @@ function exported(folder: string): string | undefined {
     : undefined;
 }
 
-/** A manifest that can't be read counts as one that says nothing. */
+/** An unreadable manifest is treated as empty. */
 function readManifest(folder: string): Record<string, unknown> {
   try {
     const manifest: unknown = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'));
@@ -102,7 +105,7 @@ function required(name: string, base: string): string | undefined {
   }
 }
 
-/** A file as it is; a folder by its package.json or its index. */
+/** Resolves a file to itself, and a folder through its package.json or index file. */
 function entryFile(path: string): string | undefined {
   const stats = statSync(path, { throwIfNoEntry: false });
   if (stats === undefined) return undefined;

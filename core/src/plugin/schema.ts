@@ -1,16 +1,20 @@
 /**
- * A JSON Schema, draft-07. Kept open on purpose: ajv judges it. These keywords are this project's own: `unit: 'ms'` or `unit: 'bytes'`
- * beside `type: 'integer'` lets people write `10m` or `128MiB`, and the plug-in gets the number; `localPath: true` beside `type: 'string'` refuses
- * what only a shell understands, such as `~`; `allowNever: true` beside a duration turns `never` into `Number.MAX_SAFE_INTEGER`.
- * A `format` such as `bind-host`, `host-port`, `http-url` or `input-file` makes `check` fail, and `start` warn, on a value that cannot work.
+ * A JSON Schema, draft-07. The type is deliberately loose, since ajv validates it. This project adds these keywords:
+ * - `unit: 'ms'` or `unit: 'bytes'` with `type: 'integer'` lets users write `10m` or `128MiB`; the plug-in receives the
+ *   number.
+ * - `localPath: true` with `type: 'string'` rejects shell syntax such as `~`.
+ * - `allowNever: true` on a duration turns `never` into `Number.MAX_SAFE_INTEGER`.
+ *
+ * With a `format` such as `bind-host`, `host-port`, `http-url` or `input-file`, a value that cannot work makes `check`
+ * fail and `start` warn.
  */
 export interface JsonSchema {
   readonly [keyword: string]: unknown;
 }
 
 /**
- * The settings that a schema written `as const satisfies JsonSchema` describes, as a plug-in is given them: what has a default or is
- * required is there, the rest may be missing. So that a setting and its type can't come apart.
+ * Derives the type of a plug-in's settings from a schema written `as const satisfies JsonSchema`, so that the two
+ * cannot diverge. Settings that are required or have a default are always present; the rest are optional.
  */
 export type SettingsOf<Schema extends JsonSchema> = Schema extends {
   readonly properties: infer Properties extends Readonly<Record<string, JsonSchema>>;

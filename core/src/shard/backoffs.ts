@@ -1,7 +1,7 @@
 import { isStorageError } from '../errors.ts';
 
 const BACKOFF = { firstMs: 10_000, maxMs: 600_000 };
-/** After what passes by itself, such as a store that is away for a moment. */
+/** For transient errors, such as a store that is briefly unavailable. */
 const SHORT_BACKOFF = { firstMs: 1000, maxMs: 30_000 };
 
 interface Backoff {
@@ -10,7 +10,7 @@ interface Backoff {
   readonly wasWoken: boolean;
 }
 
-/** What has failed lately: it is left alone for a while, which doubles each time, so that it costs an attempt now and then and not every round. */
+/** Exponential backoff by key, so that a failing operation is retried occasionally instead of in every round. */
 export class Backoffs {
   readonly #entries = new Map<string, Backoff>();
 
@@ -22,7 +22,7 @@ export class Backoffs {
     return now < (this.#entries.get(key)?.until ?? 0);
   }
 
-  /** Until when it is left alone, in the time that {@link add} was given; 0: it is not. */
+  /** When the backoff ends, on the clock passed to {@link add}. 0 if there is none. */
   until(key: string): number {
     return this.#entries.get(key)?.until ?? 0;
   }
@@ -35,7 +35,11 @@ export class Backoffs {
     this.#entries.set(key, { until: now + delayMs, delayMs, wasWoken });
   }
 
-  /** What made it fail is said to be over. If it fails all the same, and was woken before, the next backoff lasts its time. @returns whether it was woken */
+  /**
+   * Ends a backoff early because its cause is reported to be gone. This works once per key: if the operation still
+   * fails, later backoffs run in full.
+   * @returns whether the backoff was ended
+   */
   wake(key: string): boolean {
     const backoff = this.#entries.get(key);
     if (backoff === undefined || backoff.wasWoken) return false;
@@ -43,7 +47,7 @@ export class Backoffs {
     return true;
   }
 
-  /** Forgets what is none of `keys`. */
+  /** Drops all entries except those for `keys`. */
   keepOnly(keys: ReadonlySet<string>): void {
     for (const key of this.#entries.keys()) if (!keys.has(key)) this.#entries.delete(key);
   }

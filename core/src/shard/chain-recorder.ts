@@ -1,28 +1,31 @@
 /**
- * What Meta must know before data lies somewhere, and what it is told afterwards. Nothing here is waited for per append: rows of the next
- * segments are prepared ahead, offsets are reserved by time, and what was sealed rides along with the next commit. So appends go on while
- * Meta is away for a while.
+ * Records in Meta what it must know before data is written, and what it may learn afterwards. No append waits for this:
+ * rows for the next segments are prepared in advance, offsets are reserved for a period of time, and sealed rows are
+ * included in the next commit. Appends therefore continue during a short Meta outage.
  */
 import { deleteLater } from '../cluster/drops.ts';
 import { isStorageError } from '../errors.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { type HeadRow, type SegmentRow, segmentId } from './chain.ts';
 import type { ChainChange, ChainStore } from './chain-store.ts';
-import { elsewhere, ownDisk, type ShardEnvironment } from './environment.ts';
+import { ownDisk, remoteDiskOf, type ShardEnvironment } from './environment.ts';
 import { OffsetRate } from './offset-rate.ts';
 
-/** Offsets reserved in Meta at a time, at least; */
+/** The minimum number of offsets reserved in Meta at a time. */
 export const RESERVE_STEP: number = 1 << 20;
-/** for so long at the present rate; */
+/** A reservation should last this long at the current rate. */
 const RESERVE_MS = 600_000;
-/** and at most. Where an open segment is lost the log goes on behind all that was reserved: two million such losses at full speed use up the offsets. */
+/**
+ * The largest reservation. When an open segment is lost, the log continues after all reserved offsets, so two million
+ * such losses at full speed would exhaust the offsets.
+ */
 const MAX_RESERVED = 2 ** 32;
-/** After so many offsets it is looked at again whether enough are reserved. Less than half a step. */
-const LOOK_EVERY = 1 << 16;
-/** Rows changed by one commit. */
+/** The reservation is checked again after this many offsets. Must be less than half a step. */
+const CHECK_EVERY_OFFSETS = 1 << 16;
+/** Maximum rows changed per commit. */
 const MAX_ROWS = 100;
-/** Of those that are dropped so many may still be on their way. */
-const MAX_LATER = 16;
+/** At most this many dropped segments may still be in the process of being created. */
+const MAX_DEFERRED_DELETES = 16;
 
 export class ChainRecorder {
   readonly #environment: ShardEnvironment;
@@ -33,16 +36,16 @@ export class ChainRecorder {
   #reserved = 0;
   #reserving: Promise<void> | undefined;
   readonly #rate: OffsetRate;
-  /** Where to look at the reservation again: never above {@link reserved}. */
-  #lookAt = 0;
+  /** The offset at which the reservation is next checked. Never above {@link reserved}. */
+  #nextCheckAt = 0;
   /** How many offsets to reserve. */
   #step = RESERVE_STEP;
   /** In the order in which they will be used. */
   #prepared: SegmentRow[] = [];
   #preparing: Promise<void> | undefined;
-  /** Sealed rows, and rows of segments that were never used: Meta learns of them with the next commit. */
+  /** Sealed rows, and rows of segments that were never used. Both are included in the next commit to Meta. */
   #unrecorded: SegmentRow[] = [];
-  #spent: SegmentRow[] = [];
+  #unused: SegmentRow[] = [];
 
   constructor(environment: ShardEnvironment, store: ChainStore, topicId: string, shard: number) {
     this.#environment = environment;
@@ -52,7 +55,7 @@ export class ChainRecorder {
     this.#rate = new OffsetRate(environment.clock);
   }
 
-  /** Every offset below this may be given out. */
+  /** Every offset below this may be assigned. */
   get reserved(): number {
     return this.#reserved;
   }
@@ -72,31 +75,37 @@ export class ChainRecorder {
     this.#unrecorded.push(row);
   }
 
-  spent(row: SegmentRow): void {
-    this.#spent.push(row);
+  markUnused(row: SegmentRow): void {
+    this.#unused.push(row);
   }
 
-  /** Commits a change together with what Meta has not been told yet; then what was never used is deleted. */
+  /** Commits a change together with all unrecorded rows, then deletes the segments that were never used. */
   async record(change: ChainChange = {}): Promise<void> {
     const unrecorded = this.#unrecorded;
-    const spent = this.#spent;
+    const markUnused = this.#unused;
     this.#unrecorded = [];
-    this.#spent = [];
+    this.#unused = [];
     const puts = [...unrecorded, ...(change.puts ?? [])];
-    const deletes = [...spent.map((row) => row.seq), ...(change.deletes ?? [])];
+    const deletes = [...markUnused.map((row) => row.seq), ...(change.deletes ?? [])];
     if (puts.length + deletes.length === 0 && change.head === undefined) return;
     try {
-      const otherPuts = [...(change.otherPuts ?? []), ...deleteLater(this.#environment, spent.slice(0, MAX_LATER))];
+      const otherPuts = [
+        ...(change.otherPuts ?? []),
+        ...deleteLater(this.#environment, markUnused.slice(0, MAX_DEFERRED_DELETES)),
+      ];
       await this.#store.commit({ ...change, puts, deletes, otherPuts });
     } catch (error) {
       this.#unrecorded.unshift(...unrecorded);
-      this.#spent.unshift(...spent);
+      this.#unused.unshift(...markUnused);
       throw error;
     }
-    for (const row of spent) await this.deleteUnused(row);
+    for (const row of markUnused) await this.deleteUnused(row);
   }
 
-  /** Takes the ownership where nothing is to be recovered: epoch, first reservation and the row of the next segment are one commit. */
+  /**
+   * Takes ownership of a shard that needs no recovery. One commit stores the epoch, the first reservation and the next
+   * segment's row.
+   */
   async takeOver(head: Partial<HeadRow>, next: number, row: SegmentRow | undefined): Promise<void> {
     const reserved = Math.max(this.#reserved, next + RESERVE_STEP);
     await this.#store.commit({
@@ -107,7 +116,10 @@ export class ChainRecorder {
     this.#prepared = row === undefined ? [] : [row];
   }
 
-  /** Commits what recovery found. It may be more than one commit takes: each piece leaves a chain that can be recovered again. */
+  /**
+   * Commits the result of recovery. It may need several commits, each of which leaves a chain that can be recovered
+   * again.
+   */
   async recovered(
     change: { head: Partial<HeadRow>; puts: readonly SegmentRow[]; deletes: readonly SegmentRow[] },
     end: number,
@@ -120,7 +132,7 @@ export class ChainRecorder {
       else await this.#store.commit({ deletes: deletes.splice(0, MAX_ROWS) });
     }
     const head = { ...change.head, reserved, nextSeq: this.#nextSeq };
-    const otherPuts = deleteLater(this.#environment, change.deletes.slice(-MAX_LATER));
+    const otherPuts = deleteLater(this.#environment, change.deletes.slice(-MAX_DEFERRED_DELETES));
     await this.#store.commit({ head, puts, deletes, otherPuts });
     this.#reserved = reserved;
   }
@@ -145,12 +157,12 @@ export class ChainRecorder {
     };
   }
 
-  /** Meta knows of a segment that can be opened next. */
+  /** Whether Meta has a prepared row for the next segment. */
   get hasNext(): boolean {
     return this.#prepared.length > 0;
   }
 
-  /** Tells Meta of segments that will be needed soon, until there are `count`. */
+  /** Registers upcoming segments in Meta until `count` are prepared. */
   prepare(instance: EngineInstance, epoch: number, count: number, failed: (error: unknown) => void): void {
     const missing = count - this.#prepared.length;
     if (missing <= 0 || this.#preparing !== undefined) return;
@@ -165,41 +177,41 @@ export class ChainRecorder {
       });
   }
 
-  /** A row that Meta knows, for a segment on `instance`. */
+  /** Returns a row for a segment on `instance` that is already stored in Meta. */
   async takePrepared(instance: EngineInstance, epoch: number): Promise<SegmentRow> {
     if (!this.hasNext) await this.#preparing;
     for (let row = this.#prepared.shift(); row !== undefined; row = this.#prepared.shift()) {
       if (row.instance === instance.name && row.incarnation === instance.engine.incarnation) return row;
-      this.spent(row);
+      this.markUnused(row);
     }
     const row = this.newRow(instance, epoch);
     await this.record({ head: { nextSeq: this.#nextSeq }, puts: [row] });
     return row;
   }
 
-  /** The segment of a row was certainly not created: the row serves the next try. */
+  /** Returns a row whose segment was definitely not created, so that the next attempt can use it. */
   giveBack(row: SegmentRow): void {
     this.#prepared.unshift(row);
   }
 
-  /** Nothing more will be appended: prepared rows are of no use. */
+  /** Discards the prepared rows, since nothing more will be appended. */
   async close(): Promise<void> {
     await this.#preparing;
-    for (const row of this.#prepared) this.spent(row);
+    for (const row of this.#prepared) this.markUnused(row);
     this.#prepared = [];
     await this.record();
   }
 
-  /** Less than half is left behind `next` of what should be reserved, and no more is on its way. */
+  /** Whether less than half of the desired reservation is left after `next`, and no reservation is in progress. */
   isRunningLow(next: number): boolean {
-    if (next < this.#lookAt || this.#reserving !== undefined) return false;
-    this.#lookAt = next + LOOK_EVERY;
+    if (next < this.#nextCheckAt || this.#reserving !== undefined) return false;
+    this.#nextCheckAt = next + CHECK_EVERY_OFFSETS;
     const wanted = Math.ceil(this.#rate.at(next) * RESERVE_MS);
     this.#step = Math.min(Math.max(RESERVE_STEP, wanted), MAX_RESERVED);
     return next + this.#step / 2 > this.#reserved;
   }
 
-  /** Reserves more offsets, once they {@link isRunningLow}. */
+  /** Reserves more offsets. Call it when {@link isRunningLow} returns true. */
   reserve(next: number, done: () => void, failed: (error: unknown) => void): void {
     const reserved = next + this.#step;
     this.#reserving = this.#store
@@ -214,7 +226,7 @@ export class ChainRecorder {
   }
 
   async deleteUnused(row: SegmentRow): Promise<void> {
-    if (elsewhere(this.#environment, row) !== undefined) return;
+    if (remoteDiskOf(this.#environment, row) !== undefined) return;
     try {
       await this.#environment.engines.get(row.instance)?.engine.delete(row.id);
     } catch (error) {

@@ -2,24 +2,24 @@ import type { ShardOffsets } from '../adapter.ts';
 import { liveSegments, type SegmentRow } from './chain.ts';
 import type { ChainChange } from './chain-store.ts';
 
-/** The chain of a shard in memory, without the open segment. Only this changes it, in step with what Meta has. */
+/** The in-memory chain of a shard, without the open segment. Only this class changes it, in step with Meta. */
 export class ChainRows {
   #live: SegmentRow[] = [];
   #deleting: SegmentRow[] = [];
   #logStart = 0;
   #gaps: ShardOffsets['gaps'];
 
-  /** What is sealed or lost, in order of base: it covers the offsets without a gap, from the oldest segment to the open one. */
+  /** The sealed and lost segments, ordered by base. They cover all offsets from the oldest segment to the open one. */
   get live(): readonly SegmentRow[] {
     return this.#live;
   }
 
-  /** What was replaced or dropped and waits for its end. */
+  /** Segments that were replaced or dropped and await deletion. */
   get deleting(): readonly SegmentRow[] {
     return this.#deleting;
   }
 
-  /** Of the lost ones; `undefined` when there are none. */
+  /** The offset ranges of lost segments, or `undefined` if there are none. */
   get gaps(): ShardOffsets['gaps'] {
     return this.#gaps;
   }
@@ -28,28 +28,28 @@ export class ChainRows {
     return this.#logStart;
   }
 
-  /** Takes the rows as the whole chain. */
-  settle(rows: readonly SegmentRow[], logStart: number): void {
-    this.#take(rows);
+  /** Replaces the whole chain with these rows. */
+  reset(rows: readonly SegmentRow[], logStart: number): void {
+    this.#setLive(rows);
     this.#deleting = rows.filter((row) => row.state === 'DELETING');
     this.#logStart = logStart;
   }
 
-  /** The open segment is sealed now. */
+  /** Adds the segment that has just been sealed. */
   add(row: SegmentRow): void {
     this.#live.push(row);
   }
 
-  /** Meta has taken a change. */
+  /** Applies a change that Meta has committed. */
   changed({ head, puts = [], deletes = [] }: ChainChange): void {
     const replaced = new Set([...puts.map((row) => row.seq), ...deletes]);
     const stay = (rows: readonly SegmentRow[]): SegmentRow[] => rows.filter((row) => !replaced.has(row.seq));
-    this.#take([...stay(this.#live), ...puts]);
+    this.#setLive([...stay(this.#live), ...puts]);
     this.#deleting = [...stay(this.#deleting), ...puts.filter((row) => row.state === 'DELETING')];
     this.#logStart = head?.logStart ?? this.#logStart;
   }
 
-  #take(rows: readonly SegmentRow[]): void {
+  #setLive(rows: readonly SegmentRow[]): void {
     this.#live = liveSegments(rows);
     const gaps = this.#live.filter(({ state }) => state === 'LOST').map(({ base, end }) => ({ base, end }));
     this.#gaps = gaps.length > 0 ? gaps : undefined;

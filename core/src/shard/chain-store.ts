@@ -21,7 +21,7 @@ export interface ChainChange {
   readonly head?: Partial<HeadRow>;
   readonly puts?: readonly SegmentRow[];
   readonly deletes?: readonly number[];
-  /** Rows beside the chain that must change with it. */
+  /** Rows outside the chain that must change atomically with it. */
   readonly otherPuts?: readonly { readonly key: string; readonly value: Uint8Array }[];
   readonly otherDeletes?: readonly string[];
   /** The node that owns the shard from now on. */
@@ -30,12 +30,12 @@ export interface ChainChange {
 
 const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 2000;
-const TROUBLE_AFTER_MS = 3000;
+const REPORT_ERROR_AFTER_MS = 3000;
 
 /**
- * One shard's rows in Meta. Changes are sent one after the other, each guarded by the head row as this node last wrote it: another owner's
- * commit makes every later one of ours fail with NOT_OWNER. In a cluster the row that names the owner is a guard, too, and has the newest epoch.
- * A reply that was lost is asked for again with the same id until it is known.
+ * One shard's rows in Meta. Changes are sent one at a time, each guarded by the head row as this node last wrote it, so
+ * after another owner's commit all of ours fail with NOT_OWNER. In a cluster the owner row is also a guard, and holds
+ * the newest epoch. A commit whose reply was lost is retried with the same id until its outcome is known.
  */
 export class ChainStore {
   readonly #meta: Meta;
@@ -70,14 +70,14 @@ export class ChainStore {
     this.#cluster = options.cluster;
   }
 
-  /** As Meta has it: behind what this node does by what is on its way. */
+  /** The head as committed in Meta. It excludes changes that are in flight. */
   get head(): HeadRow {
     return this.#head;
   }
 
   /**
-   * Whether {@link load} found a lower epoch in the owner row than in the head row. Earlier releases named the first owner of a restored shard, or of one that a
-   * single node had written, with epoch 1.
+   * Whether {@link load} found a lower epoch in the owner row than in the head row. Earlier releases named the first
+   * owner of a restored shard, or of one that a single node had written, with epoch 1.
    */
   get isOwnerRowBehind(): boolean {
     return this.#isOwnerRowBehind;
@@ -86,7 +86,7 @@ export class ChainStore {
   /** @throws TOPIC_UNKNOWN, NOT_OWNER, CORRUPT, FORMAT_TOO_NEW */
   async load(): Promise<SegmentRow[]> {
     const key = headKey(this.#topicId, this.#shard);
-    // before the others: what a former owner still commits then fails, or is seen
+    // load the owner first, so that a former owner's late commits either fail or are seen below
     const epoch = await this.#loadOwner();
     const [head, live] = await Promise.all([this.#meta.get(key), this.#meta.get(liveKey(this.#topicId))]);
     if (live === undefined) throw new StorageError('TOPIC_UNKNOWN', 'the topic was deleted', { where: key });
@@ -101,15 +101,15 @@ export class ChainStore {
     return rows;
   }
 
-  /** @returns the epoch of the ownership. @throws NOT_OWNER */
+  /** @returns the owner row's epoch. @throws NOT_OWNER */
   async #loadOwner(): Promise<number> {
     if (this.#cluster === undefined) return 0;
-    const { revision, epoch } = await this.#loadedOwner();
+    const { revision, epoch } = await this.#readOwnerRow();
     this.#ownerRevision = revision;
     return epoch;
   }
 
-  async #loadedOwner(): Promise<{ readonly revision: number; readonly epoch: number }> {
+  async #readOwnerRow(): Promise<{ readonly revision: number; readonly epoch: number }> {
     const key = this.#ownerKey;
     const found = await this.#meta.get(key);
     const owner = found && ownerCodec.decode(found.value, key);
@@ -118,16 +118,23 @@ export class ChainStore {
     return { revision: found.revision, epoch: owner.epoch };
   }
 
-  /** Meta named this node as the owner at some moment after the call, and no other since {@link load}. @throws NOT_OWNER, CLOSED after {@link stop} */
+  /**
+   * Confirms that Meta listed this node as the owner at some point after the call, and no other node since
+   * {@link load}.
+   * @throws NOT_OWNER, CLOSED after {@link stop}
+   */
   async confirm(): Promise<void> {
-    const { revision } = await this.#forSure(() => this.#loadedOwner());
+    const { revision } = await this.#withRetries(() => this.#readOwnerRow());
     await this.checkOwner(revision);
   }
 
-  /** `revision`: of a row that names this node as the owner. @throws NOT_OWNER when somebody else wrote it: another owner may have been in between */
+  /**
+   * @param revision the revision of an owner row that names this node.
+   * @throws NOT_OWNER if another node wrote it, since the shard may have had another owner in between
+   */
   async checkOwner(revision: number): Promise<void> {
     if (revision <= this.#ownerRevision) return;
-    // it may be a change of ours, whose answer is on its way
+    // it may be our own change, whose reply has not arrived yet
     await this.#last;
     if (revision > this.#ownerRevision)
       throw new StorageError('NOT_OWNER', 'the shard had another owner meanwhile', { where: this.#ownerKey });
@@ -145,13 +152,13 @@ export class ChainStore {
   }
 
   /** Set while Meta has not answered a commit for some time. */
-  get trouble(): StorageError | undefined {
-    if (this.#failingSince === undefined || this.#clock.monotonic() - this.#failingSince < TROUBLE_AFTER_MS)
+  get error(): StorageError | undefined {
+    if (this.#failingSince === undefined || this.#clock.monotonic() - this.#failingSince < REPORT_ERROR_AFTER_MS)
       return undefined;
     return this.#failure;
   }
 
-  /** Gives up on retries; what was sent may still arrive. */
+  /** Stops retrying. Commits already sent may still be applied. */
   stop(): void {
     this.#stopped = true;
   }
@@ -160,9 +167,9 @@ export class ChainStore {
     const key = headKey(this.#topicId, this.#shard);
     const given = change.owner === undefined ? {} : { epoch: this.#head.epoch + 1, owner: change.owner };
     const head: HeadRow = { ...this.#head, ...change.head, ...given };
-    // whoever takes the shard, or gives it away, writes the row of the owner
+    // taking or handing over the shard also writes the owner row
     const owner = change.owner ?? (change.head?.epoch === undefined ? undefined : this.#cluster?.node);
-    const names = this.#cluster !== undefined && owner !== undefined;
+    const writesOwnerRow = this.#cluster !== undefined && owner !== undefined;
     const mutation: MetaMutation = {
       id: this.#random.uuid(),
       guards: [
@@ -172,7 +179,9 @@ export class ChainStore {
       ],
       puts: [
         ...(change.head === undefined && change.owner === undefined ? [] : [{ key, value: headCodec.encode(head) }]),
-        ...(names ? [{ key: this.#ownerKey, value: ownerCodec.encode({ node: owner, epoch: head.epoch }) }] : []),
+        ...(writesOwnerRow
+          ? [{ key: this.#ownerKey, value: ownerCodec.encode({ node: owner, epoch: head.epoch }) }]
+          : []),
         ...(change.puts ?? []).map((row) => ({
           key: segmentKey(this.#topicId, this.#shard, row.seq),
           value: segmentCodec.encode(row),
@@ -184,7 +193,7 @@ export class ChainStore {
         ...(change.otherDeletes ?? []),
       ],
     };
-    const result = await this.#forSure(() => this.#meta.commit(mutation));
+    const result = await this.#withRetries(() => this.#meta.commit(mutation));
     if (!result.ok)
       throw new StorageError('NOT_OWNER', 'the shard was taken over or its topic was deleted', {
         where: key,
@@ -194,11 +203,11 @@ export class ChainStore {
       this.#head = head;
       this.#headRevision = result.revision;
     }
-    // a guard that no row fulfils: what this node still sends of a shard that it gave away must fail
-    if (names) this.#ownerRevision = owner === this.#cluster?.node ? result.revision : -1;
+    // -1 matches no row, so all later commits for a shard that this node has handed over fail
+    if (writesOwnerRow) this.#ownerRevision = owner === this.#cluster?.node ? result.revision : -1;
   }
 
-  async #forSure<Result>(ask: () => Promise<Result>): Promise<Result> {
+  async #withRetries<Result>(call: () => Promise<Result>): Promise<Result> {
     for (let delay = FIRST_RETRY_MS, wasSent = false; ; delay = Math.min(delay * 2, MAX_RETRY_MS), wasSent = true) {
       if (this.#stopped)
         throw new StorageError('CLOSED', 'the node is stopping', {
@@ -206,7 +215,7 @@ export class ChainStore {
           outcome: wasSent ? 'unknown' : 'none',
         });
       try {
-        const result = await ask();
+        const result = await call();
         this.#failingSince = undefined;
         return result;
       } catch (error) {

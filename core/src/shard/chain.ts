@@ -1,9 +1,9 @@
 /**
- * A shard as Meta knows it: one head row and one row per segment. Pure data and look-ups.
+ * A shard's representation in Meta: one head row and one row per segment. Only data and lookups.
  *
  *     shard/<topic id>/<shard>            head
  *     chain/<topic id>/<shard>/<seq>      one segment
- *     copy/<topic id>/<shard>/<seq>       intent to write a segment as a copy: swept when it never became a chain entry
+ *     copy/<topic id>/<shard>/<seq>       intent to write a segment copy; swept if it never joins the chain
  */
 
 import type { SegmentInfo } from '../adapter.ts';
@@ -18,9 +18,9 @@ export interface HeadRow {
   readonly epoch: number;
   readonly owner: number;
   readonly logStart: number;
-  /** Every offset that was ever given out is below this. */
+  /** Every offset ever assigned is below this. */
   readonly reserved: number;
-  /** Of the next segment; ids are never used twice. */
+  /** The sequence number of the next segment. Ids are never reused. */
   readonly nextSeq: number;
 }
 
@@ -30,12 +30,14 @@ export interface SegmentRow {
   readonly seq: number;
   readonly id: string;
   readonly instance: string;
-  /** Of the instance when the segment was created: another one now means that the medium is gone. */
+  /**
+   * The instance's incarnation when the segment was created. A different one now means that the storage medium is gone.
+   */
   readonly incarnation: string;
-  /** In a cluster: the node that alone has it, on an engine that is each node's own. */
+  /** In a cluster, for a node-local engine: the node that holds the segment. */
   readonly node?: number;
   readonly state: SegmentInfo['state'];
-  /** -1 while PREPARED: it is known once the segment before is sealed. */
+  /** -1 while PREPARED. It is known once the previous segment is sealed. */
   readonly base: number;
   /** -1 until sealed. */
   readonly end: number;
@@ -45,28 +47,30 @@ export interface SegmentRow {
   readonly bytes: number;
   readonly minTs: number;
   readonly maxTs: number;
-  /** Wall time of the newest append, ms: what retention goes by, since clients set the records' own timestamps. */
+  /** Wall time of the newest append, in ms. Retention uses this, since clients set the records' own timestamps. */
   readonly appendMaxTs: number;
-  /** For a merged segment: the same of the oldest that it was made of. */
+  /** For a merged segment: the `appendMaxTs` of its oldest source segment. */
   readonly appendMinTs?: number;
   readonly crc: number;
-  /** Wall time from which a DELETING segment may go. */
+  /** Wall time from which a DELETING segment may be deleted. */
   readonly deleteAfter?: number;
-  /** For a DELETING segment: it holds the same as the one that took its place, and readers like it better as long as it is there. */
+  /** For a DELETING segment: it has the same content as its replacement, and readers prefer it while it exists. */
   readonly kept?: boolean;
-  /** It was moved here because it was old, and moves back when the topic is no longer archived. */
+  /** The segment was archived because of its age. It moves back when the topic is no longer archived. */
   readonly archived?: boolean;
-  /** The fold at `end`, in base64, when it is small: saves reading the segment again to go on. */
+  /** The shard state at `end` in base64, if it is small. Avoids replaying the segment before appends can continue. */
   readonly endState?: string;
-  /** Transactions whose end, an abort, lies in the segment. */
+  /** Transactions whose abort marker is in the segment. */
   readonly aborted?: readonly AbortedTransaction[];
-  /** Where the oldest transaction begins that is open at `end`. */
+  /** The first offset of the oldest transaction that is open at `end`. */
   readonly openFrom?: number;
-  /** Transactions that are open at `end` and not known to be committed, the oldest 1,000: for when their markers are lost. */
+  /**
+   * The oldest 1,000 transactions that are open at `end` and not known to be committed. Used if their markers are lost.
+   */
   readonly uncommitted?: readonly BegunTransaction[];
   /** For a compacted segment: no older record of any of its keys is in it or before it. */
   readonly compacted?: boolean;
-  /** For a topic of the brokers' own: how many records there are, and how many of them delete a key. */
+  /** For an internal topic: the number of records, and how many of them are tombstones. */
   readonly records?: number;
   readonly deletions?: number;
 }
@@ -77,18 +81,19 @@ export interface EpochStart {
 }
 
 export const headCodec: RowCodec<HeadRow> = rowCodec<HeadRow>('H', 1, (json) => ({
-  epoch: whole(json, 'epoch'),
-  owner: whole(json, 'owner'),
-  logStart: whole(json, 'logStart'),
-  reserved: whole(json, 'reserved'),
-  nextSeq: whole(json, 'nextSeq'),
+  epoch: requireInteger(json, 'epoch'),
+  owner: requireInteger(json, 'owner'),
+  logStart: requireInteger(json, 'logStart'),
+  reserved: requireInteger(json, 'reserved'),
+  nextSeq: requireInteger(json, 'nextSeq'),
 }));
 
 export const segmentCodec: RowCodec<SegmentRow> = rowCodec<SegmentRow>('S', 1, (json) => {
-  for (const key of ['seq', 'base', 'end', 'epoch', 'bytes', 'minTs', 'maxTs', 'appendMaxTs', 'crc']) whole(json, key);
+  for (const key of ['seq', 'base', 'end', 'epoch', 'bytes', 'minTs', 'maxTs', 'appendMaxTs', 'crc'])
+    requireInteger(json, key);
   for (const key of ['id', 'instance', 'incarnation', 'state'])
     if (typeof json[key] !== 'string') throw new Error(`${key} is not a string`);
-  return json as unknown as SegmentRow; // every field was looked at
+  return json as unknown as SegmentRow; // the required fields were checked above
 });
 
 /** Written when the topic is created and deleted with it, never changed: every commit of a shard is guarded by it. */
@@ -116,12 +121,12 @@ export function segmentId(topicId: string, shard: number, seq: number): string {
   return `${segmentIdPrefix(topicId)}${shard}-${String(seq).padStart(8, '0')}`;
 }
 
-/** Of all segments of a topic. */
+/** The id prefix of all segments of a topic. */
 export function segmentIdPrefix(topicId: string): string {
   return `${topicId.replaceAll('-', '')}-`;
 }
 
-/** The part of a segment's id that all segments of its topic have, and no other's. */
+/** The prefix of a segment id that identifies its topic. */
 export function topicKeyOfSegment(id: string): string {
   return id.slice(0, id.indexOf('-') + 1);
 }
@@ -130,7 +135,7 @@ export function isUnsealed(row: SegmentRow): boolean {
   return row.state === 'PREPARED' || row.state === 'OPEN' || row.state === 'RECOVERING';
 }
 
-/** The rows that tile the offsets, in order: all but those that were replaced or dropped. */
+/** The rows that cover the offsets, in order: all except those that were replaced or dropped. */
 export function liveSegments(rows: readonly SegmentRow[]): SegmentRow[] {
   return rows.filter((row) => row.state !== 'DELETING').sort((a, b) => a.base - b.base || a.seq - b.seq);
 }
@@ -154,7 +159,7 @@ type StatsFields = Pick<
   'bytes' | 'minTs' | 'maxTs' | 'appendMaxTs' | 'crc' | 'records' | 'deletions' | 'aborted'
 >;
 
-/** What the chain keeps about a segment's content, gathered batch by batch. */
+/** The statistics that the chain stores about a segment's content, accumulated batch by batch. */
 export class SegmentStats {
   bytes = 0;
   batches = 0;
@@ -163,14 +168,14 @@ export class SegmentStats {
   appendMaxTs = 0;
   crc = 0;
   readonly aborted: AbortedTransaction[] = [];
-  /** Left out unless asked for: every record is looked at. */
+  /** Counted only on request, since it requires scanning every record. */
   readonly #deletions: { records: number; deletions: number } | undefined;
 
   constructor(counted: boolean | { records: number; deletions: number } = false) {
     this.#deletions = counted === true ? { records: 0, deletions: 0 } : counted || undefined;
   }
 
-  /** Those that {@link fields} told of, to go on with. */
+  /** Restores statistics from the output of {@link fields}, to continue accumulating. */
   static from({ records, deletions, aborted, ...facts }: StatsFields & { readonly batches: number }): SegmentStats {
     const stats = new SegmentStats(records === undefined ? false : { records, deletions: deletions ?? records });
     stats.batches = facts.batches;
@@ -211,11 +216,11 @@ function deletionsIn(header: BatchHeader, bytes: Uint8Array, at: number): number
     for (const cursor = new RecordCursor(bytes, at); cursor.next(); ) if (cursor.isTombstone) count++;
     return count;
   } catch {
-    return header.recordCount; // what can't be read may be anything
+    return header.recordCount; // assume that all records of an unreadable batch are tombstones
   }
 }
 
-function whole(json: Record<string, unknown>, key: string): number {
+function requireInteger(json: Record<string, unknown>, key: string): number {
   const value = json[key];
   if (typeof value !== 'number' || !Number.isSafeInteger(value)) throw new Error(`${key} is not a whole number`);
   return value;

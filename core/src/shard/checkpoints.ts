@@ -5,21 +5,27 @@ import type { Clock } from '../world.ts';
 import type { SegmentStats } from './chain.ts';
 import { encodeSegmentCheckpoint } from './segment-checkpoint.ts';
 
-/** A checkpoint is due after so many bytes, */
+/** A checkpoint is due after this many bytes. */
 const EVERY_BYTES = 4 * 1024 * 1024;
-/** or so long after the one before, */
+/** A checkpoint is also due this long after the previous one. */
 const EVERY_MS = 10_000;
-/** but not for what is read again in no time. */
-const LEAST_BYTES = 64 * 1024;
-/** A large state is stored more seldom: some engines keep it in Meta. */
-const LEAST_OF_STATE = 8;
+/** Fewer bytes than this are quick to replay and need no checkpoint. */
+const MIN_BYTES = 64 * 1024;
+/**
+ * A timed checkpoint needs this many times the state's size in new bytes. A large state is stored less often because
+ * some engines keep it in Meta.
+ */
+const MIN_STATE_MULTIPLE = 8;
 
-/** Has the engine of an open segment store checkpoints, where it can. Nobody waits for them, and one that fails is made up for by the next. */
+/**
+ * Stores checkpoints of an open segment if its engine supports them. Nothing waits for a checkpoint, and the next one
+ * makes up for a failed one.
+ */
 export class Checkpoints {
   readonly #id: string;
   readonly #writer: SegmentWriter;
   readonly #clock: Clock;
-  /** Bytes of the segment at the newest one. */
+  /** The segment's size at the latest checkpoint. */
   #bytes = 0;
   #madeAt: number;
   #stateBytes = 0;
@@ -32,13 +38,13 @@ export class Checkpoints {
     this.#madeAt = clock.monotonic();
   }
 
-  /** To be told of all that is committed. */
+  /** Must be called after every commit. */
   reached(at: number, state: ShardState, stats: SegmentStats): void {
     const bytes = stats.bytes - this.#bytes;
-    if (bytes < LEAST_BYTES || this.#isStoring || this.#writer.checkpoint === undefined) return;
+    if (bytes < MIN_BYTES || this.#isStoring || this.#writer.checkpoint === undefined) return;
     const now = this.#clock.monotonic();
-    const least = Math.max(LEAST_BYTES, LEAST_OF_STATE * this.#stateBytes);
-    if (bytes < EVERY_BYTES && (bytes < least || now - this.#madeAt < EVERY_MS)) return;
+    const minBytes = Math.max(MIN_BYTES, MIN_STATE_MULTIPLE * this.#stateBytes);
+    if (bytes < EVERY_BYTES && (bytes < minBytes || now - this.#madeAt < EVERY_MS)) return;
     this.#bytes = stats.bytes;
     this.#madeAt = now;
     const checkpoint = encodeSegmentCheckpoint(this.#id, { at, state, stats }, deletionTime(this.#clock));

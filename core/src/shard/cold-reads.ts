@@ -3,84 +3,85 @@ import type { Clock, Counter } from '../world.ts';
 
 export interface ColdReadsOptions {
   readonly clock: Clock;
-  /** Share of the time since it was called last in which the event loop had work, 0 to 1. */
+  /** Event loop utilisation since the previous call, from 0 to 1. */
   readonly busy: () => number;
-  /** Grows with each append. */
+  /** Increases with each append. */
   readonly appends: Counter;
-  /** Seconds that reads were held. */
+  /** Total seconds for which reads were delayed. */
   readonly held: Counter;
 }
 
-/** How often it is seen whether there is room, and who may go. */
-const LOOK_EVERY_MS = 100;
-/** The weight of the newest look: a garbage collection is no load. */
-const NEWEST = 0.4;
-/** With the loop busier than this, work waits for work: cold reads get less. */
-const FULL = 0.7;
-/** Less busy than this: they get more. */
-const ROOM = 0.6;
-const LESS = 0.8;
-const MORE = 1.15;
-/** Cold reads always get so much, bytes per second. */
-const LEAST = 4 * 1024 * 1024;
-/** Beyond this nothing is held. */
-const MOST = 1024 * 1024 * 1024;
-/** So long after the last append or read of what is near, the node has nothing better to do. */
+/** How often the load is sampled and waiting reads are released. */
+const SAMPLE_INTERVAL_MS = 100;
+/** The weight of the newest sample in the moving average, so that one garbage collection does not count as load. */
+const SAMPLE_WEIGHT = 0.4;
+/** Above this utilisation, work queues up and the cold read rate is lowered. */
+const HIGH_UTILISATION = 0.7;
+/** Below this utilisation, the rate is raised. */
+const LOW_UTILISATION = 0.6;
+const DECREASE_FACTOR = 0.8;
+const INCREASE_FACTOR = 1.15;
+/** The minimum rate, in bytes per second. */
+const MIN_RATE = 4 * 1024 * 1024;
+/** Above this rate, throttling is switched off. */
+const MAX_RATE = 1024 * 1024 * 1024;
+/** This long after the last append or hot read, the node counts as idle. */
 const HOT_FOR_MS = 1000;
-/** No read is held for longer. */
-const LONGEST_MS = 5000;
+/** The longest that a read is delayed. */
+const MAX_DELAY_MS = 5000;
 
-interface Held {
+interface WaitingRead {
   readonly since: number;
   readonly bytes: number;
   readonly go: () => void;
 }
 
 /**
- * Reads of segments that lie elsewhere than their topic's new data give way to everything else: while the event loop is full and there are appends, or reads of what is near,
- * they get less bytes per second, down to 4 MiB, and more again as soon as there is room. A node that does nothing else holds none.
+ * Throttles cold reads: reads of segments that are not on the engine that takes their topic's new data. While the event
+ * loop is saturated and there are appends or hot reads, the rate drops to as low as 4 MiB/s. It rises again when the
+ * load falls. An otherwise idle node does not throttle.
  */
 export class ColdReads {
   readonly #options: ColdReadsOptions;
-  /** Bytes per second; `Infinity`: none is held. */
+  /** Bytes per second, or `Infinity` for no throttling. */
   #rate = Number.POSITIVE_INFINITY;
-  /** Bytes that may be read now; below zero: what was let through is not yet paid for. */
+  /** Bytes that may be read now. Negative if earlier reads exceeded the budget. */
   #credit = 0;
-  /** In the order they came. */
-  readonly #held: Held[] = [];
+  /** Waiting reads, in order of arrival. */
+  readonly #waiting: WaitingRead[] = [];
   #isWatched = false;
-  #lookedAt: number;
-  #share = 0;
+  #sampledAt: number;
+  #utilisation = 0;
   #hotAt = Number.NEGATIVE_INFINITY;
   #hotWork = 0;
   #hotReads = 0;
   #bytes = 0;
-  #isOver = false;
+  #isStopped = false;
 
   constructor(options: ColdReadsOptions) {
     this.#options = options;
-    this.#lookedAt = options.clock.monotonic();
+    this.#sampledAt = options.clock.monotonic();
   }
 
-  /** Bytes per second that are let through now. */
+  /** The current limit, in bytes per second. */
   get rate(): number {
     return this.#rate;
   }
 
-  /** A read of what is near. */
+  /** Counts a read from the topic's own engine. */
   hotRead(): void {
     this.#hotReads++;
   }
 
-  /** Runs `read`, of so many bytes at most, when it is its turn. @throws ABORTED when `signal` fires before */
+  /** Runs `read`, which returns at most `maxBytes`, when the rate allows it. @throws ABORTED if `signal` fires first */
   async run<T extends { readonly bytes: Uint8Array }>(
-    most: number,
+    maxBytes: number,
     signal: AbortSignal | undefined,
     read: () => Promise<T>,
   ): Promise<T> {
-    this.#look();
-    const expected = Math.min(most, LEAST);
-    if (!this.#isFree) await this.#turn(expected, signal);
+    this.#sample();
+    const expected = Math.min(maxBytes, MIN_RATE);
+    if (!this.#isFree) await this.#waitForCredit(expected, signal);
     this.#credit -= expected;
     let bytes = 0;
     try {
@@ -90,38 +91,38 @@ export class ColdReads {
     } finally {
       this.#bytes += bytes;
       this.#credit += expected - bytes;
-      this.#letGo();
+      this.#release();
     }
   }
 
-  /** Holds nothing any more: the node is about to stop. */
+  /** Stops throttling, because the node is about to stop. */
   end(): void {
-    this.#isOver = true;
-    this.#letGo();
+    this.#isStopped = true;
+    this.#release();
   }
 
   get #isFree(): boolean {
-    return this.#holdsNone || (this.#held.length === 0 && this.#credit > 0);
+    return this.#isUnthrottled || (this.#waiting.length === 0 && this.#credit > 0);
   }
 
-  get #holdsNone(): boolean {
-    return this.#isOver || this.#rate === Number.POSITIVE_INFINITY;
+  get #isUnthrottled(): boolean {
+    return this.#isStopped || this.#rate === Number.POSITIVE_INFINITY;
   }
 
-  async #turn(bytes: number, signal: AbortSignal | undefined): Promise<void> {
+  async #waitForCredit(bytes: number, signal: AbortSignal | undefined): Promise<void> {
     const since = this.#options.clock.monotonic();
     try {
       await new Promise<void>((resolve, reject) => {
         const giveUp = (): void => {
-          this.#held.splice(this.#held.indexOf(held), 1);
-          reject(new StorageError('ABORTED', 'the read was given up'));
+          this.#waiting.splice(this.#waiting.indexOf(held), 1);
+          reject(new StorageError('ABORTED', 'the read was aborted'));
         };
         const go = (): void => {
           signal?.removeEventListener('abort', giveUp);
           resolve();
         };
-        const held: Held = { since, bytes, go };
-        this.#held.push(held);
+        const held: WaitingRead = { since, bytes, go };
+        this.#waiting.push(held);
         if (signal?.aborted === true) giveUp();
         else signal?.addEventListener('abort', giveUp, { once: true });
         this.#watch();
@@ -134,56 +135,56 @@ export class ColdReads {
   #watch(): void {
     if (this.#isWatched) return;
     this.#isWatched = true;
-    this.#options.clock.timer(LOOK_EVERY_MS, () => {
+    this.#options.clock.timer(SAMPLE_INTERVAL_MS, () => {
       this.#isWatched = false;
-      this.#look();
-      this.#letGo();
-      if (this.#held.length > 0) this.#watch();
+      this.#sample();
+      this.#release();
+      if (this.#waiting.length > 0) this.#watch();
     });
   }
 
-  #letGo(): void {
+  #release(): void {
     const now = this.#options.clock.monotonic();
-    // each takes its bytes when it goes on, which is only after this
+    // released reads deduct their bytes only after this loop, so track the credit here
     let left = this.#credit;
-    for (let first = this.#held[0]; first !== undefined; first = this.#held[0]) {
-      if (!this.#holdsNone && left <= 0 && now - first.since < LONGEST_MS) return;
-      this.#held.shift();
+    for (let first = this.#waiting[0]; first !== undefined; first = this.#waiting[0]) {
+      if (!this.#isUnthrottled && left <= 0 && now - first.since < MAX_DELAY_MS) return;
+      this.#waiting.shift();
       left -= first.bytes;
       first.go();
     }
   }
 
-  /** Sees how busy the loop was since the last look, and gives what may be read until the next. */
-  #look(): void {
+  /** Samples the event loop utilisation and grants credit until the next sample. */
+  #sample(): void {
     const { clock, busy, appends } = this.#options;
     const now = clock.monotonic();
-    const elapsed = now - this.#lookedAt;
-    if (elapsed < LOOK_EVERY_MS) return;
-    this.#share += (busy() - this.#share) * NEWEST;
-    const had = (this.#bytes * 1000) / elapsed;
+    const elapsed = now - this.#sampledAt;
+    if (elapsed < SAMPLE_INTERVAL_MS) return;
+    this.#utilisation += (busy() - this.#utilisation) * SAMPLE_WEIGHT;
+    const observedRate = (this.#bytes * 1000) / elapsed;
     const hotWork = appends.value + this.#hotReads;
     if (hotWork !== this.#hotWork) this.#hotAt = now;
     this.#hotWork = hotWork;
     this.#bytes = 0;
-    this.#lookedAt = now;
-    this.#rate = this.#next(had, now - this.#hotAt <= HOT_FOR_MS);
+    this.#sampledAt = now;
+    this.#rate = this.#nextRate(observedRate, now - this.#hotAt <= HOT_FOR_MS);
     if (this.#rate === Number.POSITIVE_INFINITY) this.#credit = 0;
     else {
-      // what was not used in a look is not saved up; and those that went because they had waited for long leave no debt of more than a second
+      // unused credit does not accumulate, and reads released by the maximum delay leave at most one second of debt
       const owed = Math.max(Math.min(this.#credit, 0), -this.#rate);
-      this.#credit = owed + (this.#rate * Math.min(elapsed, LOOK_EVERY_MS * 2)) / 1000;
+      this.#credit = owed + (this.#rate * Math.min(elapsed, SAMPLE_INTERVAL_MS * 2)) / 1000;
     }
   }
 
-  #next(had: number, isHot: boolean): number {
+  #nextRate(observedRate: number, isHot: boolean): number {
     if (!isHot) return Number.POSITIVE_INFINITY;
-    if (this.#share > FULL) {
-      const now = this.#rate === Number.POSITIVE_INFINITY ? had : this.#rate;
-      // with nothing read it is not they that fill the loop
-      return now === 0 ? this.#rate : Math.max(LEAST, now * LESS);
+    if (this.#utilisation > HIGH_UTILISATION) {
+      const now = this.#rate === Number.POSITIVE_INFINITY ? observedRate : this.#rate;
+      // if there were no cold reads, they are not the cause of the load
+      return now === 0 ? this.#rate : Math.max(MIN_RATE, now * DECREASE_FACTOR);
     }
-    const more = this.#share < ROOM ? this.#rate * MORE : this.#rate;
-    return more > MOST ? Number.POSITIVE_INFINITY : more;
+    const more = this.#utilisation < LOW_UTILISATION ? this.#rate * INCREASE_FACTOR : this.#rate;
+    return more > MAX_RATE ? Number.POSITIVE_INFINITY : more;
   }
 }

@@ -1,4 +1,7 @@
-/** When a compacted topic is compacted, and in which order its segments are written again. The rewriting itself is in `../compaction`. */
+/**
+ * Decides when a topic is compacted and in which order its segments are rewritten. The rewriting itself is in
+ * `../compaction`.
+ */
 import { compact } from '../compaction/compact.ts';
 import { DecidedTransactions } from '../compaction/decided-transactions.ts';
 import { mapKeys } from '../compaction/map-keys.ts';
@@ -8,12 +11,12 @@ import { isWeaker } from '../topics/validate.ts';
 import { abortedIn } from '../transactions/aborted.ts';
 import type { SegmentRow } from './chain.ts';
 import { appendedFrom, runs } from './grouping.ts';
-import { mostAge } from './homes.ts';
 import type { ShardLog } from './log.ts';
 import { heldFrom } from './retention.ts';
 import { type RewriteOptions, readRows, rewrite } from './rewrite.ts';
+import { maxSegmentAgeMs } from './tiering.ts';
 
-/** Keys of one pass: 24 bytes of memory each, and half as much again while the map grows. */
+/** Maximum keys per pass. Each takes 24 bytes of memory, and 50% more while the map grows. */
 const MAX_KEYS = 1_000_000;
 
 export function isCompactionDue(log: ShardLog): boolean {
@@ -23,33 +26,41 @@ export function isCompactionDue(log: ShardLog): boolean {
   const dirty = rows.reduce((sum, row) => sum + (row.compacted ? 0 : row.bytes), 0);
   if (dirty > 0 && dirty >= total * log.topic.settings.minDirtyRatio) return true;
   if (hasWaitedTooLong(log, rows)) return true;
-  return log.topic.internal && total > log.topic.settings.segment.bytes && isMostlyGone(log, rows);
+  return log.topic.internal && total > log.topic.settings.segment.bytes && isMostlyObsolete(log, rows);
 }
 
 function hasWaitedTooLong({ topic: { settings }, environment }: ShardLog, rows: readonly SegmentRow[]): boolean {
   const oldest = rows.find((row) => !row.compacted && row.bytes > 0);
   if (oldest === undefined || settings.maxCompactionLagMs === undefined) return false;
-  // a row knows its last append; the first may be as much older as a segment stays open
-  return deletionTime(environment.clock) - appendedFrom(oldest) + mostAge(settings) >= settings.maxCompactionLagMs;
+  // a row only records its last append; the first may be older by the maximum age of an open segment
+  return (
+    deletionTime(environment.clock) - appendedFrom(oldest) + maxSegmentAgeMs(settings) >= settings.maxCompactionLagMs
+  );
 }
 
 /**
- * Brokers read these topics whole, and delete a lot: a few bytes make a large record worthless, and a minute later are so themselves. So here records count:
- * true when half of them may be of no use any more. Of what was compacted that is deletions whose time is over; of the rest each may take an older one with it.
+ * Whether the fraction of an internal topic's records that may be obsolete has reached `minDirtyRatio`. Brokers read
+ * these topics in full and delete often: a tombstone of a few bytes makes a large record obsolete, and is obsolete
+ * itself a minute later. So this counts records, not bytes. In compacted segments, expired tombstones are obsolete. In
+ * the others, each record may supersede an older one.
  */
-function isMostlyGone(log: ShardLog, rows: readonly SegmentRow[]): boolean {
-  const areOver = deletionTime(log.environment.clock) - log.compactedAt >= log.topic.settings.deleteRetentionMs;
+function isMostlyObsolete(log: ShardLog, rows: readonly SegmentRow[]): boolean {
+  const areTombstonesExpired =
+    deletionTime(log.environment.clock) - log.compactedAt >= log.topic.settings.deleteRetentionMs;
   let all = 0;
-  let gone = 0;
+  let obsolete = 0;
   for (const { base, end, compacted, records = end - base, deletions = records } of rows) {
     all += records;
-    if (!compacted) gone += records + deletions;
-    else if (areOver) gone += deletions;
+    if (!compacted) obsolete += records + deletions;
+    else if (areTombstonesExpired) obsolete += deletions;
   }
-  return gone > 0 && gone >= all * log.topic.settings.minDirtyRatio;
+  return obsolete > 0 && obsolete >= all * log.topic.settings.minDirtyRatio;
 }
 
-/** One pass: maps the newest offsets of keys from where the last one ended, then writes again what lies below that, oldest first. */
+/**
+ * One compaction pass. Maps each key to its newest offset, starting where the last pass ended, then rewrites the
+ * segments below the end of the map, oldest first.
+ */
 export async function compactPass(log: ShardLog, options: Pick<RewriteOptions, 'to' | 'unreadable'>): Promise<void> {
   const { environment } = log;
   const rows = compactable(log);
@@ -68,36 +79,36 @@ export async function compactPass(log: ShardLog, options: Pick<RewriteOptions, '
     pace,
     transactions,
   });
-  // the last segment's offsets may end in an offset gap, which no batch tells
+  // the last segment may end in an offset gap, which its batches do not show
   if (keys.size < MAX_KEYS) keys.to = end;
   const { settings } = log.topic;
   const { deleteRetentionMs } = settings;
-  // messages that brokers keep with their state go when the brokers say so
+  // messages in internal topics do not expire: the brokers delete them
   const expiry = log.topic.internal ? undefined : settings;
   const nowMs = deletionTime(environment.clock);
   log.compactedAt = nowMs;
   const covered = (row: SegmentRow) => isSealed(row) && row.base < keys.to;
-  // where the topic's engine promises less, a segment is compacted where it lies
-  const homeOf = (row: SegmentRow) => {
+  // if the topic's engine has weaker guarantees, compact the segment on its current engine
+  const destinationOf = (row: SegmentRow) => {
     const own = environment.engines.get(row.instance);
     return own !== undefined && isWeaker(options.to, own) ? own : options.to;
   };
-  for (const group of runs(rows, covered, settings).flatMap((run) => splitWhere(run, homeOf))) {
+  for (const group of runs(rows, covered, settings).flatMap((run) => splitWhere(run, destinationOf))) {
     if (environment.signal.aborted) return;
     const first = group[0];
     const isSwapped = await rewrite(log, group, {
       ...options,
-      to: first === undefined ? options.to : homeOf(first),
+      to: first === undefined ? options.to : destinationOf(first),
       transform: (chunks) => compact(chunks, { keys, nowMs, deleteRetentionMs, expiry, pace, transactions }).batches,
       hasMarker: (aborted) => transactions.hasMarker(aborted),
       compacted: (group.at(-1)?.end ?? 0) <= keys.to,
     });
-    // tombstones and markers further on may go only if what they stand for has gone
+    // later tombstones and markers may be removed only after the records that they refer to
     if (!isSwapped) return;
   }
 }
 
-/** A run in pieces, each of neighbours that go to the same place. */
+/** Splits a run into groups of adjacent segments with the same destination. */
 function splitWhere<Place>(rows: readonly SegmentRow[], placeOf: (row: SegmentRow) => Place): SegmentRow[][] {
   const pieces: SegmentRow[][] = [];
   let place: Place | undefined;
@@ -111,9 +122,10 @@ function splitWhere<Place>(rows: readonly SegmentRow[], placeOf: (row: SegmentRo
 }
 
 /**
- * From the log's start up to the newest segment, which is left out: what follows that one is folded from its batches. With what is LOST, which
- * holds nothing and parts the groups: a tombstone may only go when all that lies before it has been written again, on either side.
- * None while a segment waits to be recovered; and nothing from the first record on that is too young, held, or of an open transaction.
+ * From the log's start up to the newest segment, which is left out: what follows that one is folded from its batches.
+ * With what is LOST, which holds nothing and parts the groups: a tombstone may only go when all that lies before it has
+ * been written again, on either side. None while a segment waits to be recovered; and nothing from the first record on
+ * that is too young, held, or of an open transaction.
  */
 function compactable(log: ShardLog): readonly SegmentRow[] {
   const lagMs = log.topic.settings.minCompactionLagMs;

@@ -14,12 +14,12 @@ export function storageCounters(metrics: Metrics): ShardCounters {
     forwarded: counter('robust_append_forwarded_total', 'Appends sent to the nodes that own their shards'),
     forwardedAgain: counter(
       'robust_append_forwarded_again_total',
-      'Appends sent to an owner once more, since they were refused or their answer did not come',
+      'Appends resent to an owner because they were rejected or got no reply',
     ),
     readBytes: counter('robust_read_bytes_total', 'Bytes of batches read by brokers'),
     heldReads: counter(
       'robust_cold_reads_held_seconds_total',
-      "Time that reads of archived segments gave way to appends and to reads on the topic's own engine, summed up",
+      "Total time that reads of archived segments were delayed in favour of appends and reads on the topic's own engine",
     ),
     rolls: counter('robust_segment_rolls_total', 'Segments sealed'),
     recoveries: counter(
@@ -34,10 +34,16 @@ export function storageCounters(metrics: Metrics): ShardCounters {
       'robust_lost_offsets_total',
       'Offsets whose records were lost with their storage, or dropped to free memory',
     ),
-    rewrittenBytes: counter('robust_rewritten_bytes_total', 'Bytes written again to merge, move or compact segments'),
-    movedSegments: counter('robust_moved_segments_total', 'Segments archived, restored, or moved after their topic'),
-    movedBytes: counter('robust_moved_bytes_total', 'Bytes of segments archived, restored, or moved after their topic'),
-    failedMoves: counter('robust_move_failures_total', 'Moves of segments that failed; they are tried again'),
+    rewrittenBytes: counter('robust_rewritten_bytes_total', 'Bytes rewritten to merge, move or compact segments'),
+    movedSegments: counter(
+      'robust_moved_segments_total',
+      'Segments archived, restored, or moved to the new engine of their topic',
+    ),
+    movedBytes: counter(
+      'robust_moved_bytes_total',
+      'Bytes of segments archived, restored, or moved to the new engine of their topic',
+    ),
+    failedMoves: counter('robust_move_failures_total', 'Segment moves that failed and will be retried'),
     deletedSegments: counter('robust_segments_deleted_total', 'Segments deleted'),
   };
 }

@@ -20,11 +20,11 @@ export interface ShardEnvironment extends Omit<StorageOptions, 'tuning' | 'polic
   readonly counters: ShardCounters;
   readonly pause: SnapshotPause;
   readonly guards: AppendGuards;
-  /** `undefined`: there is one node, and everything is its own. */
+  /** `undefined` for a single node, which owns everything. */
   readonly cluster: Cluster | undefined;
-  /** False for a segment that the newest manifest of its archive still names. */
+  /** False for a segment that its archive's newest manifest still references. */
   mayDelete(row: { readonly instance: string; readonly id: string }): boolean;
-  /** Told of a shard that another node has taken. */
+  /** Called when another node has taken over a shard. */
   lost(topicId: string, shard: number): void;
   /** Aborted when the node closes. */
   readonly signal: AbortSignal;
@@ -64,18 +64,18 @@ export function instanceOf(environment: ShardEnvironment, name: string): EngineI
   const instance = environment.engines.get(name);
   if (instance === undefined)
     throw new StorageError('ENGINE_UNKNOWN', `no engine instance is named ${name}`, {
-      hint: `Configured are: ${[...environment.engines.keys()].join(', ')}`,
+      hint: `Configured instances: ${[...environment.engines.keys()].join(', ')}`,
     });
   return instance;
 }
 
-/** Marks a segment on an engine that is each node's own with the node that has it. */
+/** The `node` field for a new segment's row. It is set for node-local engines in a cluster. */
 export function ownDisk(environment: ShardEnvironment, { capabilities }: EngineInstance): { readonly node?: number } {
   const { cluster } = environment;
   return cluster === undefined || capabilities.placement === 'cluster' ? {} : { node: cluster.node };
 }
 
-/** The node that alone has a segment, in a cluster. */
+/** In a cluster, the node that has the only copy of a segment. */
 export function diskOf(
   { cluster, engines }: Pick<ShardEnvironment, 'cluster' | 'engines'>,
   row: Pick<SegmentRow, 'node' | 'instance'>,
@@ -83,8 +83,8 @@ export function diskOf(
   return cluster?.diskOf(row, engines.get(row.instance)?.capabilities.placement);
 }
 
-/** The same, where that is another one. */
-export function elsewhere(
+/** Like {@link diskOf}, but `undefined` if that is this node. */
+export function remoteDiskOf(
   environment: Pick<ShardEnvironment, 'cluster' | 'engines'>,
   row: Pick<SegmentRow, 'node' | 'instance'>,
 ): number | undefined {
@@ -94,7 +94,7 @@ export function elsewhere(
 
 /** @throws NODE_DOWN, SEGMENT_LOST, ENGINE_UNKNOWN, and as the engine's `openReader` */
 export async function openSealed(environment: ShardEnvironment, row: SegmentRow): Promise<SegmentReader> {
-  const node = elsewhere(environment, row);
+  const node = remoteDiskOf(environment, row);
   if (node !== undefined) {
     const state = environment.cluster?.stateOf(node);
     if (state === 'removed') throw goneWithNode(row.id, node);
@@ -105,7 +105,7 @@ export async function openSealed(environment: ShardEnvironment, row: SegmentRow)
   return instanceOf(environment, row.instance).engine.openReader(row.id);
 }
 
-/** The instance is in the configuration of no node. A node that is down may still have it, so then the answer is no. */
+/** Whether no node has the instance in its configuration. False while a node is down, since that node may have it. */
 export function isUnconfigured({ engines, cluster }: ShardEnvironment, instance: string): boolean {
   if (engines.has(instance)) return false;
   return [...(cluster?.nodes() ?? [])].every(

@@ -1,6 +1,6 @@
 import { isStorageError, StorageError } from '../errors.ts';
 
-/** Whatever was thrown, as an error of the storage layer. */
+/** Converts any thrown value to a `StorageError`. */
 export function asStorageError(error: unknown, where: string): StorageError {
   if (isStorageError(error)) return error;
   return new StorageError('WRITER_FAILED', error instanceof Error ? error.message : String(error), {
@@ -9,7 +9,7 @@ export function asStorageError(error: unknown, where: string): StorageError {
   });
 }
 
-/** Trying again would give the same. */
+/** Whether a retry would fail in the same way. */
 export function needsOperator(error: StorageError): boolean {
   return isStorageError(error, 'CORRUPT', 'SEGMENT_LOST', 'SEGMENT_UNKNOWN', 'FORMAT_TOO_NEW');
 }

@@ -1,4 +1,4 @@
-/** What an operator gives up by name: sealed segments that can no longer be read become offset gaps. */
+/** Data loss that an operator accepts explicitly: sealed segments that can no longer be read become offset gaps. */
 import { isStorageError } from '../errors.ts';
 import type { SegmentRow } from './chain.ts';
 import { isUnconfigured } from './environment.ts';
@@ -8,7 +8,7 @@ import { readRows } from './rewrite.ts';
 
 export type GivenUp = readonly Pick<SegmentRow, 'base' | 'end'>[];
 
-/** Opens a shard whatever it lacks. @returns the gaps that are new */
+/** Opens a shard despite missing data. @returns the new gaps */
 export async function giveUpLosses(log: ShardLog): Promise<GivenUp> {
   const { logStart } = log;
   const before = new Set(log.rows.filter((row) => row.state === 'LOST').map((row) => row.id));
@@ -22,7 +22,7 @@ export async function giveUpLosses(log: ShardLog): Promise<GivenUp> {
   ];
 }
 
-/** Reads every sealed segment and turns those that are damaged or gone into LOST ones. */
+/** Reads every sealed segment and marks those that are damaged or missing as LOST. */
 async function giveUpUnreadable(log: ShardLog): Promise<void> {
   for (const row of log.rows.filter((candidate) => candidate.state === 'SEALED')) {
     if (await isReadable(log, row)) continue;
@@ -34,7 +34,7 @@ async function giveUpUnreadable(log: ShardLog): Promise<void> {
 async function isReadable(log: ShardLog, row: SegmentRow): Promise<boolean> {
   if (isUnconfigured(log.environment, row.instance)) return false;
   try {
-    for await (const _chunk of readRows(log, [row], {})); // each read checks what it gives
+    for await (const _chunk of readRows(log, [row], {})); // each read verifies its data
     return true;
   } catch (error) {
     if (isStorageError(error, 'CORRUPT', 'SEGMENT_LOST', 'SEGMENT_UNKNOWN', 'SEGMENT_NOT_SEALED')) return false;

@@ -1,19 +1,25 @@
-/** Which sealed segments are worth writing again, and which of them together. Pure. */
+/** Pure functions that decide which sealed segments are worth rewriting, and in which groups. */
 import type { TopicSettings } from '../adapter.ts';
 import { MAX_ABORTED } from '../transactions/aborted.ts';
 import type { SegmentRow } from './chain.ts';
 
-/** A segment is small below this share of the topic's segment size. */
-const SMALL = 1 / 4;
-/** Fewer small neighbours than this are left alone: every merge writes all of them again. */
+/** A segment is small below this fraction of the topic's segment size. */
+const SMALL_FRACTION = 1 / 4;
+/** The minimum number of adjacent small segments to merge, since every merge rewrites all of them. */
 const MIN_MERGE = 4;
 const MAX_GROUP = 64;
-/** Retention takes whole segments: the oldest record of one stays as long as its newest, so together they may not span more than this share of it. */
+/**
+ * A group may span at most this fraction of the retention time. Retention deletes whole segments, so a segment's oldest
+ * record stays as long as its newest.
+ */
 const MAX_SPAN = 1 / 8;
 
 type Limits = Pick<TopicSettings, 'segment' | 'retention' | 'cleanup'>;
 
-/** The first run of small neighbours on `instance` that fits into one segment; one that isn't `fit` is passed over. */
+/**
+ * The first run of adjacent small segments on `instance` that fits into one segment. Segments that fail `fit` are
+ * skipped.
+ */
 export function mergeGroup(
   rows: readonly SegmentRow[],
   instance: string,
@@ -21,7 +27,10 @@ export function mergeGroup(
   fit: (row: SegmentRow) => boolean,
 ): SegmentRow[] {
   const isSmall = (row: SegmentRow) =>
-    row.state === 'SEALED' && row.instance === instance && row.bytes < limits.segment.bytes * SMALL && fit(row);
+    row.state === 'SEALED' &&
+    row.instance === instance &&
+    row.bytes < limits.segment.bytes * SMALL_FRACTION &&
+    fit(row);
   for (const run of runs(rows, isSmall, limits)) {
     const group = withoutLargeFront(run);
     if (group.length >= MIN_MERGE) return group;
@@ -29,7 +38,10 @@ export function mergeGroup(
   return [];
 }
 
-/** What was merged before is not written again for a few small ones behind it, but once there is as much of them. */
+/**
+ * Drops large segments from the front of a run. A merged segment is rewritten only once the small ones after it add up
+ * to its size.
+ */
 function withoutLargeFront(run: readonly SegmentRow[]): SegmentRow[] {
   let behind = run.reduce((sum, row) => sum + row.bytes, 0);
   const from = run.findIndex(({ bytes }) => {
@@ -39,7 +51,10 @@ function withoutLargeFront(run: readonly SegmentRow[]): SegmentRow[] {
   return from < 0 ? [] : run.slice(from);
 }
 
-/** Sealed rows in runs of neighbours, each as large and as long as one segment may be; one that is larger stands alone. */
+/**
+ * Groups sealed rows into runs of adjacent segments, each within the size and time span of one segment. An oversized
+ * segment forms its own run.
+ */
 export function runs(
   rows: readonly SegmentRow[],
   wanted: (row: SegmentRow) => boolean,
@@ -73,7 +88,7 @@ export function runs(
   return groups;
 }
 
-/** Wall time of the newest append of the oldest segment that it was made of. */
+/** Wall time of the newest append in the segment's oldest source segment. */
 export function appendedFrom({ appendMinTs, appendMaxTs }: SegmentRow): number {
   return appendMinTs ?? appendMaxTs;
 }

@@ -6,12 +6,13 @@ import { StorageError } from '../errors.ts';
 import { Pace } from '../pace.ts';
 import type { Clock } from '../world.ts';
 
-/** Batches up to this size are looked at on the spot, unless they have to be decompressed. */
+/** Uncompressed batches up to this size are checked synchronously. */
 const SMALL_BYTES = 64 * 1024;
 
 /**
- * Lets appends to a compacted topic pass once each of their records is known to have a key: without one nothing could ever take the record's place, and the
- * topic would grow for ever. The order of the calls holds, whichever has to be decompressed first. Appends to other topics never come here.
+ * Admits appends to a compacted topic once every record is known to have a key. A record without a key could never be
+ * superseded, so the topic would grow forever. Appends keep their call order even if some must be decompressed first.
+ * Appends to other topics bypass this class.
  */
 export class KeyGate {
   readonly #clock: Pick<Clock, 'monotonic'>;
@@ -21,7 +22,7 @@ export class KeyGate {
     this.#clock = clock;
   }
 
-  /** Somebody waits here, so that nobody may pass by. */
+  /** An append is waiting here, so later ones must not bypass the gate. */
   get isBusy(): boolean {
     return this.#last !== undefined;
   }
@@ -29,7 +30,7 @@ export class KeyGate {
   /** @throws KEY_MISSING, BATCH_INVALID, or what `append` throws */
   pass<T>(batches: readonly Uint8Array[], append: () => Promise<T>): Promise<T> {
     try {
-      const slow = batches.filter((batch) => !isLookedAt(batch));
+      const slow = batches.filter((batch) => !tryCheckSync(batch));
       if (slow.length === 0 && this.#last === undefined) return append();
       return this.#wait(slow, append);
     } catch (error) {
@@ -37,10 +38,10 @@ export class KeyGate {
     }
   }
 
-  /** Until those before it have been called, and it is known to be right itself. */
+  /** Calls `append` once all earlier appends have been passed on and this one has been checked. */
   async #wait<T>(slow: readonly Uint8Array[], append: () => Promise<T>): Promise<T> {
     const checked = this.#check(slow);
-    checked.catch(() => {}); // told below, when its turn has come
+    checked.catch(() => {}); // the error is reported below, in order
     const called = Promise.resolve(this.#last)
       .then(() => checked)
       .then(() => [append()] as const);
@@ -58,7 +59,7 @@ export class KeyGate {
     for (const batch of batches) {
       const cursor = await RecordCursor.open(batch, 0, MAX_DECOMPRESSED_BYTES);
       while (cursor.next()) {
-        if (!cursor.hasKey) throw withoutKey(cursor);
+        if (!cursor.hasKey) throw keyMissingError(cursor);
         const turn = pace.step(cursor.steps);
         if (turn !== undefined) await turn;
       }
@@ -66,16 +67,19 @@ export class KeyGate {
   }
 }
 
-/** False for a batch that takes time. @throws KEY_MISSING, BATCH_INVALID */
-function isLookedAt(batch: Uint8Array): boolean {
+/**
+ * Checks a batch synchronously. Returns false if it needs the asynchronous check.
+ * @throws KEY_MISSING, BATCH_INVALID
+ */
+function tryCheckSync(batch: Uint8Array): boolean {
   const header = checkShape(batch);
   if (isControl(header)) return true;
   if (codecOf(header) !== 'none' || batch.length > SMALL_BYTES) return false;
-  for (const cursor = new RecordCursor(batch); cursor.next(); ) if (!cursor.hasKey) throw withoutKey(cursor);
+  for (const cursor = new RecordCursor(batch); cursor.next(); ) if (!cursor.hasKey) throw keyMissingError(cursor);
   return true;
 }
 
-function withoutKey({ offset, header }: RecordCursor): StorageError {
+function keyMissingError({ offset, header }: RecordCursor): StorageError {
   return new StorageError('KEY_MISSING', `record ${offset - header.baseOffset} of the batch has no key`, {
     hint: 'The topic is compacted: the newest record of each key stays. Send a key, or take compact out of cleanup',
   });

@@ -1,4 +1,4 @@
-/** Sealed segments that lie elsewhere than they belong are brought there: into the archive, back from it, after their topic to another engine. */
+/** Moves sealed segments to where they belong: into the archive, back from it, or to their topic's new engine. */
 
 import type { TopicSettings } from '../adapter.ts';
 import { dropExpired } from '../compaction/drop-expired.ts';
@@ -11,12 +11,12 @@ import { AbortedIndex, abortedIn } from '../transactions/aborted.ts';
 import { Backoffs } from './backoffs.ts';
 import type { SegmentRow } from './chain.ts';
 import { asStorageError } from './failure.ts';
-import { keptUntil, nextMove } from './homes.ts';
 import type { ShardLog } from './log.ts';
 import { heldFrom } from './retention.ts';
 import { type RewriteOptions, rewrite } from './rewrite.ts';
+import { keptUntil, nextMove } from './tiering.ts';
 
-/** What is on its way, for people. */
+/** A move in progress, for display. */
 export interface Moving {
   readonly to: string;
   readonly base: number;
@@ -25,27 +25,31 @@ export interface Moving {
   readonly ofBytes: number;
 }
 
-/** A move that failed; it is tried again. */
-export interface MoveTrouble {
+/** A move that failed and will be retried. */
+export interface MoveFailure {
   readonly to: string;
   readonly error: StorageError;
-  /** Monotonic ms from which it is tried again. */
+  /** When it is retried, in monotonic ms. */
   readonly until: number;
 }
 
-/** The moves of one shard: one at a time. */
+/** Runs the moves of one shard, one at a time. */
 export class Moves {
   moving: Moving | undefined;
-  trouble: MoveTrouble | undefined;
+  failure: MoveFailure | undefined;
   readonly #log: ShardLog;
-  /** Segments that can't be read, and instances that nothing can be written to. */
+  /** Backoffs for unreadable segments and unwritable instances. */
   readonly #backoffs = new Backoffs();
 
   constructor(log: ShardLog) {
     this.#log = log;
   }
 
-  /** Makes one move, if there is one to make. @returns whether it did; @throws why it failed: then that one is left alone for a while */
+  /**
+   * Runs the next move, if there is one.
+   * @returns whether it moved anything;
+   * @throws the move's error, after which the segment or instance is backed off
+   */
   async next(progress: () => void): Promise<boolean> {
     const log = this.#log;
     const { environment, topic } = log;
@@ -53,11 +57,11 @@ export class Moves {
     if (environment.pause.keepsSegmentsOf(log)) return false;
     const now = environment.clock.monotonic();
     const wall = environment.clock.wall();
-    const may = (row: SegmentRow, home: string) =>
+    const may = (row: SegmentRow, target: string) =>
       log.isDecided(row) &&
       !this.#backoffs.has(row.id, now) &&
-      !this.#backoffs.has(instanceKey(home), now) &&
-      mayMove(environment.engines, topic.settings, row, home);
+      !this.#backoffs.has(instanceKey(target), now) &&
+      mayMove(environment.engines, topic.settings, row, target);
     const move = nextMove(log.rows, topic.settings, wall, may);
     const to = move === undefined ? undefined : environment.engines.get(move.to);
     if (move === undefined || to === undefined) return false;
@@ -82,16 +86,16 @@ export class Moves {
           failed = row.id;
         },
       });
-      this.trouble = undefined;
+      this.failure = undefined;
       this.#backoffs.keepOnly(new Set(log.rows.map((row) => row.id)));
       const { counters } = environment;
       counters.movedSegments.value += move.rows.length;
       counters.movedBytes.value += ofBytes;
       return true;
     } catch (error) {
-      // not from its beginning: it may have waited for long itself
+      // start the backoff now, not when the move began: the move itself may have taken long
       this.#backoffs.add(failed, environment.clock.monotonic(), error);
-      this.trouble = { to: move.to, error: asStorageError(error, log.where), until: this.#backoffs.until(failed) };
+      this.failure = { to: move.to, error: asStorageError(error, log.where), until: this.#backoffs.until(failed) };
       environment.counters.failedMoves.value++;
       throw error;
     } finally {
@@ -100,27 +104,31 @@ export class Moves {
     }
   }
 
-  /** The engine instance says that it is well: what failed with it may be tried again. @returns whether anything did */
+  /**
+   * Called when an engine instance reports that it is healthy, so that its failed moves can be retried.
+   * @returns whether any backoff was ended
+   */
   recovered(instance: string): boolean {
     if (this.#backoffs.isEmpty) return false;
     const { rows, environment } = this.#log;
     const keys = [instanceKey(instance), ...rows.flatMap((row) => (row.instance === instance ? row.id : []))];
     const woken = keys.filter((key) => this.#backoffs.wake(key)).length > 0;
-    if (woken && this.trouble !== undefined) this.trouble = { ...this.trouble, until: environment.clock.monotonic() };
+    if (woken && this.failure !== undefined) this.failure = { ...this.failure, until: environment.clock.monotonic() };
     return woken;
   }
 }
 
 /**
- * Only for a topic that has `messageTtlMs`: all others are archived byte for byte, without a look at a record. In a compacted topic it is compaction that
- * drops them, which knows of older values.
+ * Drops expired records while archiving, if the topic has `messageTtlMs`. Other topics are archived byte for byte
+ * without parsing records. In a compacted topic, expired records are left to compaction, which knows about older
+ * values.
  */
 function withoutExpired(log: ShardLog, rows: readonly SegmentRow[]): Pick<RewriteOptions, 'transform'> {
   const { settings } = log.topic;
   const last = rows.at(-1);
   if ((settings.messageTtlMs ?? -1) < 0 || settings.cleanup !== 'delete' || last === undefined) return {};
   if (last.end > heldFrom(log)) return {};
-  // recovery drops an open segment that is empty, and folds the state of producers from the batches of the one before
+  // recovery drops an empty open segment and rebuilds the producer state from the previous segment's batches
   const isFollowed = last.end < log.committed;
   if (!isFollowed && last.endState === undefined) return {};
   const { clock } = log.environment;
@@ -134,15 +142,19 @@ function instanceKey(name: string): string {
   return `instance ${name}`;
 }
 
-/** Data follows its topic to another engine, unless it would be less safe there: then only new data goes there. The archive was chosen for what is in it. */
+/**
+ * Whether a segment may move. Data follows its topic to another engine unless it would be less safe there, in which
+ * case only new data goes there. Moves to and from the archive are always allowed, since the archive was chosen for
+ * this data.
+ */
 export function mayMove(
   engines: ReadonlyMap<string, EngineInstance>,
   settings: TopicSettings,
   row: SegmentRow,
-  home: string,
+  target: string,
 ): boolean {
   const from = engines.get(row.instance);
-  const to = engines.get(home);
+  const to = engines.get(target);
   if (from === undefined || to === undefined) return false;
-  return row.archived === true || home === settings.archive.to || !isWeaker(to, from);
+  return row.archived === true || target === settings.archive.to || !isWeaker(to, from);
 }

@@ -1,4 +1,7 @@
-/** How the segment that takes the next appends comes to be: Meta knows its row, the engine creates it, and Meta is told that it is open. */
+/**
+ * Opens the segment for the next appends: its row is stored in Meta, the engine creates it, and then it is marked as
+ * open in Meta.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import type { Topic } from '../adapter.ts';
 import { deletionTime } from '../deletion-clock.ts';
@@ -22,7 +25,7 @@ export interface NextSegmentHost {
   lostOwnership(error: unknown): void;
 }
 
-/** @returns `undefined` when it is not wanted any more */
+/** @returns `undefined` if the segment is no longer needed */
 export async function openNextSegment(
   host: NextSegmentHost,
   instance: EngineInstance,
@@ -33,10 +36,10 @@ export async function openNextSegment(
   const writer = await create(host, instance, row, options.state);
   const opened: SegmentRow = { ...row, state: 'OPEN', base: host.committed, epoch: host.epoch };
   const isShared = environment.cluster !== undefined && instance.capabilities.placement === 'cluster';
-  // another owner may have looked for the segment before it was there: then nothing that is appended to it would be found
+  // another owner may have looked for the segment before it existed, and would then never find what is appended to it
   const isRefused = isShared && !(await isRecorded(host, opened));
   if (isRefused || !options.isWanted()) {
-    // the topic was deleted, or the node stops: whoever comes next looks for no such segment, unless Meta knows of it
+    // the topic was deleted or the node is stopping: the next owner looks for this segment only if Meta has its row
     await writer.close();
     if (isRefused || !isShared) await recorder.deleteUnused(row);
     return undefined;
@@ -45,21 +48,21 @@ export async function openNextSegment(
     clock: environment.clock,
     stats: new SegmentStats(topic.internal),
   });
-  // the topic was altered while the engine made it
+  // the topic was altered while the engine was creating the segment
   if (!isDeepStrictEqual(topic.settings.engineSettings, host.topic.settings.engineSettings)) open.mustRoll = true;
   if (!isShared) open.recorded = recorder.record({ puts: [opened] });
   open.recorded.catch((error: unknown) => host.lostOwnership(error));
   return open;
 }
 
-/** @returns false when Meta certainly has not taken the row */
+/** @returns false if Meta definitely did not store the row */
 async function isRecorded(host: NextSegmentHost, row: SegmentRow): Promise<boolean> {
   try {
     await host.recorder.record({ puts: [row] });
     return true;
   } catch (error) {
     host.lostOwnership(error);
-    // the answer was lost and the node stops: whoever comes next may look for the segment
+    // the reply was lost and the node is stopping: the next owner may look for the segment
     return asStorageError(error, host.where).outcome !== 'none';
   }
 }
@@ -79,9 +82,9 @@ async function create(
       ...reserveFor(topic),
     });
   } catch (error) {
-    // refused for sure: the row serves the next try. Else the engine may or may not have made it
+    // if the segment was definitely not created, reuse the row; otherwise the segment may exist
     if (asStorageError(error, where).outcome === 'none') recorder.giveBack(row);
-    else recorder.spent(row);
+    else recorder.markUnused(row);
     throw error;
   }
 }

@@ -2,8 +2,9 @@ import type { SegmentRow } from './chain.ts';
 import type { ShardLog } from './log.ts';
 
 /**
- * Makes a sealed segment an offset gap: its row becomes LOST, its offsets are never used again. What its engine holds is the caller's to delete.
- * @returns false when something else has taken the row's place meanwhile
+ * Turns a sealed segment into an offset gap: its row becomes LOST and its offsets are never reused. The caller deletes
+ * the data from the engine.
+ * @returns false if the row has been replaced in the meantime
  */
 export async function leaveOffsetGap(log: ShardLog, row: SegmentRow): Promise<boolean> {
   const lost: SegmentRow = { ...row, state: 'LOST' };

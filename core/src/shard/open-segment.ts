@@ -4,35 +4,38 @@ import type { Clock } from '../world.ts';
 import type { SegmentRow, SegmentStats } from './chain.ts';
 import { Checkpoints } from './checkpoints.ts';
 
-/** A full segment for which Meta has taken no successor yet may grow to so many times its size. */
-const GROWTH = 4;
-/** Successors are prepared when it has so many bytes: one that takes little needs none, and leaves none behind. */
+/** A full segment whose successor is not yet in Meta may grow to this multiple of its size. */
+const MAX_GROWTH_FACTOR = 4;
+/**
+ * Successors are prepared once the segment has this many bytes. A shard with little traffic needs none and leaves no
+ * unused rows.
+ */
 const PREPARE_AT_BYTES = 1024 * 1024;
-/** Where appends do not outlast Meta one successor is enough, and is prepared at this share of the size. */
+/** If appends need Meta anyway, one successor is enough. It is prepared at this fraction of the segment size. */
 const PREPARE_AT_SHARE = 0.8;
-/** Successors take what comes in so long at the present rate, */
+/** Enough successors are prepared for this long at the current rate. */
 const PREPARE_MS = 60_000;
-/** and there are at most so many. */
+/** The maximum number of prepared successors. */
 const MAX_PREPARED = 64;
 
-/** The segment that takes appends now. */
+/** The segment that currently receives appends. */
 export class OpenSegment {
   readonly row: SegmentRow;
   readonly writer: SegmentWriter;
   readonly instance: EngineInstance;
-  /** Of what is committed. */
+  /** Covers committed batches only. */
   readonly stats: SegmentStats;
-  /** Committed or on its way. */
+  /** Bytes committed or in flight. */
   dispatchedBytes = 0;
   /** Monotonic ms. */
   readonly openedAt: number;
-  /** Set when Meta knows that the segment is open, and that the one before it is sealed. */
+  /** Resolves when Meta has recorded this segment as open and the previous one as sealed. */
   recorded: Promise<void> = Promise.resolve();
   /** It must be sealed before the next append, whatever its size. */
   mustRoll = false;
   readonly checkpoints: Checkpoints;
   readonly #clock: Clock;
-  /** Bytes at which to look again at how many successors it needs. */
+  /** The size at which the number of successors is next computed. */
   #prepareAt = 0;
 
   constructor(
@@ -50,18 +53,18 @@ export class OpenSegment {
     this.#clock = clock;
   }
 
-  /** It is to be sealed, with topics that roll at `bytes`. */
+  /** Whether the segment should be sealed, given a segment size of `bytes`. */
   isFull(bytes: number, hasNext: boolean): boolean {
     if (this.dispatchedBytes === 0 || this.dispatchedBytes < bytes) return false;
-    return hasNext || this.needsMeta || this.dispatchedBytes >= GROWTH * bytes;
+    return hasNext || this.needsMeta || this.dispatchedBytes >= MAX_GROWTH_FACTOR * bytes;
   }
 
-  /** How many bytes more it takes, with topics that roll at `bytes`. */
-  room(bytes: number): number {
-    return (this.dispatchedBytes < bytes ? bytes : GROWTH * bytes) - this.dispatchedBytes;
+  /** How many more bytes the segment accepts, given a segment size of `bytes`. */
+  remainingBytes(bytes: number): number {
+    return (this.dispatchedBytes < bytes ? bytes : MAX_GROWTH_FACTOR * bytes) - this.dispatchedBytes;
   }
 
-  /** How many successors Meta should know of by now; 0 where it was said before. */
+  /** How many successors should be prepared in Meta by now, or 0 if no new check is due. */
   successors(bytes: number): number {
     if (this.#prepareAt === 0)
       this.#prepareAt = this.needsMeta ? PREPARE_AT_SHARE * bytes : Math.min(PREPARE_AT_BYTES, bytes / 2);
@@ -72,7 +75,7 @@ export class OpenSegment {
     return Math.min(Math.ceil((rate * PREPARE_MS) / bytes), MAX_PREPARED);
   }
 
-  /** Each flush of its engine is a commit: appends do not outlast Meta. */
+  /** Whether each flush of the engine is a Meta commit, so that appends stop during a Meta outage. */
   get needsMeta(): boolean {
     return this.instance.capabilities.placement === 'cluster';
   }

@@ -20,7 +20,7 @@ export class Opener {
   #loaded: Promise<void> | undefined;
   #isOpen = false;
   #loadedEpoch: number | undefined;
-  /** The operator has given up what can't be recovered. */
+  /** The operator has accepted the loss of what cannot be recovered. */
   #acceptLoss = false;
   /** Monotonic ms before which opening the shard is not tried again. */
   #retryAt = 0;
@@ -42,17 +42,17 @@ export class Opener {
     return this.#loadedEpoch;
   }
 
-  /** What {@link opened} gives, if anybody has asked. */
+  /** The promise of {@link opened}, if it has been called. */
   get loading(): Promise<void> | undefined {
     return this.#loaded;
   }
 
-  /** It has just failed, and is not tried again yet. */
-  get isResting(): boolean {
+  /** Opening has just failed and is not retried yet. */
+  get isBackingOff(): boolean {
     return this.#log.environment.clock.monotonic() < this.#retryAt;
   }
 
-  /** Resolves when reads can be served: the chain is known, and so is the end of what was committed. */
+  /** Resolves when reads can be served, which requires the chain and the committed end offset. */
   opened(): Promise<void> {
     const refusal = this.#loaded === undefined ? this.#log.refusal() : undefined;
     if (refusal !== undefined) return Promise.reject(refusal);
@@ -60,15 +60,15 @@ export class Opener {
     return this.#loaded;
   }
 
-  /** Becomes the owner if it is not yet. @throws what makes the shard unavailable */
+  /** Takes ownership unless this process has it already. @throws the error that makes the shard unavailable */
   async own(): Promise<void> {
     await this.opened();
     if (!this.#state.is('idle')) return;
-    // appends that came meanwhile go on, or make their own try
+    // appends that arrived meanwhile continue, or trigger their own attempt
     await this.#acquire().finally(() => this.#dispatcher.pump());
   }
 
-  /** As {@link own}, giving up what can't be recovered. */
+  /** Like {@link own}, but abandons what cannot be recovered. */
   async ownWithLosses(): Promise<void> {
     this.#acceptLoss = true;
     this.#retryAt = 0;
@@ -79,17 +79,17 @@ export class Opener {
     }
   }
 
-  /** The chain is read from Meta again. */
+  /** Makes the next open reload the chain from Meta. */
   reset(): void {
     this.#state.enter('new');
     this.#loaded = undefined;
     this.#isOpen = false;
   }
 
-  /** Appends wait, and the phase is none in which they are served: make it so. */
+  /** Advances to a phase in which the waiting appends can be served. */
   wakeUp(): void {
     if (this.#state.is('new')) {
-      this.opened().catch(() => {}); // the entries were told
+      this.opened().catch(() => {}); // the waiting appends get the error
     } else if (this.#state.is('idle')) {
       this.#acquire().then(
         () => this.#dispatcher.afterSettlement(),
@@ -107,7 +107,7 @@ export class Opener {
     try {
       const rows = await this.#log.store.load();
       const { head } = this.#log.store;
-      this.#chain.settle([], head.logStart);
+      this.#chain.reset([], head.logStart);
       this.#loadedEpoch ??= head.epoch;
       this.#log.recorder.loaded(rows, head);
       if (this.#state.is('stopped')) throw this.#log.unavailable;
@@ -125,12 +125,12 @@ export class Opener {
     }
     this.#isOpen = true;
     this.#dispatcher.pump();
-    this.#state.tellChange();
+    this.#state.notifyChange();
   }
 
-  /** Takes the rows as the whole chain: nothing in it is unsealed. */
+  /** Installs the rows as the whole chain. None of them is unsealed. */
   #settleRows(rows: readonly SegmentRow[], logStart: number): void {
-    this.#chain.settle(rows, logStart);
+    this.#chain.reset(rows, logStart);
     this.#dispatcher.startFrom(Math.max(this.#log.logStart, this.#log.rows.at(-1)?.end ?? 0));
   }
 
@@ -138,7 +138,7 @@ export class Opener {
   async #acquire(found?: readonly SegmentRow[]): Promise<void> {
     this.#state.enter('acquiring');
     try {
-      // the rows as they were found stay in the hands of the caller until they are settled: a failure begins from them again
+      // the loaded rows stay with the caller until they are settled, so a retry starts from them again
       const taken = await takeOver(this.#log, found ?? [...this.#log.rows, ...this.#log.deleting], {
         epoch: this.#log.epoch + 1,
         logStart: this.#log.logStart,
@@ -149,18 +149,18 @@ export class Opener {
       });
       this.#settleRows(taken.rows, taken.logStart);
       this.#dispatcher.state = taken.state;
-      // why it has stopped must stay: by that the shard gets a new log when it comes back
+      // keep the reason for the stop: it is what gets the shard a new log when it returns to this node
       if (this.#state.is('stopped')) throw this.#log.unavailable;
       this.#log.unavailable = undefined;
       this.#retryDelay = FIRST_RETRY_MS;
       this.#state.enter('ready');
     } catch (error) {
-      // of a chain that is read anew another try takes it over; one that was read before has changed since
+      // a freshly loaded chain can be taken over by a retry, but one that was loaded earlier is now stale
       if (found === undefined && isStorageError(error, 'NOT_OWNER')) this.#log.lostOwnership(error);
       if (!this.#state.is('stopped')) this.#openLater(error);
       throw error;
     } finally {
-      this.#state.tellChange();
+      this.#state.notifyChange();
     }
   }
 

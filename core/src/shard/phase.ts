@@ -12,7 +12,7 @@ import type { ShardLog } from './log.ts';
 
 export type Phase = 'new' | 'loading' | 'idle' | 'acquiring' | 'ready' | 'rolling' | 'recovering' | 'stopped';
 
-/** What a log shares with those that lead through its phases, and with nobody else. */
+/** The internals that a log shares only with the classes that drive its phases. */
 export interface LogParts {
   readonly log: ShardLog;
   readonly state: LogState;
@@ -41,7 +41,7 @@ export class LogState {
     return new Promise((resolve) => this.#waiters.push(resolve));
   }
 
-  tellChange(): void {
+  notifyChange(): void {
     if (this.#waiters.length > 0) for (const wake of this.#waiters.splice(0)) wake();
   }
 }

@@ -4,11 +4,14 @@ import type { ShardEnvironment } from './environment.ts';
 import type { ShardLog } from './log.ts';
 import { dropKept, dropOldest } from './retention.ts';
 
-/** Drops per round, so that a report that never changes can't keep the loop forever. */
+/** Maximum drops per round, so that a health report that never changes cannot cause an endless loop. */
 const MAX_DROPS = 1000;
 
-/** Makes room on every instance that reports pressure: its oldest sealed segments go; where there is none, the largest open one is sealed first. One that is full loses only copies of what is archived. */
-export async function relieve(environment: ShardEnvironment, all: Iterable<ShardLog>): Promise<void> {
+/**
+ * Frees space on every instance that reports pressure by dropping its oldest sealed segments. If it has none, the
+ * largest open segment is sealed first. A full instance loses only local copies of archived segments.
+ */
+export async function relievePressure(environment: ShardEnvironment, all: Iterable<ShardLog>): Promise<void> {
   const logs = [...all].filter((log) => log.phase !== 'stopped');
   for (const instance of environment.engines.values()) {
     if (instance.health.status === 'full') await dropCopies(logs, instance.name);
@@ -27,7 +30,7 @@ export async function relieve(environment: ShardEnvironment, all: Iterable<Shard
   }
 }
 
-/** One of each shard a round: an engine takes a moment to see that it has room again. */
+/** Drops one copy per shard and round, since an engine takes a moment to notice the free space. */
 async function dropCopies(logs: readonly ShardLog[], instance: string): Promise<void> {
   for (const log of logs)
     try {

@@ -4,11 +4,11 @@ import { isStorageError } from '../errors.ts';
 interface Entry {
   readonly opening: Promise<SegmentReader>;
   users: number;
-  /** Closed as soon as nobody uses it. */
+  /** The reader is closed as soon as it has no users. */
   dropped: boolean;
 }
 
-/** Open readers of sealed segments of the whole node, the least recently used ones closed beyond a limit. */
+/** A node-wide LRU cache of open readers of sealed segments. */
 export class ReaderCache {
   readonly #limit: number;
   readonly #entries = new Map<string, Entry>();
@@ -32,7 +32,7 @@ export class ReaderCache {
     try {
       return await use(await entry.opening);
     } catch (error) {
-      // who gives up says nothing of the reader
+      // an aborted read does not mean that the reader is broken
       if (!isStorageError(error, 'ABORTED')) this.drop(key, entry);
       throw error;
     } finally {
@@ -58,12 +58,12 @@ export class ReaderCache {
   #take(key: string, open: () => Promise<SegmentReader>): Entry {
     const known = this.#entries.get(key);
     if (known !== undefined) {
-      this.#entries.delete(key); // to the end: the map is in order of last use
+      this.#entries.delete(key); // move it to the end: the map is in order of last use
       this.#entries.set(key, known);
       return known;
     }
     const opening = open();
-    opening.catch(() => {}); // whoever uses the entry sees the error
+    opening.catch(() => {}); // the entry's users get the error
     const entry: Entry = { opening, users: 0, dropped: false };
     this.#entries.set(key, entry);
     for (const [oldest, candidate] of this.#entries) {
@@ -75,6 +75,7 @@ export class ReaderCache {
 
   #closeIfUnused(entry: Entry): void {
     if (!entry.dropped || entry.users > 0) return;
-    entry.opening.then((reader) => reader.close()).catch(() => {}); // it is being given up: there is nobody left to tell
+    // the reader is being discarded, so there is no caller to report an error to
+    entry.opening.then((reader) => reader.close()).catch(() => {});
   }
 }

@@ -1,6 +1,7 @@
 /**
- * From what Meta and the engines hold after a crash, a failed writer or a takeover back to a chain in which every segment is sealed: fence, find
- * the end, seal, in the order of the chain. Nothing here writes to Meta; the caller commits what comes out.
+ * Turns what Meta and the engines hold after a crash, a writer failure or a takeover into a chain of sealed segments.
+ * In chain order, each segment is fenced, its end is found, and it is sealed. Nothing here writes to Meta: the caller
+ * commits the result.
  */
 import { forEachBatch } from '../batch/check.ts';
 import { type BatchHeader, nextOffset } from '../batch/header.ts';
@@ -12,41 +13,44 @@ import { ShardState } from '../fold/shard-state.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { MAX_ABORTED } from '../transactions/aborted.ts';
 import { type HeadRow, isUnsealed, type SegmentRow, SegmentStats } from './chain.ts';
-import { elsewhere, instanceOf, isUnconfigured, openSealed, type ShardEnvironment } from './environment.ts';
-import { decodeSegmentCheckpoint, type FoldedTo } from './segment-checkpoint.ts';
+import { instanceOf, isUnconfigured, openSealed, remoteDiskOf, type ShardEnvironment } from './environment.ts';
+import { type CheckpointState, decodeSegmentCheckpoint } from './segment-checkpoint.ts';
 
-/** States up to this many bytes (encoded) are kept in the chain row as well, so that going on needs no read. */
+/**
+ * An encoded state of up to this size is also stored in the chain row, so that appends can resume without reading the
+ * segment.
+ */
 export const END_STATE_BYTES = 2048;
-const FOLD_READ_BYTES: number = 1024 * 1024;
+const REPLAY_READ_BYTES: number = 1024 * 1024;
 
 export interface Recovered {
-  /** In order of base, without those that never held anything. */
+  /** Ordered by base, without segments that never held data. */
   readonly rows: readonly SegmentRow[];
   readonly changed: readonly SegmentRow[];
   readonly dropped: readonly SegmentRow[];
   readonly lostOffsets: number;
-  /** The folds at the ends of segments that had to be read, by id. */
-  readonly folds: Folds;
+  /** The shard state at the end of each segment that had to be replayed, by segment id. */
+  readonly folds: EndStates;
 }
 
-export type Folds = ReadonlyMap<string, ShardState>;
+export type EndStates = ReadonlyMap<string, ShardState>;
 
 interface RecoveryOptions {
   readonly epoch: number;
   readonly acceptLoss: boolean;
-  /** For a new row of the chain. */
+  /** Allocates a sequence number and id for a new row. */
   takeSeq(): Pick<SegmentRow, 'seq' | 'id'>;
 }
 
-interface Settling extends RecoveryOptions {
+interface SettleContext extends RecoveryOptions {
   readonly folds: Map<string, ShardState>;
-  /** Ids of the segments of which only the front was left. */
+  /** The ids of segments that may have lost their tail. */
   readonly short: Set<string>;
 }
 
 /**
- * Seals every unsealed row under `epoch`. Rows of an instance whose medium is gone become LOST where that is the instance's nature (durability
- * `none`) or the operator has accepted it; else SEGMENT_LOST is thrown.
+ * Seals every unsealed row under `epoch`. Rows of an instance whose storage medium is gone become LOST if the instance
+ * is not durable (durability `none`) or the operator has accepted the loss. Otherwise this throws SEGMENT_LOST.
  */
 export async function recoverChain(
   environment: ShardEnvironment,
@@ -62,8 +66,7 @@ export async function recoverChain(
     const now = await settle(environment, row, { ...options, folds, short });
     if (now === undefined) dropped.push(row);
     else settled.push({ was: row, now });
-    if (now?.state === 'SEALED' && short.has(row.id))
-      settled.push({ was: row, now: gapBehind(now, options.takeSeq()) });
+    if (now?.state === 'SEALED' && short.has(row.id)) settled.push({ was: row, now: gapAfter(now, options.takeSeq()) });
   }
   const kept: SegmentRow[] = [];
   const changed: SegmentRow[] = [];
@@ -78,7 +81,7 @@ export async function recoverChain(
     if (row.state === 'LOST' && was.state !== 'LOST') lostOffsets += row.end - row.base;
     if (row.state !== 'DELETING') covered = Math.max(covered, row.end);
     kept.push(row);
-    // where this takes several commits, no short segment is sealed before its gap is there
+    // gaps come first, so that across several commits a truncated segment is never sealed before its gap is stored
     if (row.id !== was.id) changed.unshift(row);
     else if (row !== was) changed.push(row);
   }
@@ -86,14 +89,17 @@ export async function recoverChain(
   return { rows: kept, changed, dropped, lostOffsets, folds };
 }
 
-/** Stands for the lost tail of a segment, whose offsets must not be used again. */
-function gapBehind(row: SegmentRow, { seq, id }: Pick<SegmentRow, 'seq' | 'id'>): SegmentRow {
+/** A row for the lost tail of a segment, whose offsets must not be reused. */
+function gapAfter(row: SegmentRow, { seq, id }: Pick<SegmentRow, 'seq' | 'id'>): SegmentRow {
   const { instance, incarnation, epoch, appendMaxTs, end: base } = row;
   const empty = { bytes: 0, crc: 0, minTs: -1, maxTs: -1 };
   return { seq, id, state: 'LOST', instance, incarnation, epoch, appendMaxTs, base, end: -1, ...empty };
 }
 
-/** An open segment that was lost may have held anything up to where the next one begins that is there, or up to the bound that was reserved for it. */
+/**
+ * A lost open segment may have held any offset up to the base of the next existing segment, or up to the reserved
+ * offset.
+ */
 function withBounds(
   row: SegmentRow,
   covered: number,
@@ -105,11 +111,12 @@ function withBounds(
   return { ...row, base, end: Math.max(base, next) };
 }
 
-/** Lost segments right at the log's start: the log begins behind them. */
+/** The lost segments at the very start of the log. The log start moves past them. */
 export function lostAtFront(rows: readonly SegmentRow[], logStart: number): SegmentRow[] {
   const lost: SegmentRow[] = [];
   let start = logStart;
-  // kept for the fold alone: that it does not reach up to here is what the lost row behind it tells
+  // a segment is kept only for its producer state, and the lost row after it must stay to show that this state is
+  // outdated
   if (rows.some((row) => row.state === 'SEALED' && row.end <= logStart)) return lost;
   for (const row of rows) {
     if (row.state === 'DELETING' || row.end <= start) continue;
@@ -120,14 +127,14 @@ export function lostAtFront(rows: readonly SegmentRow[], logStart: number): Segm
   return lost;
 }
 
-/** A row whose segment is sealed or lost; undefined when there never was anything in it. */
+/** Returns the row as sealed or lost, or `undefined` if its segment never held data. */
 async function settle(
   environment: ShardEnvironment,
   row: SegmentRow,
-  options: Settling,
+  options: SettleContext,
 ): Promise<SegmentRow | undefined> {
   if (row.state === 'LOST' || row.state === 'DELETING') return row;
-  const node = elsewhere(environment, row);
+  const node = remoteDiskOf(environment, row);
   const isGivenUp = node !== undefined && environment.cluster?.stateOf(node) === 'removed';
   if (node !== undefined && !isGivenUp) {
     if (isUnsealed(row)) throw nodeDown(row.id, node);
@@ -139,7 +146,7 @@ async function settle(
   const mediumGone = isGivenUp || instance.engine.incarnation !== row.incarnation;
   const mayLose = isGivenUp || instance.capabilities.durability === 'none' || options.acceptLoss;
   if (!isUnsealed(row)) {
-    if (!mediumGone || !mayLose) return row; // reading it will tell
+    if (!mediumGone || !mayLose) return row; // a read will report any loss
     return { ...row, state: 'LOST' };
   }
   if (!mediumGone) {
@@ -164,7 +171,10 @@ async function settle(
   return { ...row, state: 'LOST', end: -1 };
 }
 
-/** On a medium that is still the same one, an engine that keeps nothing past its process has lost nothing, whatever it says. */
+/**
+ * Whether the error means that the segment was never created. A non-durable engine with an unchanged incarnation has
+ * lost nothing, even if it reports SEGMENT_LOST.
+ */
 function neverCreated(error: unknown, instance: EngineInstance): boolean {
   if (isStorageError(error, 'SEGMENT_UNKNOWN')) return true;
   return instance.capabilities.durability === 'none' && isStorageError(error, 'SEGMENT_LOST');
@@ -174,10 +184,10 @@ async function seal(
   environment: ShardEnvironment,
   instance: EngineInstance,
   row: SegmentRow,
-  { epoch, acceptLoss, folds, short }: Settling,
+  { epoch, acceptLoss, folds, short }: SettleContext,
 ): Promise<SegmentRow | undefined> {
-  const asked = { epoch, ...(acceptLoss && { acceptLoss }) };
-  const { end, checkpoint, mayBeShort = false } = await instance.engine.recover(row.id, asked);
+  const request = { epoch, ...(acceptLoss && { acceptLoss }) };
+  const { end, checkpoint, mayBeShort = false } = await instance.engine.recover(row.id, request);
   if (mayBeShort) short.add(row.id);
   const reader = await instance.engine.openReader(row.id);
   try {
@@ -185,7 +195,7 @@ async function seal(
     if (base === end) return mayBeShort ? { ...row, state: 'LOST', end: -1 } : undefined;
     const now = datedTime(environment.clock);
     const folded = checkpoint && decodeSegmentCheckpoint(row.id, checkpoint);
-    const { state, stats } = await foldSegment(reader, row.id, { from: base, end }, now, folded);
+    const { state, stats } = await replaySegment(reader, row.id, { from: base, end }, now, folded);
     folds.set(row.id, state);
     return sealedRow({ ...row, base }, end, stats, state, deletionTime(environment.clock));
   } finally {
@@ -214,18 +224,20 @@ export function sealedRow(
   };
 }
 
-/** The fold at the end of a segment, and what the chain keeps about it: from `folded` on, where that is known. */
-export async function foldSegment(
+/**
+ * Replays a segment to compute its end state and its statistics. Starts from the checkpoint `folded`, if there is one.
+ */
+export async function replaySegment(
   reader: SegmentReader,
   where: string,
   range: { readonly from: number; readonly end: number },
   now: number,
-  folded?: FoldedTo,
+  folded?: CheckpointState,
 ): Promise<{ state: ShardState; stats: SegmentStats }> {
   const state = folded?.state ?? ShardState.decode(await reader.state(), where);
   const stats = folded?.stats ?? new SegmentStats();
   for await (const { header, bytes, at } of batchesOf(reader, { from: folded?.at ?? range.from, end: range.end })) {
-    // by this node's time: the records' own timestamps are the clients', and may be years old
+    // use this node's time: record timestamps come from clients and may be years old
     stats.addAborted(state.apply(header, bytes, at, now));
     stats.add(header, bytes, at, now);
   }
@@ -238,7 +250,7 @@ export async function* batchesOf(
   range: { readonly from: number; readonly end: number },
 ): AsyncGenerator<{ header: BatchHeader; bytes: Uint8Array; at: number }> {
   for (let from = range.from; from < range.end; ) {
-    const { bytes, next } = await reader.read(from, { maxBytes: FOLD_READ_BYTES });
+    const { bytes, next } = await reader.read(from, { maxBytes: REPLAY_READ_BYTES });
     const found: { header: BatchHeader; at: number }[] = [];
     forEachBatch(bytes, (header, at) => void found.push({ header, at }));
     for (const { header, at } of found) if (nextOffset(header) > from) yield { header, bytes, at };
@@ -247,11 +259,11 @@ export async function* batchesOf(
   }
 }
 
-/** The fold at the end of the chain: from the newest row alone. */
+/** The shard state at the end of the chain, derived from the newest segment only. */
 export async function stateAtEnd(
   environment: ShardEnvironment,
   rows: readonly SegmentRow[],
-  folds?: Folds,
+  folds?: EndStates,
 ): Promise<ShardState> {
   const newest = rows.filter((row) => row.state === 'SEALED').at(-1);
   if (newest === undefined || newest !== rows.at(-1)) return new ShardState();
@@ -261,7 +273,7 @@ export async function stateAtEnd(
   const reader = await openSealed(environment, newest);
   try {
     const range = { from: newest.base, end: newest.end };
-    return (await foldSegment(reader, newest.id, range, datedTime(environment.clock))).state;
+    return (await replaySegment(reader, newest.id, range, datedTime(environment.clock))).state;
   } finally {
     await reader.close();
   }

@@ -1,6 +1,6 @@
-/** The front of a shard: where its log begins, and what may go behind that. */
+/** Retention and trimming: moves a shard's log start and deletes the segments below it. */
 import type { TopicSettings } from '../adapter.ts';
-import { leaveDeletion } from '../cluster/drops.ts';
+import { delegateDeletion } from '../cluster/drops.ts';
 import { deletionTime } from '../deletion-clock.ts';
 import { StorageError } from '../errors.ts';
 import { ShardState } from '../fold/shard-state.ts';
@@ -9,15 +9,15 @@ import type { SegmentRow } from './chain.ts';
 import type { ShardLog } from './log.ts';
 import { leaveOffsetGap } from './offset-gap.ts';
 
-/** Rows changed by one commit. */
+/** Maximum rows changed per commit. */
 const MAX_ROWS = 100;
-/** Rows deleted by one commit; each may leave another behind. */
+/** Maximum rows deleted per commit. Each may add a row that delegates the segment's deletion. */
 const MAX_DELETED = 50;
 
-/** Moves the log's start up to `before`, never back; whole segments below it go after the grace period. */
+/** Advances the log start to `before`, never backwards. Whole segments below it are deleted after the grace period. */
 export async function trimTo(log: ShardLog, before: number): Promise<number> {
   if (!Number.isSafeInteger(before) || before < 0)
-    throw new StorageError('INVALID_ARGUMENT', `${before} is no offset`, { where: log.where });
+    throw new StorageError('INVALID_ARGUMENT', `${before} is not a valid offset`, { where: log.where });
   if (before > log.committed)
     throw new StorageError('OFFSET_BEYOND_END', `cannot trim to ${before}, the log ends at ${log.committed}`, {
       where: log.where,
@@ -59,7 +59,7 @@ function rowsBeyond(log: ShardLog, retention: TopicSettings['retention'], wall: 
   const expired: SegmentRow[] = [];
   for (const row of log.rows) {
     const old = retention.ms >= 0 && row.appendMaxTs + retention.ms < wall;
-    // what is left must still be at least as much as may be kept
+    // the remaining data must still be at least `retention.bytes`
     const over = retention.bytes >= 0 && bytes - row.bytes >= retention.bytes;
     if ((!old && !over && row.end > log.logStart) || !log.isDecided(row)) break;
     expired.push(row);
@@ -73,7 +73,7 @@ export async function applyRetention(log: ShardLog): Promise<void> {
   const { retention, cleanup } = log.topic.settings;
   const wall = deletionTime(environment.clock);
   const { open } = log;
-  // an open segment whose newest record is too old is sealed, so that it can go
+  // seal an open segment whose newest record has expired, so that it can be deleted
   if (
     open !== undefined &&
     open.stats.batches > 0 &&
@@ -85,16 +85,17 @@ export async function applyRetention(log: ShardLog): Promise<void> {
   const expired = expiredRows(log, wall).slice(0, MAX_ROWS);
   const last = expired.at(-1);
   if (last === undefined) return;
-  if (last.end <= log.logStart && expired.length === 1 && last === neededForFold(log)) return;
+  if (last.end <= log.logStart && expired.length === 1 && last === neededForProducerState(log)) return;
   await log.own();
   await dropRows(log, expired, Math.max(log.logStart, last.end), environment.tuning.deleteGraceMs);
 }
 
 /**
- * The newest segment, as long as nothing else tells what producers have sent: without it the batch that is sent again after a restart would
- * be stored twice. The log may begin behind it; it goes once the next segment holds something, or the producers are forgotten.
+ * The newest segment, if it is the only source of the producer state. Without it, a batch that is retried after a
+ * restart would be stored twice. The log start may move past it. It is deleted once the next segment has data or the
+ * producers have expired.
  */
-function neededForFold(log: ShardLog): SegmentRow | undefined {
+function neededForProducerState(log: ShardLog): SegmentRow | undefined {
   const newest = log.rows.at(-1);
   if (newest?.state !== 'SEALED' || (log.open?.stats.batches ?? 0) > 0) return undefined;
   if (newest.endState === undefined) return newest;
@@ -104,8 +105,9 @@ function neededForFold(log: ShardLog): SegmentRow | undefined {
 }
 
 /**
- * Drops the oldest sealed segment on an instance that runs out of room, at once. Where older segments lie on another engine only this one
- * goes, and leaves an offset gap. @returns whether there was one
+ * Immediately drops the oldest sealed segment on an instance that is running out of space. If older segments are on
+ * another engine, only this one is dropped, leaving an offset gap.
+ * @returns whether there was one
  */
 export async function dropOldest(log: ShardLog, instance: string): Promise<boolean> {
   if (await dropKept(log, instance)) return true;
@@ -114,7 +116,8 @@ export async function dropOldest(log: ShardLog, instance: string): Promise<boole
   if (row === undefined) return false;
   await log.own();
   if (index === 0) {
-    // room comes first: what producers have sent is known as long as this process lives, which is all that such an engine promises
+    // freeing space has priority: the producer state survives in this process, which is all that such an engine
+    // promises
     await dropRows(log, [row], Math.max(log.logStart, row.end), 0, () => undefined);
     await sweepDeleting(log);
     return true;
@@ -124,7 +127,7 @@ export async function dropOldest(log: ShardLog, instance: string): Promise<boole
   return true;
 }
 
-/** Drops a copy of an archived segment before its time: nothing is lost with it. @returns whether there was one */
+/** Drops the local copy of an archived segment early, which loses no data. @returns whether there was one */
 export async function dropKept(log: ShardLog, instance: string): Promise<boolean> {
   const copy = log.deleting.find((row) => row.kept === true && row.instance === instance);
   if (copy === undefined) return false;
@@ -132,16 +135,16 @@ export async function dropKept(log: ShardLog, instance: string): Promise<boolean
   return true;
 }
 
-/** Deletes what has been DELETING for long enough, and `unwanted`, in the engine first, then in Meta. */
+/** Deletes `unwanted` and the segments that have been DELETING for long enough, first in the engine, then in Meta. */
 export async function sweepDeleting(log: ShardLog, unwanted?: SegmentRow): Promise<void> {
   const { environment } = log;
   const wall = deletionTime(environment.clock);
-  // a copy is of no use any longer than what it is a copy of
+  // a local copy is not needed once the archived segment has expired
   const isDue = (row: SegmentRow) =>
     row === unwanted || (row.deleteAfter ?? 0) <= wall || (row.kept === true && row.end <= log.logStart);
-  const left = new Map<SegmentRow, NonNullable<ReturnType<typeof leaveDeletion>>>();
+  const left = new Map<SegmentRow, NonNullable<ReturnType<typeof delegateDeletion>>>();
   for (const row of log.deleting) {
-    const put = leaveDeletion(environment, row);
+    const put = delegateDeletion(environment, row);
     if (put !== undefined) left.set(row, put);
   }
   const due = log.deleting
@@ -177,22 +180,22 @@ function leadingBelow(log: ShardLog, logStart: number): SegmentRow[] {
   return firstKept < 0 ? [...log.rows] : log.rows.slice(0, firstKept);
 }
 
-/** Moves the log's start up, and the rows that lie below it, but for the one `kept`, out of the chain. */
+/** Advances the log start and removes the rows below it from the chain, except the one that `kept` returns. */
 async function dropRows(
   log: ShardLog,
   candidates: readonly SegmentRow[],
   logStart: number,
   graceMs: number,
-  kept: (log: ShardLog) => SegmentRow | undefined = neededForFold,
+  kept: (log: ShardLog) => SegmentRow | undefined = neededForProducerState,
 ): Promise<void> {
   const deleteAfter = Math.floor(deletionTime(log.environment.clock) + graceMs);
   await log.change(() => {
-    // a merge may have put another row in a candidate's place meanwhile: that one goes next time
+    // a merge may have replaced a candidate meanwhile; its replacement is dropped next time
     const needed = kept(log);
     const rows = candidates.filter((row) => row !== needed && log.rows.includes(row));
     const start = Math.max(log.logStart, logStart);
     if (rows.length === 0 && start === log.logStart) return undefined;
-    // there is nothing behind a lost segment's row
+    // a lost segment has no data to delete
     const lost = rows.filter((row) => row.state === 'LOST');
     const deleting = rows
       .filter((row) => row.state !== 'LOST')

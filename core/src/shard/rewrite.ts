@@ -1,10 +1,11 @@
 /**
- * A sealed stretch of the chain, written again as one segment: to merge small neighbours, to move to another engine, to compact. The steps,
- * each of which may be the last before a crash: intent in Meta -> ingest -> verify -> swap of the chain entries in one commit guarded by the
- * shard's epoch -> the old segments go after the grace period. An intent without a chain entry is swept when the shard is next looked after.
+ * Rewrites a range of sealed segments as one segment, to merge small ones, move them to another engine, or compact
+ * them. A crash may follow any step: intent in Meta -> ingest -> verify -> swap of the chain entries in one commit
+ * guarded by the shard's epoch -> deletion of the old segments after the grace period. An intent without a chain entry
+ * is swept in the shard's next maintenance round.
  */
 import { forEachBatch } from '../batch/check.ts';
-import { leaveDeletion } from '../cluster/drops.ts';
+import { delegateDeletion } from '../cluster/drops.ts';
 import { deletionTime } from '../deletion-clock.ts';
 import type { SegmentReader } from '../engine.ts';
 import { isStorageError, StorageError } from '../errors.ts';
@@ -35,25 +36,31 @@ const intentCodec: RowCodec<CopyIntent> = rowCodec('C', 1, (json) => {
   return { id, instance, uid, ...(typeof node === 'number' && { node }) };
 });
 
-/** Chunks of whole batches to other such chunks; offsets stay. */
+/** Maps chunks of whole batches to other such chunks, preserving offsets. */
 export type Transform = (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>;
 
 export interface RewriteOptions {
   readonly to: EngineInstance;
   readonly transform?: Transform;
-  /** Asked after the transform: false for those whose marker it has dropped. */
+  /** Called after the transform. Returns false for transactions whose marker the transform dropped. */
   readonly hasMarker?: (aborted: AbortedTransaction) => boolean;
   /** Marks the result as compacted up to its end. */
   readonly compacted?: boolean;
-  /** The segments are only old: they are marked as archived, and those for which this gives a time stay until then as copies for readers. */
+  /**
+   * Set when archiving. The result is marked as archived, and each source segment for which this returns a time is kept
+   * until then as a local copy for readers.
+   */
   readonly keepUntil?: (row: SegmentRow) => number | undefined;
-  /** Told how many bytes have been written so far. */
+  /** Called with the number of bytes written so far. */
   readonly progress?: (bytes: number) => void;
-  /** Told before a rewrite fails because this one of its segments can't be read. */
+  /** Called with the unreadable segment before the rewrite fails because of it. */
   readonly unreadable?: (row: SegmentRow) => void;
 }
 
-/** Replaces `rows`, which lie in a row in the chain and are all sealed, by one segment. @returns false when the chain had changed */
+/**
+ * Replaces `rows`, which must be adjacent and sealed, with one segment.
+ * @returns false if the chain has changed meanwhile
+ */
 export async function rewrite(log: ShardLog, rows: readonly SegmentRow[], options: RewriteOptions): Promise<boolean> {
   const first = rows[0];
   const last = rows.at(-1);
@@ -86,7 +93,7 @@ export async function rewrite(log: ShardLog, rows: readonly SegmentRow[], option
       );
     await readBack(options.to, id, range);
   } catch (error) {
-    // nothing refers to it: whatever it left can go, and if that fails the intent is swept later
+    // nothing references the copy, so delete it; if that fails, the intent is swept later
     await dropCopy(log, intent, intentKey).catch(() => {});
     throw error;
   }
@@ -111,7 +118,7 @@ export async function rewrite(log: ShardLog, rows: readonly SegmentRow[], option
     log.change(() => {
       if (environment.pause.keepsSegmentsOf(log)) return undefined;
       const at = log.rows.indexOf(first);
-      // retention or a trim was faster: the copy is of no use
+      // retention or a trim got there first, so the copy is obsolete
       if (rows.some((candidate, index) => log.rows[at + index] !== candidate)) return undefined;
       return { puts: [row, ...replaced], otherDeletes: [intentKey] };
     });
@@ -121,7 +128,7 @@ export async function rewrite(log: ShardLog, rows: readonly SegmentRow[], option
   return isSwapped;
 }
 
-/** Without those that have been committed since the segment was sealed. */
+/** The row's uncommitted transactions, without those committed since the segment was sealed. */
 function stillUncommitted(log: ShardLog, row: SegmentRow): readonly BegunTransaction[] {
   const { uncommitted = [], end } = row;
   if (uncommitted.length === 0 || !log.isDecided(row)) return uncommitted;
@@ -130,15 +137,19 @@ function stillUncommitted(log: ShardLog, row: SegmentRow): readonly BegunTransac
   return uncommitted.filter(({ first }) => firsts.has(first));
 }
 
-/** Another owner has swept the intents, perhaps before the copy was there. @throws the error */
+/**
+ * Deletes a copy whose swap was rejected. Another owner may have swept the intent before the copy existed.
+ * @throws the given error
+ */
 async function dropUnswapped(error: unknown, to: EngineInstance, id: string): Promise<never> {
   if (isStorageError(error) && error.outcome === 'none') await to.engine.delete(id).catch(() => {});
   throw error;
 }
 
 /**
- * Asks the engine for what it has just taken: what it counted on the way in says nothing of what it stored. Bytes are not compared, that would be a second copy on
- * the way back; an engine finds its segment by a footer at its end, and that one is there and right means that the store has all of it.
+ * Verifies the copy by opening it, since the engine's count during ingest does not prove what it stored. The bytes are
+ * not compared, which would transfer the segment a second time. An engine locates a segment by the footer at its end,
+ * so a valid footer shows that the store has all of it.
  */
 async function readBack(
   to: EngineInstance,
@@ -161,17 +172,17 @@ async function readBack(
   }
 }
 
-/** Deletes what copies left that were not finished, by this process or one before it. */
+/** Deletes what unfinished copies of this or an earlier process have left behind. */
 export async function sweepCopies(log: ShardLog): Promise<void> {
   const { meta } = log.environment;
   const { entries } = await meta.list({ prefix: copyPrefix(log.topic.id, log.index), limit: 100 });
-  // a former owner that has not heard of the next one would take that one's copy, about to replace its segments, for a leftover
+  // confirm ownership: a former owner could mistake the new owner's copy, about to be swapped in, for an orphan
   if (entries.length > 0) await log.confirm();
   for (const entry of entries) await dropCopy(log, intentCodec.decode(entry.value, entry.key), entry.key);
 }
 
 async function dropCopy(log: ShardLog, intent: CopyIntent, key: string): Promise<void> {
-  const left = leaveDeletion(log.environment, intent);
+  const left = delegateDeletion(log.environment, intent);
   if (left !== undefined) return log.store.commit({ otherDeletes: [key], otherPuts: [left] });
   const instance = log.environment.engines.get(intent.instance);
   if (instance === undefined) return;
@@ -237,7 +248,7 @@ function replacement(
     archived: boolean;
   },
 ): SegmentRow {
-  const first = rows[0] as SegmentRow; // the caller has looked
+  const first = rows[0] as SegmentRow; // the caller has checked that `rows` is not empty
   const last = rows.at(-1) as SegmentRow;
   const epochs = epochStarts(rows);
   const { aborted, uncommitted } = made;

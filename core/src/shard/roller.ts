@@ -13,14 +13,14 @@ import { sealedRow } from './recovery.ts';
 
 const RETRY_MS = 200;
 
-/** Leads from one segment of a shard to the next. */
+/** Rolls a shard from one segment to the next. */
 export class Roller {
   readonly #log: ShardLog;
   readonly #state: LogState;
   readonly #chain: ChainRows;
   readonly #dispatcher: Dispatcher;
-  /** Code of the failure that the log has told of since a segment was last opened: on a full disk each append meets it again. */
-  #told: string | undefined;
+  /** The error code last logged since a segment was opened. Avoids logging once per append when the disk is full. */
+  #loggedErrorCode: string | undefined;
 
   constructor({ log, state, chain, dispatcher }: LogParts) {
     this.#log = log;
@@ -29,21 +29,21 @@ export class Roller {
     this.#dispatcher = dispatcher;
   }
 
-  /** Seals the open segment, if there is one, and with `goOn` opens the next. */
-  async roll(goOn: boolean): Promise<void> {
+  /** Seals the open segment, if there is one, and opens the next if `openNext` is set. */
+  async roll(openNext: boolean): Promise<void> {
     this.#state.enter('rolling');
     const { open } = this.#log;
     try {
       if (open !== undefined) await this.#sealOpen(open);
-      // stopped, or an append failed meanwhile: that path goes on
-      if (this.#state.is('rolling') && goOn) await this.#openNext();
+      // if the log was stopped or an append failed meanwhile, that code path takes over
+      if (this.#state.is('rolling') && openNext) await this.#openNext();
       else if (this.#state.is('rolling')) await this.#log.recorder.record();
       if (this.#state.is('rolling')) this.#state.enter('ready');
     } catch (error) {
       await this.#rollFailed(open, error);
     }
     this.#dispatcher.afterSettlement();
-    this.#state.tellChange();
+    this.#state.notifyChange();
   }
 
   async #sealOpen(open: OpenSegment): Promise<void> {
@@ -56,13 +56,13 @@ export class Roller {
     if (open.needsMeta) await open.recorded;
     this.#log.open = undefined;
     if (open.stats.batches === 0) {
-      this.#log.recorder.spent(open.row);
+      this.#log.recorder.markUnused(open.row);
       await open.writer.close();
       return;
     }
-    this.settle(open, end);
+    this.addSealed(open, end);
     this.#log.environment.counters.rolls.value++;
-    // readers may be in the middle of the writer: the cache closes it behind them
+    // readers may still be using the writer, so let the cache close it after them
     await this.#log.environment.readers.use(
       open.row.id,
       async () => open.writer,
@@ -70,8 +70,8 @@ export class Roller {
     );
   }
 
-  /** Its engine has sealed it: it joins the chain. */
-  settle(open: OpenSegment, end: number): void {
+  /** Adds a segment that its engine has sealed to the chain. */
+  addSealed(open: OpenSegment, end: number): void {
     const row = sealedRow(open.row, end, open.stats, this.#dispatcher.state, deletionTime(this.#log.environment.clock));
     this.#chain.add(row);
     this.#log.recorder.sealed(row);
@@ -86,7 +86,7 @@ export class Roller {
     if (open === undefined) return;
     this.#dispatcher.startFrom(this.#log.committed);
     this.#log.open = open;
-    this.#told = undefined;
+    this.#loggedErrorCode = undefined;
   }
 
   async #rollFailed(open: OpenSegment | undefined, error: unknown): Promise<void> {
@@ -97,17 +97,17 @@ export class Roller {
       return;
     }
     if (open !== undefined && this.#log.open === open) {
-      // sealing failed: what it left is found out by recovery, like any failed writer
+      // sealing failed: recovery determines what was stored, as for any failed writer
       this.#state.enter('recovering');
       return;
     }
-    if (this.#told !== failure.code)
+    if (this.#loggedErrorCode !== failure.code)
       this.#log.environment.logger.warn({ shard: this.#log.where, err: error }, 'no segment could be opened');
-    this.#told = failure.code;
+    this.#loggedErrorCode = failure.code;
     if (failure.outcome === 'none') {
       this.#dispatcher.queue.failWaiting(failure);
     } else {
-      this.#dispatcher.giveUpOld(failure);
+      this.#dispatcher.timeOutOld(failure);
       await sleep(this.#log.environment, RETRY_MS);
     }
     if (this.#state.is('rolling')) this.#state.enter('ready');

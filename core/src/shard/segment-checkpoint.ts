@@ -1,6 +1,6 @@
 /**
- * The fold of an open segment up to an offset, and what the chain will say of the segment so far, as its engine keeps them: whoever recovers
- * the segment goes on from there instead of reading all of it.
+ * A checkpoint of an open segment, stored by its engine: the shard state and the segment's statistics up to an offset.
+ * Recovery continues from there instead of reading the whole segment.
  *
  *     magic "RC", version u8, crc32c u32 of the rest, length u32 of the JSON, JSON (segment, offset, stats), state
  */
@@ -12,15 +12,19 @@ import { SegmentStats } from './chain.ts';
 const VERSION = 1;
 const HEAD_BYTES = 11;
 
-/** What is known of a segment up to `at`. */
-export interface FoldedTo {
+/** The shard state and segment statistics up to offset `at`. */
+export interface CheckpointState {
   readonly at: number;
   readonly state: ShardState;
   readonly stats: SegmentStats;
 }
 
-/** `undefined` when it is larger than what an engine takes. */
-export function encodeSegmentCheckpoint(id: string, folded: FoldedTo, now: number): SegmentCheckpoint | undefined {
+/** @returns `undefined` if the checkpoint is larger than an engine accepts */
+export function encodeSegmentCheckpoint(
+  id: string,
+  folded: CheckpointState,
+  now: number,
+): SegmentCheckpoint | undefined {
   const { at, stats } = folded;
   const facts = Buffer.from(JSON.stringify({ id, at, batches: stats.batches, ...stats.fields() }));
   const encoded = folded.state.encode(now);
@@ -34,8 +38,11 @@ export function encodeSegmentCheckpoint(id: string, folded: FoldedTo, now: numbe
   return { at, state };
 }
 
-/** `undefined` when it is damaged, of another segment or offset, or of a later version: the segment has it all, too. */
-export function decodeSegmentCheckpoint(id: string, { at, state }: SegmentCheckpoint): FoldedTo | undefined {
+/**
+ * Returns `undefined` if the checkpoint is damaged, belongs to another segment or offset, or has a later version. The
+ * state can then be rebuilt from the segment.
+ */
+export function decodeSegmentCheckpoint(id: string, { at, state }: SegmentCheckpoint): CheckpointState | undefined {
   const bytes = Buffer.from(state.buffer, state.byteOffset, state.byteLength);
   if (bytes.length < HEAD_BYTES || bytes[0] !== 0x52 || bytes[1] !== 0x43 || bytes[2] !== VERSION) return undefined;
   if (bytes.readUInt32BE(3) !== crc32c(bytes.subarray(7))) return undefined;

@@ -1,4 +1,7 @@
-/** The shards that somebody on this node uses: made when first asked for, opened and closed as their owner changes, told to whoever follows them. */
+/**
+ * The shards in use on this node. They are created on first use, opened and closed as their owner changes, and
+ * announced to followers.
+ */
 import type { ShardFollower, ShardOwner, Topic, TopicEvent } from '../adapter.ts';
 import { notOwner, ownerDown, ownerUnknown } from '../cluster/errors.ts';
 import { RoutedShard } from '../cluster/routed-shard.ts';
@@ -37,12 +40,15 @@ export class Shards {
     if (cluster === undefined) this.#storedEpochs = await readStoredEpochs(meta);
   }
 
-  /** `undefined`: nobody has asked for it. */
+  /** @returns `undefined` if the shard has not been requested yet */
   log(topicId: string, index: number): ShardLog | undefined {
     return this.#shards.get(topicId)?.[index]?.log;
   }
 
-  /** False also for one that was asked for and never opened, as while another node had it: upkeep passes over those. */
+  /**
+   * Also false for a shard that was requested but never opened, for example while another node owned it. Maintenance
+   * skips those.
+   */
   isInUse(topicId: string, index: number): boolean {
     return (this.log(topicId, index)?.phase ?? 'new') !== 'new';
   }
@@ -107,7 +113,8 @@ export class Shards {
 
   topicChanged(event: TopicEvent): void {
     const { topic, type } = event;
-    // in a cluster others come when they have an owner; that may be known before the topic has them
+    // in a cluster, other new shards are announced when they get an owner, which may be known before the topic lists
+    // them
     const { cluster } = this.#environment;
     if (type === 'altered')
       this.#followers.grown(topic, (index) =>
@@ -117,17 +124,18 @@ export class Shards {
     const shards = this.#shards.get(topic.id);
     if (shards === undefined) return;
     if (type !== 'deleted') {
-      for (const shard of shards) shard?.log.updateTopic(topic).catch(() => {}); // a failed roll shows at the next append
+      // a failed roll surfaces at the next append
+      for (const shard of shards) shard?.log.updateTopic(topic).catch(() => {});
       return;
     }
-    // nobody gets them any more; a topic may have thousands in use
+    // these shards can no longer be requested; stop them gradually, since a topic may have thousands
     const gone = unknownTopic(topic.name);
     void new Pace(this.#environment.clock)
       .map(shards, (shard) => shard?.log.stop(gone))
       .then(() => this.#shards.delete(topic.id));
   }
 
-  /** The log has found out that it may write no more. */
+  /** Called when a log finds that it has lost ownership. */
   lost(topicId: string, index: number): void {
     const shard = this.#shards.get(topicId)?.[index];
     if (shard === undefined) return;
@@ -135,7 +143,7 @@ export class Shards {
     this.#serveAgain(shard);
   }
 
-  /** Meta names another owner, or a node to which the owner should hand the shard over. */
+  /** Called when Meta reports a new owner or move target for the shard. */
   ownerChanged(topicId: string, index: number): void {
     const { cluster } = this.#environment;
     const topic = this.#table.byId(topicId)?.topic;
@@ -153,13 +161,13 @@ export class Shards {
     }
     if (shard !== undefined) {
       this.#serveAgain(shard);
-      void shard.log.ownerNamed(cluster.ownerGuard(topicId, index).revision);
+      void shard.log.onOwnerAssigned(cluster.ownerGuard(topicId, index).revision);
     } else if (this.#followers.has(topicId)) this.#followers.gained(this.shard(topic, index));
     const to = cluster.targetOf(topicId, index);
     if (to !== undefined) this.#handOver(this.shard(topic, index), to);
   }
 
-  /** A log ends with its ownership; where that is ours again, another one begins. */
+  /** A log stops when ownership is lost. If this node owns the shard again, this starts a new log. */
   #serveAgain(shard: LogShard): void {
     const { cluster } = this.#environment;
     const { log } = shard;

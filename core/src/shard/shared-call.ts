@@ -1,4 +1,4 @@
-/** Calls that wait share one run of `call`, which always begins behind them. */
+/** Coalesces calls. Waiting callers share one run of `call`, which always starts after they called. */
 export class SharedCall {
   readonly #call: () => Promise<void>;
   #running: Promise<void> = Promise.resolve();

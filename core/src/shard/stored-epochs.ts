@@ -14,7 +14,10 @@ export async function readStoredEpochs(meta: Meta): Promise<Map<string, number[]
   return topics;
 }
 
-/** 0 for a missing or unreadable row. An unreadable row must affect only its own shard, which reports the error when it is opened. */
+/**
+ * 0 for a missing or unreadable row. An unreadable row must affect only its own shard, which reports the error when it
+ * is opened.
+ */
 export function epochOfHead(row: MetaEntry | undefined): number {
   if (row === undefined) return 0;
   try {

@@ -1,17 +1,20 @@
-/** How a node becomes the owner of a shard: a new epoch in Meta, and everything sealed that an earlier owner left open. */
+/**
+ * Makes this node the owner of a shard: commits a new epoch to Meta and seals everything that an earlier owner left
+ * open.
+ */
 import type { ShardState } from '../fold/shard-state.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { isUnsealed, liveSegments, type SegmentRow } from './chain.ts';
 import type { ChainRecorder } from './chain-recorder.ts';
 import type { ChainStore } from './chain-store.ts';
-import { elsewhere, type ShardEnvironment } from './environment.ts';
+import { remoteDiskOf, type ShardEnvironment } from './environment.ts';
 import { lostAtFront, recoverChain, stateAtEnd } from './recovery.ts';
 
 export interface TakenOver {
-  /** Sealed, lost and deleting ones: nothing is unsealed now. */
+  /** The sealed, lost and deleting rows. None is unsealed. */
   readonly rows: readonly SegmentRow[];
   readonly logStart: number;
-  /** The fold at the end of the chain. */
+  /** The shard state at the end of the chain. */
   readonly state: ShardState;
 }
 
@@ -26,16 +29,16 @@ interface TakeOverOptions {
   readonly epoch: number;
   readonly logStart: number;
   readonly acceptLoss: boolean;
-  /** Where the first append will go, if one waits: the row of its segment goes with the same commit. */
+  /** The instance for the first append, if one is waiting. Its segment's row is included in the same commit. */
   readonly next: EngineInstance | undefined;
 }
 
-/** True when what the rows stand for has to be looked after before the shard can be read. */
+/** Whether any of the segments must be recovered before the shard can be read. */
 export function needsRecovery(environment: ShardEnvironment, rows: readonly SegmentRow[]): boolean {
   return rows.some((row) => isUnsealed(row) || isGone(environment, row));
 }
 
-/** @throws what keeps the shard from being recovered; it can be tried again from the same rows */
+/** @throws the error that prevents recovery; the call can be retried with the same rows */
 export async function takeOver(
   parts: Parts,
   rows: readonly SegmentRow[],
@@ -72,7 +75,7 @@ async function recover(parts: Parts, rows: readonly SegmentRow[], options: TakeO
   const puts = recovered.changed.filter((row) => kept.includes(row));
   const deletes = [...recovered.dropped, ...lost];
   await recorder.recovered({ head: { logStart }, puts, deletes }, endOf(live, logStart));
-  // an engine with replicas would try for ever to repair a segment that was given up
+  // a replicating engine would try forever to repair an abandoned segment
   const isReplicated = (row: SegmentRow): boolean =>
     environment.engines.get(row.instance)?.engine.replication !== undefined;
   const givenUp = recovered.changed.filter((row) => row.state === 'LOST' && isReplicated(row));
@@ -80,10 +83,10 @@ async function recover(parts: Parts, rows: readonly SegmentRow[], options: TakeO
   return { rows: kept, logStart, state: await stateAtEnd(environment, live, recovered.folds) };
 }
 
-/** On an instance that keeps nothing past its process, after that process; on the disk of a node that never comes back. */
+/** Whether the segment was on a non-durable instance that has restarted, or on the disk of a removed node. */
 function isGone(environment: ShardEnvironment, row: SegmentRow): boolean {
   if (row.state === 'LOST' || row.state === 'DELETING') return false;
-  const node = elsewhere(environment, row);
+  const node = remoteDiskOf(environment, row);
   if (node !== undefined) return environment.cluster?.stateOf(node) === 'removed';
   const instance = environment.engines.get(row.instance);
   return instance?.capabilities.durability === 'none' && instance.engine.incarnation !== row.incarnation;

@@ -1,8 +1,9 @@
 let due: { endOfTurn(): void }[] = [];
 
 /**
- * Calls `endOfTurn` behind the continuations of promises that are due already: whoever was told of a commit together with others has appended the next thing by
- * then. What those go on to do, say write to sockets, the disk need not wait for. A thousand shards cost one entry.
+ * Calls `endOfTurn` after the promise continuations that are already queued. By then, all callers that were notified of
+ * a commit have issued their next append. The disk does not wait for their later work, such as socket writes. All
+ * shards share one microtask.
  */
 export function atEndOfTurn(one: { endOfTurn(): void }): void {
   due.push(one);

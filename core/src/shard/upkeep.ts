@@ -1,9 +1,9 @@
-/** What a shard needs from time to time, while nobody waits for it. Each step is cheap when there is nothing to do. */
+/** A shard's periodic background maintenance. Each step is cheap when there is nothing to do. */
 
 import { Backoffs } from './backoffs.ts';
 import type { SegmentRow } from './chain.ts';
 import { compactPass, isCompactionDue } from './compaction.ts';
-import { diskOf, elsewhere } from './environment.ts';
+import { diskOf, remoteDiskOf } from './environment.ts';
 import { mergeGroup } from './grouping.ts';
 import type { ShardLog } from './log.ts';
 import { applyRetention, sweepDeleting } from './retention.ts';
@@ -12,14 +12,14 @@ import { type RewriteOptions, rewrite, sweepCopies } from './rewrite.ts';
 export async function upkeep(log: ShardLog): Promise<void> {
   if (log.phase === 'new' || log.phase === 'stopped' || log.unavailable !== undefined) return;
   if (log.open !== undefined && log.isOld(log.open)) await log.rollNow();
-  // asked before, and not done: the node was down, or something went wrong
+  // retry a handover that was requested earlier, when the node was down or an error occurred
   const next = homeNode(log) ?? log.environment.cluster?.targetOf(log.topic.id, log.index);
   if (next !== undefined) return log.handOver(next);
   const { pause } = log.environment;
   if (!pause.keepsRetention) await applyRetention(log);
   if (log.deleting.length > 0) await sweepDeleting(log);
   if (log.rewriting || pause.keepsSegmentsOf(log)) return;
-  // a copy that is begun while the unfinished ones are looked for would be taken for one of them
+  // a copy started during the sweep would be mistaken for an unfinished one
   log.rewriting = true;
   try {
     if (!log.copiesSwept) await sweepCopies(log);
@@ -30,18 +30,21 @@ export async function upkeep(log: ShardLog): Promise<void> {
   }
 }
 
-/** The node whose disk has the newest of what lies on disks, where that is another one and is there again. */
+/** The node whose disk holds the shard's newest node-local segment, if that is another node and it can serve again. */
 function homeNode({ environment, rows }: ShardLog): number | undefined {
   const newest = rows.findLast((row) => diskOf(environment, row) !== undefined);
-  const node = newest && elsewhere(environment, newest);
+  const node = newest && remoteDiskOf(environment, newest);
   return node !== undefined && environment.cluster?.canServe(node) === true ? node : undefined;
 }
 
-/** Which segments can't be read, or that nothing of the shard can be written to its engine. Gone with the shard. */
+/**
+ * Backoffs per shard: for unreadable segments, or for the whole shard if its engine cannot be written to. Freed with
+ * the log.
+ */
 const backoffsOf = new WeakMap<ShardLog, Backoffs>();
 const ALL = 'all';
 
-/** At most one rewrite a round and shard: the others get their turn, too. */
+/** Runs at most one rewrite per shard and round, so that other shards are not starved. */
 async function rewriteSome(log: ShardLog): Promise<void> {
   const target = log.environment.engines.get(log.topic.settings.engine);
   if (target === undefined || log.rows.length === 0) return;

@@ -10,16 +10,18 @@ import type { Roller } from './roller.ts';
 const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 5000;
 
-/** After a writer has failed: fences its segment, finds the end, and has what is behind that dispatched again. */
+/**
+ * Recovers from a writer failure: fences the segment, finds its end, and has the appends after that dispatched again.
+ */
 export class WriterRecovery {
   readonly #log: ShardLog;
   readonly #state: LogState;
   readonly #dispatcher: Dispatcher;
   readonly #roller: Roller;
   #recovering = false;
-  /** Writers in a row that failed before they took anything: each is waited for longer. */
-  #fruitless = 0;
-  /** Of the last writer that failed. */
+  /** Consecutive writers that failed before storing anything. Each one lengthens the backoff. */
+  #consecutiveFailures = 0;
+  /** The error of the last failed writer. */
   #writerFailure: StorageError | undefined;
 
   constructor({ log, state, dispatcher }: LogParts, roller: Roller) {
@@ -29,7 +31,7 @@ export class WriterRecovery {
     this.#roller = roller;
   }
 
-  /** The writer will take nothing any more. Its segment is recovered once everything in flight has settled. */
+  /** The writer accepts no more appends. Its segment is recovered once everything in flight has settled. */
   writerFailed(open: OpenSegment, error: unknown): void {
     if (!this.#state.is('ready') || this.#log.open !== open) return;
     this.#state.enter('recovering');
@@ -43,14 +45,14 @@ export class WriterRecovery {
     if (open === undefined || this.#recovering) return;
     this.#recovering = true;
     try {
-      if (this.#fruitless > 0)
-        await sleep(this.#log.environment, Math.min(FIRST_RETRY_MS * 2 ** this.#fruitless, MAX_RETRY_MS));
+      if (this.#consecutiveFailures > 0)
+        await sleep(this.#log.environment, Math.min(FIRST_RETRY_MS * 2 ** this.#consecutiveFailures, MAX_RETRY_MS));
       await this.#recoverUntilDone(open);
     } finally {
       this.#recovering = false;
     }
-    this.#state.tellChange();
-    // where an operator is needed the phase stays as it is, and nothing is tried again before a restart
+    this.#state.notifyChange();
+    // if operator action is needed, the phase stays `recovering` and nothing is retried until a restart
     if (!this.#state.is('recovering')) this.#dispatcher.afterSettlement();
   }
 
@@ -77,7 +79,7 @@ export class WriterRecovery {
           this.#dispatcher.failAll(failure);
           return;
         }
-        this.#dispatcher.giveUpOld(failure);
+        this.#dispatcher.timeOutOld(failure);
         await sleep(this.#log.environment, delay);
       }
     }
@@ -98,14 +100,16 @@ export class WriterRecovery {
     open.writer.close().catch(() => {}); // it has failed already
     this.#log.environment.counters.recoveries.value++;
     this.#log.environment.counters.redispatched.value += again;
-    this.#fruitless = open.stats.batches > 0 ? 0 : this.#fruitless + 1;
-    if (open.stats.batches > 0) this.#roller.settle(open, end);
-    else this.#log.recorder.spent(open.row);
+    this.#consecutiveFailures = open.stats.batches > 0 ? 0 : this.#consecutiveFailures + 1;
+    if (open.stats.batches > 0) this.#roller.addSealed(open, end);
+    else this.#log.recorder.markUnused(open.row);
     await this.#log.recorder.record();
     if (this.#state.is('stopped')) return;
     this.#log.unavailable = undefined;
-    // what waits again is on its way again in this turn: nobody else would find it waiting
-    if (this.#fruitless > 0 && this.#writerFailure !== undefined) this.#dispatcher.giveUpOld(this.#writerFailure);
+    // time out requeued appends here: they are dispatched again in this turn, so the periodic check would never see
+    // them waiting
+    if (this.#consecutiveFailures > 0 && this.#writerFailure !== undefined)
+      this.#dispatcher.timeOutOld(this.#writerFailure);
     if (this.#state.is('recovering')) this.#state.enter('ready');
     this.#log.waiters.wake();
   }

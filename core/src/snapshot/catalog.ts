@@ -1,4 +1,4 @@
-/** Which snapshots a store has, of all clusters that use it. */
+/** Lists the snapshots in a store, across all clusters that use it. */
 import type { BlobStore } from '../engine.ts';
 import { RobustError, StorageError } from '../errors.ts';
 import { SnapshotFolder, unknownSnapshot } from './folder.ts';
@@ -7,13 +7,13 @@ import type { SnapshotManifest } from './format.ts';
 export interface ListedSnapshot {
   readonly folder: SnapshotFolder;
   readonly name: string;
-  /** Or why it cannot be read. */
+  /** The manifest, or the error from reading it. */
   readonly manifest: SnapshotManifest | RobustError;
 }
 
 const CLUSTER = /^[0-9a-f-]{36}$/;
 
-/** Of one cluster, or of all. */
+/** The folder of one cluster, or those of all clusters. */
 export async function foldersIn(store: BlobStore, cluster?: string): Promise<SnapshotFolder[]> {
   const names = (await store.list('')).filter((name) => CLUSTER.test(name) && name === (cluster ?? name));
   return names.map((name) => new SnapshotFolder(store, name));
@@ -28,7 +28,7 @@ export async function snapshotsIn(folders: readonly SnapshotFolder[]): Promise<L
         found.push({ folder, name, manifest: await folder.manifest(name) });
       } catch (error) {
         if (isUnreadable(error)) found.push({ folder, name, manifest: error });
-        // else deleted meanwhile
+        // SNAPSHOT_UNKNOWN means that it was deleted meanwhile
         else if (!(error instanceof RobustError && error.code === 'SNAPSHOT_UNKNOWN')) throw error;
       }
   const timeOf = ({ manifest }: ListedSnapshot): number => (manifest instanceof RobustError ? 0 : manifest.takenAt);
@@ -47,12 +47,12 @@ export async function folderOf(store: BlobStore, name: string, cluster?: string)
 /** @throws INVALID_ARGUMENT */
 export function onlyFolder(folders: readonly SnapshotFolder[]): SnapshotFolder | undefined {
   if (folders.length < 2) return folders[0];
-  throw new StorageError('INVALID_ARGUMENT', `this could mean snapshots of ${folders.length} clusters`, {
+  throw new StorageError('INVALID_ARGUMENT', `ambiguous: the store has snapshots of ${folders.length} clusters`, {
     hint: `Name one with --cluster: ${folders.map(({ cluster }) => cluster).join(', ')}`,
   });
 }
 
-/** The fault of a snapshot, not of the way to it. */
+/** True if the snapshot itself is at fault, rather than access to the store. */
 export function isUnreadable(error: unknown): error is RobustError {
   return error instanceof RobustError && (error.code === 'SNAPSHOT_DAMAGED' || error.code === 'FORMAT_TOO_NEW');
 }

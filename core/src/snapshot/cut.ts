@@ -1,31 +1,33 @@
 /**
- * Where each log of a snapshot ends. Internal topics hold positions in users' logs and decide users' transactions, so the two must fit:
+ * Finds a consistent end offset for each log of a snapshot. Internal topics store positions in users' logs and the
+ * outcomes of users' transactions, so the two must agree:
  *
  *     ends of internal topics -> ends of all topics -> ends of internal topics again
  *
- * If the first and the last are the same, the brokers' state stood still while the ends were read: it knows of nothing beyond an end, and no log has a marker
- * that it has not decided. Holding appends to internal topics makes that likely; the comparison makes it certain, also when a node restarts in between.
+ * If the first and last readings are equal, the brokers' state did not change while the ends were read. It then refers
+ * to nothing beyond an end, and no log has a marker for a transaction that it has not decided. Holding back appends to
+ * internal topics makes that likely. The comparison makes it certain, even if a node restarts in between.
  *
- * An end is the committed one. The last stable offset would lie below positions of consumers that read uncommitted records, and between a committed record
- * and its marker.
+ * The end is the committed offset. The last stable offset could be below the positions of consumers that read
+ * uncommitted records, or between a committed record and its marker.
  */
 import { RobustError } from '../errors.ts';
 import type { PauseAnswer, PauseRequest, ShardEnd } from './pause.ts';
 
-/** Asks every node that is up. */
+/** Sends a request to every live node. */
 export type AskNodes = (request: PauseRequest) => Promise<readonly PauseAnswer[]>;
 
-/** By {@link shardKey}. */
+/** Keyed by {@link shardKey}. */
 export type Cut = ReadonlyMap<string, ShardEnd>;
 
-/** Appends that were on their way when the hold began end within these. */
+/** Enough rounds for the appends that were in flight when the hold began to finish. */
 const MAX_ROUNDS = 50;
 
 export function shardKey(topicId: string, shard: number): string {
   return `${topicId}/${shard}`;
 }
 
-/** Of the shards that are open. @throws SNAPSHOT_DISTURBED, and as `ask` */
+/** Returns the ends of the open shards. @throws SNAPSHOT_DISTURBED, and the errors of `ask` */
 export async function cutLogs(ask: AskNodes, holder: string, pause: () => Promise<void>): Promise<Cut> {
   const ends = async (internalOnly: boolean): Promise<Cut> => newest(await ask({ type: 'ends', holder, internalOnly }));
   try {
@@ -38,21 +40,21 @@ export async function cutLogs(ask: AskNodes, holder: string, pause: () => Promis
       await pause();
       before = await ends(true);
     }
-    throw disturbed('the state of the brokers did not come to rest');
+    throw disturbed('the state of the brokers kept changing');
   } finally {
-    // a node that does not hear it goes on by itself
+    // a node that misses this request releases the hold after a timeout
     await ask({ type: 'release', holder }).catch(() => {});
   }
 }
 
 export function disturbed(what: string): RobustError {
   return new RobustError('SNAPSHOT_DISTURBED', what, {
-    hint: 'Take it again; what was stored is used then',
+    hint: 'Take the snapshot again; the data already stored is reused',
     retryable: true,
   });
 }
 
-/** A former owner may not know yet that it is one. */
+/** Picks the newest end of each shard, since a former owner may not know yet that it was replaced. */
 function newest(answers: readonly PauseAnswer[]): Cut {
   const cut = new Map<string, ShardEnd>();
   for (const one of answers.flatMap(({ ends = [] }) => ends)) {

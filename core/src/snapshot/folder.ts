@@ -1,7 +1,8 @@
 /**
- * The snapshots of one cluster in a store. A cluster writes below its own id only, and a restored one has another.
+ * The snapshots of one cluster in a store. A cluster writes only under its own id, and a restored cluster gets a new
+ * id.
  *
- *     <cluster>/manifests/<name>    written last: a snapshot is there when this is
+ *     <cluster>/manifests/<name>    written last: a snapshot exists once its manifest does
  *     <cluster>/data/<sha256>       record batches and lists, shared by all snapshots that have the same bytes
  *     <cluster>/locks/<...>         lock.ts
  */
@@ -76,7 +77,7 @@ export class SnapshotFolder {
     return this.list(topics, TOPIC);
   }
 
-  /** By shard. @throws SNAPSHOT_DAMAGED */
+  /** A topic's segments, grouped by shard. @throws SNAPSHOT_DAMAGED */
   async segments({ segments }: SavedTopic): Promise<Map<number, SavedSegment[]>> {
     const byShard = new Map<number, SavedSegment[]>();
     for await (const segment of this.list(segments, SEGMENT)) {
@@ -88,7 +89,7 @@ export class SnapshotFolder {
   }
 }
 
-/** Stores what is not there yet. */
+/** Writes blobs, skipping those that are already stored. */
 export class BlobWriter {
   newBytes = 0;
   readonly #folder: SnapshotFolder;
@@ -113,7 +114,7 @@ export class BlobWriter {
     return { sha256, bytes: bytes.length };
   }
 
-  /** A line of JSON each, in pages. */
+  /** Writes each item as a line of JSON, split into pages. */
   async putList(items: AsyncIterable<object> | Iterable<object>): Promise<BlobRef[]> {
     const pages: BlobRef[] = [];
     let text = '';
@@ -129,11 +130,12 @@ export class BlobWriter {
 
 export function unknownSnapshot({ where }: BlobStore, name: string): RobustError {
   return new RobustError('SNAPSHOT_UNKNOWN', `there is no snapshot ${name} in ${where}`, {
-    hint: '`robust-server snapshot ls` shows which there are',
+    hint: '`robust-server snapshot ls` lists the available snapshots',
   });
 }
 
-/** Off the event loop. */
+/** Hashes without blocking the event loop. */
 async function sha256Of(bytes: Uint8Array): Promise<string> {
-  return Buffer.from(await subtle.digest('SHA-256', bytes as Uint8Array<ArrayBuffer>)).toString('hex'); // never shared memory
+  // never shared memory
+  return Buffer.from(await subtle.digest('SHA-256', bytes as Uint8Array<ArrayBuffer>)).toString('hex');
 }

@@ -1,4 +1,4 @@
-/** What a snapshot consists of, as docs/snapshots.md describes it. Pure. */
+/** The snapshot format, as described in docs/snapshots.md. Pure. */
 import { createHash } from 'node:crypto';
 import type { TopicOverrides, TopicSettings } from '../adapter.ts';
 import { RobustError, StorageError } from '../errors.ts';
@@ -8,7 +8,7 @@ const VERSION = 1;
 
 export const SNAPSHOT_NAME: RegExp = /^[a-z0-9][a-z0-9._-]{0,63}$/;
 export const MAX_MANIFEST_BYTES: number = 4 * 1024 * 1024;
-/** Far above a chunk with the largest batch that an engine takes. */
+/** Far larger than a chunk that contains the largest batch any engine accepts. */
 const MAX_BLOB_BYTES = 1024 * 1024 * 1024;
 
 /** Bytes in the store, named by their hash. */
@@ -20,12 +20,12 @@ export interface BlobRef {
 export interface SnapshotManifest {
   readonly name: string;
   readonly cluster: string;
-  /** Of the cut, wall time in ms. */
+  /** The wall time of the cut, in ms. */
   readonly takenAt: number;
-  /** Of the program that took it. */
+  /** The version of the server that took it. */
   readonly server: string;
   readonly topicCount: number;
-  /** Of all record batches, and of what no earlier snapshot had stored. */
+  /** The size of all record batches. `newBytes` is what no earlier snapshot had stored. */
   readonly bytes: number;
   readonly newBytes: number;
   /** Lists of {@link SavedRow} and {@link SavedTopic}. */
@@ -43,11 +43,11 @@ export interface SavedRow {
 export interface SavedTopic {
   readonly name: string;
   readonly id: string;
-  /** What was set on the topic itself, and what was in force. */
+  /** The settings set on the topic itself. `settings` holds the effective ones. */
   readonly overrides: TopicOverrides;
   readonly settings: TopicSettings;
   readonly shards: readonly SavedShard[];
-  /** A list of {@link SavedSegment}, by shard and offset. */
+  /** A list of {@link SavedSegment}, ordered by shard and offset. */
   readonly segments: readonly BlobRef[];
 }
 
@@ -64,7 +64,7 @@ export interface SavedSegment {
   readonly base: number;
   readonly end: number;
   readonly epoch: number;
-  /** Of its newest append, wall time in ms. */
+  /** Wall time of its newest append, in ms. */
   readonly appendedAt: number;
   /** The cluster had lost these offsets. */
   readonly lost?: true;
@@ -87,7 +87,7 @@ export function decodeManifest(bytes: Uint8Array, where: string): SnapshotManife
   const line = text.slice(0, text.indexOf('\n') + 1);
   if (text !== line + checksumLine(line)) throw damaged(where, 'does not match its checksum');
   const { magic, version } = parse<Json>(line, {}, where);
-  if (magic !== MAGIC || !isCount(version)) throw damaged(where, 'is no manifest of a snapshot');
+  if (magic !== MAGIC || !isCount(version)) throw damaged(where, 'is not a snapshot manifest');
   if (version > VERSION)
     throw new StorageError('FORMAT_TOO_NEW', `snapshot of version ${version}, this build reads up to ${VERSION}`, {
       where,
@@ -104,7 +104,7 @@ function checksumLine(line: string): string {
 type Json = Readonly<Record<string, unknown>>;
 type Check = (value: unknown) => boolean;
 
-/** What each field of a `T` must be. Other fields are passed over. */
+/** A check for each field of a `T`. Other fields are ignored. */
 export type Shape<T> = { readonly [Field in keyof T]: Check };
 
 const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && Number(value) >= 0;
@@ -123,7 +123,7 @@ const listOf =
   (value) =>
     Array.isArray(value) && value.every(fits(shape));
 
-// hashes and ids become names of files
+// hashes and ids are used as file names
 const BLOB: Shape<BlobRef> = {
   sha256: matches(/^[0-9a-f]{64}$/),
   bytes: (value) => isCount(value) && value > 0 && value <= MAX_BLOB_BYTES,
@@ -157,14 +157,14 @@ export function parse<T>(line: string, shape: Shape<T>, where: string): T {
   try {
     value = JSON.parse(line);
   } catch {
-    throw damaged(where, 'has a line that is no JSON');
+    throw damaged(where, 'has a line that is not valid JSON');
   }
   if (!fits(shape)(value)) throw damaged(where, 'has a field that is missing or wrong');
-  return value as T; // each field was looked at
+  return value as T; // every field was checked
 }
 
 export function damaged(where: string, what: string): RobustError {
   return new RobustError('SNAPSHOT_DAMAGED', `${where} ${what}`, {
-    hint: 'Use another snapshot, or bring the file back from a copy. While the cluster runs, `snapshot create --full` stores everything again',
+    hint: 'Use another snapshot, or restore the file from a backup. While the cluster runs, `snapshot create --full` stores everything again',
   });
 }

@@ -1,8 +1,11 @@
 import { Pace } from '../pace.ts';
 import type { Clock } from '../world.ts';
 
-/** Works on some items at a time. After the first failure the others are told to stop, and waited for: nothing is written once this has rejected. */
-export async function eachOf<Item>(
+/**
+ * Processes up to `atOnce` items concurrently. After the first failure the others are aborted and awaited, so nothing
+ * is written once this has rejected.
+ */
+export async function forEachConcurrently<Item>(
   items: readonly Item[],
   atOnce: number,
   world: { readonly clock: Clock; readonly signal: AbortSignal },

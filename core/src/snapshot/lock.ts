@@ -1,6 +1,7 @@
 /**
- * Keeps `prune` from deleting data that a snapshot which is being taken relies on. Each puts an empty file `<kind>-<until>-<uuid>` and then looks for one of
- * the other kind, so at least one sees the other. The lock of a process that was killed runs out.
+ * Prevents `prune` from deleting data that a snapshot in progress relies on. Each side writes an empty file
+ * `<kind>-<until>-<uuid>` and then checks for one of the other kind, so at least one sees the other. The lock of a
+ * killed process expires.
  */
 import { RobustError } from '../errors.ts';
 import { sleep } from '../sleep.ts';
@@ -33,13 +34,13 @@ export async function withLock<T>(
       if (Number(until) < now) await remove(other);
       else if (otherKind !== kind && Number(until) >= now) throw busy(otherKind, Number(until) - now);
     }
-    // half of it is left for clocks that differ
+    // the other half is a margin for clock skew
     sureUntil = now + LOCK_MS / 2;
   };
   const over = new AbortController();
   const renew = async (): Promise<void> => {
     const wait = (): Promise<void> => sleep({ clock, signal: over.signal }, RENEW_MS);
-    // once it has run out the other may have been here: it is not taken again
+    // an expired lock is not renewed, because the other side may have run in the meantime
     for (await wait(); !over.signal.aborted && clock.wall() < sureUntil; await wait()) await take().catch(() => {});
   };
   let renewing: Promise<void> | undefined;
@@ -62,6 +63,6 @@ export async function withLock<T>(
 function busy(kind: string | undefined, leftMs: number): RobustError {
   const what = kind === 'create' ? 'a snapshot is being taken' : 'snapshots are being deleted';
   return new RobustError('SNAPSHOT_BUSY', what, {
-    hint: `Try again when that is over. If it was killed, its lock runs out in ${Math.ceil(leftMs / 1000)} s`,
+    hint: `Try again when it has finished. If it was killed, its lock expires in ${Math.ceil(leftMs / 1000)} s`,
   });
 }

@@ -1,24 +1,33 @@
-/** The rows of Meta that go into a snapshot: all but those about nodes and storage. What a later feature keeps there comes along by itself. */
+/**
+ * The Meta rows that go into a snapshot: all except those about nodes and storage. Rows of future features are included
+ * automatically.
+ */
 import { createHash } from 'node:crypto';
 import type { Meta, MetaEntry } from '../meta/port.ts';
 import { disturbed } from './cut.ts';
 import type { BlobWriter } from './folder.ts';
 import type { BlobRef, SavedRow } from './format.ts';
 
-/** First parts of keys. Topics are saved with their records; `config` is the cluster's copy of a configuration file. */
-const LEFT_OUT: ReadonlySet<string> = new Set([
+/**
+ * First segments of the excluded keys. Topics are saved with their records; `config` is the cluster's copy of a
+ * configuration file.
+ */
+const EXCLUDED_PREFIXES: ReadonlySet<string> = new Set([
   ...['cluster', 'member', 'node', 'beat', 'controller', 'owner', 'move', 'drop', 'config'],
   ...['topic', 'live', 'deleting', 'shard', 'chain', 'copy', 'engines', 'instances', 'manifests', 'restore'],
 ]);
 /** It only grows, so any later value will do. */
-const EVER_CHANGING = 'producer-ids';
+const PRODUCER_IDS_KEY = 'producer-ids';
 const MAX_TRIES = 10;
 
 export function isSavedRow(key: string): boolean {
-  return !LEFT_OUT.has(firstPart(key));
+  return !EXCLUDED_PREFIXES.has(firstPart(key));
 }
 
-/** As they were at one instant: Meta lists page by page, so they are listed until nothing has changed in between. @throws SNAPSHOT_DISTURBED */
+/**
+ * Saves the rows as of a single instant. Meta lists page by page, so this retries until two listings match.
+ * @throws SNAPSHOT_DISTURBED
+ */
 export async function saveRows(meta: Meta, blobs: BlobWriter): Promise<BlobRef[]> {
   for (let tries = 0; tries < MAX_TRIES; tries++) {
     const [saved, again] = [new Revisions(), new Revisions()];
@@ -32,7 +41,7 @@ export async function saveRows(meta: Meta, blobs: BlobWriter): Promise<BlobRef[]
     for await (const entry of savedEntries(meta)) again.add(entry);
     if (saved.digest() === again.digest()) return pages;
   }
-  throw disturbed('users, rules or other metadata changed all the time');
+  throw disturbed('users, rules or other metadata kept changing');
 }
 
 async function* savedEntries(meta: Meta): AsyncGenerator<MetaEntry> {
@@ -41,7 +50,7 @@ async function* savedEntries(meta: Meta): AsyncGenerator<MetaEntry> {
     yield* entries.filter(({ key }) => isSavedRow(key));
     const last = entries.at(-1)?.key;
     if (!more || last === undefined) return;
-    // behind all of its kind: there may be a million
+    // skip all keys with this prefix, since there may be a million
     const behind = `${firstPart(last)}/\uffff`;
     after = isSavedRow(last) || !last.includes('/') || behind < last ? last : behind;
   }
@@ -55,7 +64,7 @@ class Revisions {
   readonly #hash = createHash('sha256');
 
   add({ key, revision }: MetaEntry): void {
-    if (key !== EVER_CHANGING) this.#hash.update(JSON.stringify([key, revision]));
+    if (key !== PRODUCER_IDS_KEY) this.#hash.update(JSON.stringify([key, revision]));
   }
 
   digest(): string {

@@ -1,18 +1,21 @@
-/** What a node holds back while a snapshot is taken. Each pause ends by itself: whoever asked for it may be gone. */
+/**
+ * The work that a node pauses while a snapshot is taken. Every pause times out, because the node that requested it may
+ * have died.
+ */
 import type { ShardLog } from '../shard/log.ts';
 import type { Clock, Timer } from '../world.ts';
 
-/** Of retention and compaction, from the last request. */
+/** How long retention and compaction stay paused after the last request. */
 export const PAUSE_LEASE_MS = 15_000;
-/** Longer no append to an internal topic is held. */
+/** The longest time that an append to an internal topic is held back. */
 const MAX_HOLD_MS = 2000;
 
-/** From the node that takes the snapshot `holder`, to every node. */
+/** Sent to every node by the node that takes the snapshot identified by `holder`. */
 export type PauseRequest = { readonly holder: string } & (
-  | /** Retention waits, and with `compaction` so does whatever writes segments of compacted topics again. */
+  | /** Pauses retention. With `compaction`, also pauses everything that rewrites segments of compacted topics. */
   { readonly type: 'pause'; readonly compaction: boolean }
   | { readonly type: 'resume' }
-  /** Appends to internal topics wait. */
+  /** Holds back appends to internal topics. */
   | { readonly type: 'hold' }
   | { readonly type: 'release' }
   | { readonly type: 'ends'; readonly internalOnly: boolean }
@@ -21,7 +24,7 @@ export type PauseRequest = { readonly holder: string } & (
 export interface PauseAnswer {
   /** Another snapshot is being taken: nothing was done. */
   readonly isBusy?: true;
-  /** Of the shards that the node has open, all of the same instant. */
+  /** The ends of the node's open shards, all read at the same instant. */
   readonly ends?: readonly ShardEnd[];
 }
 
@@ -46,12 +49,12 @@ export class SnapshotPause {
     return this.#lease !== undefined && this.#clock.monotonic() < this.#lease.until;
   }
 
-  /** Compaction would drop a record of the snapshot for a newer one that is not in it. */
+  /** Compaction could drop a record of the snapshot in favour of a newer one that is not in it. */
   keepsSegmentsOf({ topic }: ShardLog): boolean {
     return this.keepsRetention && this.#lease?.compaction === true && topic.settings.cleanup !== 'delete';
   }
 
-  /** Appends to an internal topic: now, or in the order of the calls when the hold is over. */
+  /** Runs an append to an internal topic immediately, or in call order once the hold is released. */
   whenReleased<T>(append: () => Promise<T>): Promise<T> {
     const hold = this.#hold;
     if (hold === undefined) return append();

@@ -4,7 +4,10 @@ import type { Clock, Random } from '../world.ts';
 import { type AskNodes, disturbed } from './cut.ts';
 import { PAUSE_LEASE_MS } from './pause.ts';
 
-/** Far below the lease: a node that has just started hears of the pause before its first round of upkeep. */
+/**
+ * Much shorter than the lease, so that a node that has just started learns of the pause before its first round of
+ * upkeep.
+ */
 const RENEW_MS = 1000;
 
 /** Keeps all nodes paused for one snapshot. */
@@ -29,7 +32,7 @@ export class PausedNodes {
     });
     if (!answers.some(({ isBusy }) => isBusy)) return answers;
     throw new RobustError('SNAPSHOT_BUSY', 'another snapshot is being taken', {
-      hint: `Try again when that is over. If its node was killed, that takes ${PAUSE_LEASE_MS / 1000} s`,
+      hint: `Try again when it has finished. If its node was killed, wait ${PAUSE_LEASE_MS / 1000} s`,
     });
   };
 
@@ -40,7 +43,7 @@ export class PausedNodes {
     this.#renewing ??= this.#renew();
   }
 
-  /** Never rejects: a node that does not hear it goes on by itself. */
+  /** Never rejects: a node that misses the request resumes when its lease expires. */
   async resume(): Promise<void> {
     this.#over.abort();
     await this.#renewing;

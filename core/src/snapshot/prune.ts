@@ -1,11 +1,14 @@
-/** Deletes snapshots: first their manifests, then the data that no other one names. Interrupted, it leaves data that the next run deletes. */
+/**
+ * Deletes snapshots: first their manifests, then the data that no other snapshot references. If interrupted, it leaves
+ * data that the next run deletes.
+ */
 import { Pace } from '../pace.ts';
 import type { Clock, Random } from '../world.ts';
 import type { SnapshotFolder } from './folder.ts';
 import { SNAPSHOT_NAME } from './format.ts';
 import { withLock } from './lock.ts';
 
-const AT_ONCE = 16;
+const DELETE_CONCURRENCY = 16;
 
 export interface PruneOptions {
   readonly clock: Clock;
@@ -14,7 +17,10 @@ export interface PruneOptions {
   readonly progress?: (done: number, of: number) => void;
 }
 
-/** @returns how many files of data were deleted. @throws SNAPSHOT_BUSY; SNAPSHOT_DAMAGED when it is not known what another snapshot needs */
+/**
+ * @returns the number of data files deleted.
+ * @throws SNAPSHOT_BUSY; SNAPSHOT_DAMAGED if it cannot determine what another snapshot needs
+ */
 export function pruneSnapshots(
   folder: SnapshotFolder,
   names: readonly string[],
@@ -36,7 +42,7 @@ export function pruneSnapshots(
       await store.delete(folder.path('data', name));
       options.progress?.(++done, unused.size);
     };
-    await new Pace(options.clock).map(unused, remove, AT_ONCE);
+    await new Pace(options.clock).map(unused, remove, DELETE_CONCURRENCY);
     return unused.size;
   });
 }

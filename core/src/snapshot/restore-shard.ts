@@ -1,4 +1,7 @@
-/** One shard of a snapshot into engines. What its chain says of producers and transactions is folded from the batches, as recovery does it. */
+/**
+ * Restores one shard of a snapshot into engines. Its producer and transaction state is rebuilt from the batches, as in
+ * recovery.
+ */
 
 import type { Topic } from '../adapter.ts';
 import { checkBatch, forEachBatch } from '../batch/check.ts';
@@ -15,10 +18,13 @@ import type { Random } from '../world.ts';
 import type { SnapshotFolder } from './folder.ts';
 import { damaged, type SavedSegment, type SavedShard } from './format.ts';
 
-/** Owners that the old cluster may have had since: a client that has seen one of them must take the restored shard for newer. */
+/**
+ * Headroom for epochs that the old cluster may have used since. A client that has seen one of them must consider the
+ * restored shard newer.
+ */
 const EPOCH_GAP = 10_000;
 
-/** What takes the place of the newest record of a key, if anything. */
+/** Returns a replacement for the value of a key's newest record, or undefined to keep it. */
 export type Amend = (key: string, value: Uint8Array) => Uint8Array | undefined;
 
 export interface RestoreShardOptions {
@@ -27,12 +33,12 @@ export interface RestoreShardOptions {
   readonly index: number;
   readonly firstSeq: number;
   readonly now: number;
-  /** Since the snapshot was taken: it does not count towards retention. */
+  /** Time since the snapshot was taken, which does not count towards retention. */
   readonly elapsedMs: number;
   readonly random: Random;
   readonly signal: AbortSignal;
   readonly amend: Amend | undefined;
-  /** For a segment that lay on this instance. */
+  /** The target for a segment that was stored on `instance`. */
   engineFor(instance: string): EngineInstance;
   restored(bytes: number): void;
 }
@@ -87,7 +93,7 @@ class Chain {
     return this.rows.at(-1)?.end ?? 0;
   }
 
-  /** Markers may have been lost with it: what was open before counts as aborted, and holds up nobody. */
+  /** Markers may have been lost in the gap, so transactions open before it count as aborted and block no reader. */
   addGap(segment: SavedSegment): void {
     this.rows.push(this.#row(segment));
     this.#state = new ShardState();
@@ -116,7 +122,7 @@ class Chain {
         },
         checkBatch,
       );
-    // an engine tells of a source that failed in its own words
+    // keep the source's error, because an engine may report it as a different one
     let failure: unknown;
     const batches = async function* (): AsyncGenerator<Uint8Array> {
       try {
@@ -135,7 +141,7 @@ class Chain {
       .engine.ingest(row.id, { base, end, epoch, state, uid: random.uuid(), bytes, config }, batches())
       .catch((error: unknown) => Promise.reject(failure ?? error));
     if (stored.bytes !== stats.bytes || stored.crc !== stats.crc)
-      throw new StorageError('CORRUPT', `engine ${row.instance} has not stored what it was given`, { where: row.id });
+      throw new StorageError('CORRUPT', `engine ${row.instance} did not store what it was given`, { where: row.id });
     this.rows.push({
       ...sealedRow(row, end, stats, this.#state, now),
       appendMaxTs: row.appendMaxTs,
@@ -144,7 +150,7 @@ class Chain {
     });
   }
 
-  /** As one more segment behind `last`. */
+  /** Appends the amendments as one more segment after `last`. */
   async addAmendments(last: SavedSegment): Promise<void> {
     const base = this.end;
     const batches = [...this.#amendments].map(([key, value], at) => {
@@ -166,7 +172,7 @@ class Chain {
     }
   }
 
-  /** The next row, with nothing in it. */
+  /** An empty row for the next segment. */
   #row({ instance, base, end, epoch, appendedAt }: SavedSegment): SegmentRow {
     const { topic, index, firstSeq, now, elapsedMs, engineFor } = this.#options;
     const seq = firstSeq + this.rows.length;

@@ -1,9 +1,10 @@
 /**
- * A snapshot into an empty Meta and empty engines. The store is only read, and the new cluster gets an id and storage of its own. The steps, in this order, so
- * that one that is interrupted can be done again: a note in Meta that a restore has begun -> for each topic its segments, its chains, then its row -> the
- * other rows -> the note goes. A node does not start on a Meta with the note.
+ * Restores a snapshot into an empty Meta and empty engines. The store is only read, and the new cluster gets its own id
+ * and storage. The steps are ordered so that an interrupted restore can be repeated: write the restore marker to Meta
+ * -> for each topic its segments, its chains, then its row -> the other rows -> delete the marker. A node refuses to
+ * start while the marker exists.
  */
-import { NOTE_KEY, noteCodec, unfinished } from '../archive/restore-note.ts';
+import { RESTORE_MARKER_KEY, restoreMarkerCodec, restoreUnfinishedError } from '../archive/restore-marker.ts';
 import { RobustError } from '../errors.ts';
 import { META_LIMITS, type Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
@@ -15,18 +16,18 @@ import { topicCodec, topicKey, topicOf } from '../topics/table.ts';
 import type { Clock, Random } from '../world.ts';
 import type { SnapshotFolder } from './folder.ts';
 import { ROW, type SavedTopic, type SnapshotManifest } from './format.ts';
-import { eachOf } from './jobs.ts';
+import { forEachConcurrently } from './jobs.ts';
 import { isSavedRow } from './meta-rows.ts';
 import { type Amend, restoreShard } from './restore-shard.ts';
-import { lastingEngine, restoredOverrides } from './restored-settings.ts';
+import { durableEngine, restoredOverrides } from './restored-settings.ts';
 
-/** The old cluster may have given out so many since, to producers that still run. */
+/** Headroom for producer ids that the old cluster may have issued since, to producers that are still running. */
 const PRODUCER_GAP = 10 ** 9;
-/** Ids of segments are never used twice: each try has so many in a shard. */
-const SEQS_A_TRY = 10 ** 6;
-const TOPICS_AT_ONCE = 4;
-/** Of each. A shard holds one chunk. */
-const SHARDS_AT_ONCE = 4;
+/** Segment ids are never reused, so each attempt gets its own range of this size in each shard. */
+const SEQS_PER_ATTEMPT = 10 ** 6;
+const TOPIC_CONCURRENCY = 4;
+/** Per topic. Each shard holds one chunk in memory. */
+const SHARD_CONCURRENCY = 4;
 const PAGE = 1000;
 
 export interface RestoreSnapshotOptions {
@@ -34,14 +35,14 @@ export interface RestoreSnapshotOptions {
   readonly manifest: SnapshotManifest;
   readonly meta: Meta;
   readonly policy: TopicPolicy;
-  /** Opens all instances. `own`: those that an earlier try has found empty; no other may hold anything. */
+  /** Opens all instances. `own` lists those that an earlier attempt found empty; all others must be empty now. */
   openEngines(own: readonly string[]): Promise<ReadonlyMap<string, EngineInstance>>;
-  /** By the name of an internal topic: for state that must not go on as it was. */
+  /** Keyed by internal topic name. Rewrites state that must not be restored unchanged. */
   readonly amend?: ReadonlyMap<string, Amend>;
   readonly clock: Clock;
   readonly random: Random;
   readonly signal: AbortSignal;
-  /** Told the bytes of records that were restored so far. */
+  /** Called with the bytes of records restored so far. */
   readonly progress?: (bytes: number) => void;
 }
 
@@ -50,7 +51,7 @@ export interface TopicRestored {
   readonly internal: boolean;
   readonly shards: number;
   readonly engine: string;
-  /** Where that is another one. */
+  /** Set if the topic was on a different engine. */
   readonly formerEngine?: string;
 }
 
@@ -67,7 +68,7 @@ export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<
   const saved: SavedTopic[] = [];
   for await (const topic of folder.topics(manifest)) saved.push(topic);
   const topics: TopicRestored[] = [];
-  await eachOf([...saved.entries()], TOPICS_AT_ONCE, options, async ([at, topic], signal) => {
+  await forEachConcurrently([...saved.entries()], TOPIC_CONCURRENCY, options, async ([at, topic], signal) => {
     topics[at] = await restoreTopic(topic, { ...parts, signal });
   });
   const rows = async function* (): AsyncGenerator<Put> {
@@ -76,40 +77,40 @@ export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<
   };
   await putAll(options, rows());
   await skipProducerIds(meta, random, PRODUCER_GAP);
-  await meta.commit({ id: random.uuid(), deletes: [NOTE_KEY] });
+  await meta.commit({ id: random.uuid(), deletes: [RESTORE_MARKER_KEY] });
   return topics;
 }
 
 export function notEmpty(what: string, hint: string): RobustError {
-  return new RobustError('DATA_NOT_EMPTY', `${what}: a snapshot is only restored where nothing is`, { hint });
+  return new RobustError('DATA_NOT_EMPTY', `${what}: a snapshot can only be restored into empty storage`, { hint });
 }
 
-interface Begun {
+interface RestoreAttempt {
   readonly engines: ReadonlyMap<string, EngineInstance>;
-  /** Before this one. */
+  /** The number of earlier attempts. */
   readonly tries: number;
 }
 
-async function begin(options: RestoreSnapshotOptions): Promise<Begun> {
+async function begin(options: RestoreSnapshotOptions): Promise<RestoreAttempt> {
   const { meta, random, manifest } = options;
   const own = { cluster: manifest.cluster, manifest: manifest.takenAt, instance: '', snapshot: manifest.name };
-  const found = await meta.get(NOTE_KEY);
-  const before = found && noteCodec.decode(found.value, found.key);
+  const found = await meta.get(RESTORE_MARKER_KEY);
+  const before = found && restoreMarkerCodec.decode(found.value, found.key);
   if (before === undefined && (await meta.list({ prefix: '', limit: 1 })).entries.length > 0)
-    throw notEmpty('there is metadata already', 'Name a new data directory with --data; with etcd also a new prefix');
+    throw notEmpty('metadata already exists', 'Specify a new data directory with --data; with etcd also a new prefix');
   if (before !== undefined && (before.cluster !== own.cluster || before.manifest !== own.manifest))
-    throw unfinished(before);
+    throw restoreUnfinishedError(before);
   const { tries = 0, instances = [] } = before ?? {};
   const note = async (now: readonly string[], revision: number): Promise<number> => {
-    const value = noteCodec.encode({ ...own, tries: tries + 1, instances: now });
-    const guards = [{ key: NOTE_KEY, revision }];
-    const result = await meta.commit({ id: random.uuid(), guards, puts: [{ key: NOTE_KEY, value }] });
-    if (!result.ok) throw unfinished(own);
+    const value = restoreMarkerCodec.encode({ ...own, tries: tries + 1, instances: now });
+    const guards = [{ key: RESTORE_MARKER_KEY, revision }];
+    const result = await meta.commit({ id: random.uuid(), guards, puts: [{ key: RESTORE_MARKER_KEY, value }] });
+    if (!result.ok) throw restoreUnfinishedError(own);
     return result.revision;
   };
   const revision = await note(instances, found?.revision ?? 0);
   const engines = await options.openEngines(instances);
-  // segments of the old cluster have the ids that the restored one gives its own
+  // the old cluster's segments would have the same ids as the restored ones
   for (const { name, engine } of engines.values())
     if (!instances.includes(name) && (await engine.list({ prefix: '', limit: 1 })).length > 0)
       throw notEmpty(`engine ${name} has segments`, 'Give it storage of its own, and begin with a new data directory');
@@ -117,11 +118,11 @@ async function begin(options: RestoreSnapshotOptions): Promise<Begun> {
   return { engines, tries };
 }
 
-interface Parts extends RestoreSnapshotOptions, Begun {
+interface RestoreContext extends RestoreSnapshotOptions, RestoreAttempt {
   restored(bytes: number): void;
 }
 
-async function restoreTopic(saved: SavedTopic, parts: Parts): Promise<TopicRestored> {
+async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<TopicRestored> {
   const { folder, manifest, meta, engines, policy, clock, random, tries } = parts;
   const { name, id, shards } = saved;
   const row = { id, name, shards: shards.length, overrides: restoredOverrides(saved, policy, engines) };
@@ -137,16 +138,16 @@ async function restoreTopic(saved: SavedTopic, parts: Parts): Promise<TopicResto
   }
   if (tries > 0) await clear(id, parts);
   const engineFor = (instance: string): EngineInstance => {
-    const found = engines.get(lastingEngine(instance === archive.to ? instance : engine, engines));
+    const found = engines.get(durableEngine(instance === archive.to ? instance : engine, engines));
     if (found === undefined) throw new Error(`no engine for ${name}`);
     return found;
   };
   const now = Math.floor(clock.wall());
   const elapsedMs = Math.max(0, now - manifest.takenAt);
-  await eachOf([...shards.entries()], SHARDS_AT_ONCE, parts, async ([index, bounds], signal) => {
+  await forEachConcurrently([...shards.entries()], SHARD_CONCURRENCY, parts, async ([index, bounds], signal) => {
     if (bounds.end === 0 && bounds.epoch === 0) return; // it was never used
     const { head, rows } = await restoreShard(bounds, segments.get(index) ?? [], {
-      ...{ folder, topic, index, firstSeq: 1 + tries * SEQS_A_TRY, now, elapsedMs, random, signal, engineFor },
+      ...{ folder, topic, index, firstSeq: 1 + tries * SEQS_PER_ATTEMPT, now, elapsedMs, random, signal, engineFor },
       amend: parts.amend?.get(name),
       restored: parts.restored,
     });
@@ -162,8 +163,8 @@ async function restoreTopic(saved: SavedTopic, parts: Parts): Promise<TopicResto
   return done;
 }
 
-/** What an earlier try has left of a topic. */
-async function clear(topicId: string, { meta, engines, random }: Parts): Promise<void> {
+/** Deletes what an earlier attempt left of a topic. */
+async function clear(topicId: string, { meta, engines, random }: RestoreContext): Promise<void> {
   for await (const { key } of rowsOf(meta, `chain/${topicId}/`))
     await meta.commit({ id: random.uuid(), deletes: [key] });
   const prefix = segmentIdPrefix(topicId);
@@ -179,9 +180,9 @@ interface Put {
   readonly value: Uint8Array;
 }
 
-/** In as few commits as Meta's limits allow. */
+/** Writes the rows in as few commits as Meta's limits allow. */
 async function putAll(
-  { meta, random }: Pick<Parts, 'meta' | 'random'>,
+  { meta, random }: Pick<RestoreContext, 'meta' | 'random'>,
   all: AsyncIterable<Put> | Iterable<Put>,
 ): Promise<void> {
   let puts: Put[] = [];

@@ -1,4 +1,4 @@
-/** What is set on a restored topic, and where its segments go. Pure. */
+/** Computes the settings of a restored topic and the engines for its segments. Pure. */
 import { isDeepStrictEqual } from 'node:util';
 import { NO_ARCHIVE, type TopicOverrides } from '../adapter.ts';
 import type { EngineInstance } from '../storage-options.ts';
@@ -10,8 +10,9 @@ import type { SavedTopic } from './format.ts';
 type Engines = ReadonlyMap<string, EngineInstance>;
 
 /**
- * Its own, and whatever else the new configuration would change: a shorter retention there must not delete what was restored. An engine that it does not have
- * is left to its rules and defaults, so that a topic of a cluster is on the journal again once the node founds one.
+ * The topic's own overrides, plus every setting that the new configuration would change, so that a shorter retention
+ * cannot delete restored data. If the topic's engine is not configured, rules and defaults choose one. A topic from a
+ * cluster therefore returns to the journal once the node creates a cluster.
  */
 export function restoredOverrides(topic: SavedTopic, policy: TopicPolicy, engines: Engines): TopicOverrides {
   const { name, settings } = topic;
@@ -29,8 +30,11 @@ export function restoredOverrides(topic: SavedTopic, policy: TopicPolicy, engine
   return maxMessageBytes > most ? mergeOverrides(overrides, { maxMessageBytes: most }) : overrides;
 }
 
-/** An engine in memory would lose the records when the restore ends: they lie on a disk, and only new ones go there. */
-export function lastingEngine(name: string, engines: Engines): string {
+/**
+ * A memory engine would lose the records when the restore ends. They are restored to disk instead, and only new records
+ * go to memory.
+ */
+export function durableEngine(name: string, engines: Engines): string {
   return engines.get(name)?.capabilities.durability === 'none' ? internalEngine(engines, name) : name;
 }
 

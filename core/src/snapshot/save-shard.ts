@@ -1,6 +1,7 @@
 /**
- * The records of one shard into the store, read as a consumer reads them: from any engine, on any node. What the snapshot before has of a segment is not read
- * again. A segment that was merged or moved since is read, and cut where it was cut before, so that its chunks have the same names.
+ * Copies the records of one shard to the store. They are read as a consumer would read them, so they can be on any
+ * engine and any node. Data that the previous snapshot has for a segment is not read again. A segment that has since
+ * been merged or moved is read again and split at the same offsets, so that its chunks have the same hashes.
  */
 import type { SegmentInfo, Shard } from '../adapter.ts';
 import { checkBatch, forEachBatch } from '../batch/check.ts';
@@ -16,13 +17,13 @@ const READ_BYTES = 1024 * 1024;
 
 export interface SaveShardOptions {
   readonly blobs: BlobWriter;
-  /** Of the newest snapshot. */
+  /** The shard's segments in the previous snapshot. */
   readonly earlier: readonly SavedSegment[];
-  /** Of a compacted topic: its segments before the cut. */
+  /** For a compacted topic: its segments before the cut. */
   readonly beforeCut: readonly SegmentInfo[] | undefined;
   readonly signal: AbortSignal;
-  /** Tries again while the shard is between two nodes. */
-  patiently<T>(ask: () => Promise<T>): Promise<T>;
+  /** Retries while the shard is moving between nodes. */
+  withRetries<T>(ask: () => Promise<T>): Promise<T>;
   saved(bytes: number): void;
 }
 
@@ -33,7 +34,7 @@ export interface ShardInSnapshot {
 
 /** @throws SNAPSHOT_DISTURBED, and what reading and storing throw */
 export async function saveShard(shard: Shard, cut: SavedShard, options: SaveShardOptions): Promise<ShardInSnapshot> {
-  const { patiently, earlier, beforeCut = [] } = options;
+  const { withRetries: patiently, earlier, beforeCut = [] } = options;
   let { logStart } = cut;
   if (logStart === cut.end) return { bounds: cut, segments: [] };
   const planned = liveOf(await patiently(() => shard.segments()));
@@ -52,7 +53,7 @@ export async function saveShard(shard: Shard, cut: SavedShard, options: SaveShar
         chunks.push(...(await (isSame ? saveRange : saveGrown)(shard, range, before?.chunks ?? [], options)));
         break;
       } catch (error) {
-        // a client has deleted records, or an engine in memory was full
+        // a client deleted records, or a memory engine was full
         if (!isStorageError(error, 'OFFSET_TRIMMED')) throw error;
         const now = (await patiently(() => shard.offsets())).logStart;
         if (now <= logStart) throw error;
@@ -62,7 +63,7 @@ export async function saveShard(shard: Shard, cut: SavedShard, options: SaveShar
     segments.push({ shard: shard.index, id, instance, base, end, epoch, appendedAt, ...lost, chunks });
   }
   if (options.beforeCut !== undefined || shard.topic.settings.cleanup !== 'delete')
-    await refuseCompacted(shard, [...liveOf(beforeCut), ...planned], cut.end, options);
+    await throwIfCompacted(shard, [...liveOf(beforeCut), ...planned], cut.end, options);
   const kept = segments.filter(({ end }) => end > logStart);
   return { bounds: { ...cut, logStart: Math.max(logStart, kept[0]?.base ?? cut.end) }, segments: kept };
 }
@@ -70,13 +71,13 @@ export async function saveShard(shard: Shard, cut: SavedShard, options: SaveShar
 interface Range {
   readonly from: number;
   readonly end: number;
-  /** Where chunks of the shard have ended before, ascending. */
+  /** The end offsets of the shard's earlier chunks, ascending. */
   readonly cuts: readonly number[];
 }
 
 /**
- * Reads the last known chunk again. A node that was started from a copy of its files gives the ids of later segments to other records, and then nothing that
- * is known of them holds.
+ * Re-reads the last known chunk to verify it. A node started from a copy of its files reuses the ids of later segments
+ * for different records, which invalidates all known chunks.
  */
 async function saveGrown(
   shard: Shard,
@@ -90,14 +91,14 @@ async function saveGrown(
   return holds ? chunks : saveRange(shard, range, [], options);
 }
 
-/** `known`: stored already, of the same segment. */
+/** `known` are the chunks of this segment that are already stored. */
 async function saveRange(
   shard: Shard,
   { from, end, cuts }: Range,
   known: readonly Chunk[],
   options: SaveShardOptions,
 ): Promise<Chunk[]> {
-  const { blobs, signal, patiently, saved } = options;
+  const { blobs, signal, withRetries: patiently, saved } = options;
   const wanted = known.filter((chunk) => chunk.end > from && chunk.end <= end);
   const chunks = blobs.hasAll(wanted) ? wanted : [];
   for (const { bytes } of chunks) saved(bytes);
@@ -114,7 +115,7 @@ async function saveRange(
   for (let at = reached; at < end; ) {
     signal.throwIfAborted();
     const read = await patiently(() => shard.read(at, { maxBytes: READ_BYTES, signal }));
-    if (read.next <= at) throw disturbed(`${shard.topic.name}/${shard.index} gives nothing at offset ${at}`);
+    if (read.next <= at) throw disturbed(`${shard.topic.name}/${shard.index} returned no data at offset ${at}`);
     for (const { batch, next } of read.chunks.flatMap(batchesIn)) {
       if (next <= at || next > end) continue;
       batches.push(batch);
@@ -138,12 +139,12 @@ function batchesIn(bytes: Uint8Array): { readonly batch: Uint8Array; readonly ne
   return found;
 }
 
-/** Compaction is paused, but a node that has just started does not know it yet. It would have replaced segments. */
-async function refuseCompacted(
+/** Fails if compaction has replaced segments. It is paused, but a node that has just started does not know that yet. */
+async function throwIfCompacted(
   shard: Shard,
   before: readonly SegmentInfo[],
   end: number,
-  { patiently }: SaveShardOptions,
+  { withRetries: patiently }: SaveShardOptions,
 ): Promise<void> {
   const now = new Set(liveOf(await patiently(() => shard.segments())).map(({ id }) => id));
   const { logStart } = await patiently(() => shard.offsets());

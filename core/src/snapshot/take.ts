@@ -1,9 +1,10 @@
 /**
  * Takes a snapshot of a running cluster, from any of its nodes:
  *
- *     pause retention and compaction -> open all shards -> cut -> rows of Meta -> compacted topics -> resume compaction -> other topics -> manifest
+ *     pause retention and compaction -> open all shards -> cut -> rows of Meta -> compacted topics -> resume compaction
+ *     -> other topics -> manifest
  *
- * Whatever is stored before the manifest belongs to no snapshot, and is used by the next one.
+ * Until the manifest is written, the stored data belongs to no snapshot, and the next one can reuse it.
  */
 import type { SegmentInfo, Topic, TopicOverrides } from '../adapter.ts';
 import type { BlobStore } from '../engine.ts';
@@ -18,20 +19,20 @@ import { isUnreadable, snapshotsIn } from './catalog.ts';
 import { type AskNodes, type Cut, cutLogs, disturbed, shardKey } from './cut.ts';
 import { BlobWriter, SnapshotFolder } from './folder.ts';
 import { type SavedSegment, type SavedTopic, SNAPSHOT_NAME, type SnapshotManifest } from './format.ts';
-import { eachOf } from './jobs.ts';
+import { forEachConcurrently } from './jobs.ts';
 import { withLock } from './lock.ts';
 import { saveRows } from './meta-rows.ts';
 import { PausedNodes } from './paused-nodes.ts';
 import { type ShardInSnapshot, saveShard } from './save-shard.ts';
 
-const OPENED_AT_ONCE = 64;
-/** Each holds a chunk twice, and a read. */
-const COPIED_AT_ONCE = 4;
-/** Together they take longer than a cluster needs to find that a node is down. */
+const OPEN_CONCURRENCY = 64;
+/** Each copy holds a chunk twice in memory, plus one read. */
+const COPY_CONCURRENCY = 4;
+/** Together, the attempts take longer than a cluster needs to detect that a node is down. */
 const MAX_TRIES = 5;
 const BETWEEN_TRIES_MS = 1000;
-/** For a shard whose owner is away: another node has it within seconds, if any can. */
-const PATIENCE_MS = 10_000;
+/** How long to retry a shard whose owner is down. Another node takes it over within seconds, if any can. */
+const SHARD_TIMEOUT_MS = 10_000;
 const RETRY_MS = 200;
 const ROUND_MS = 5;
 
@@ -42,9 +43,9 @@ export interface TakeOptions {
   readonly store: BlobStore;
   readonly cluster: string;
   readonly server: string;
-  /** By default the time. */
+  /** Defaults to the current time. */
   readonly name?: string | undefined;
-  /** Reads and stores everything again, which also replaces what is damaged in the store. */
+  /** Reads and stores everything again, which also replaces damaged data in the store. */
   readonly full?: boolean | undefined;
   readonly clock: Clock;
   readonly random: Random;
@@ -59,12 +60,15 @@ export interface TakeProgress {
   readonly newBytes: number;
 }
 
-/** @throws SNAPSHOT_EXISTS, SNAPSHOT_BUSY, SNAPSHOT_DISTURBED, INVALID_ARGUMENT; why a shard cannot be read, or the store written */
+/**
+ * @throws SNAPSHOT_EXISTS, SNAPSHOT_BUSY, SNAPSHOT_DISTURBED, INVALID_ARGUMENT; errors from reading a shard or writing
+ * to the store
+ */
 export async function takeSnapshot(options: TakeOptions): Promise<SnapshotManifest> {
   const { store, clock, signal, name = nameAt(clock.wall()) } = options;
   if (!SNAPSHOT_NAME.test(name))
-    throw new StorageError('INVALID_ARGUMENT', `${JSON.stringify(name.slice(0, 100))} is no name for a snapshot`, {
-      hint: 'Take 1 to 64 lower case letters, digits, ., _ and -, and begin with a letter or digit',
+    throw new StorageError('INVALID_ARGUMENT', `${JSON.stringify(name.slice(0, 100))} is not a valid snapshot name`, {
+      hint: 'Use 1 to 64 lower case letters, digits, ., _ and -, and begin with a letter or digit',
     });
   const folder = new SnapshotFolder(store, options.cluster);
   const nodes = new PausedNodes(options);
@@ -72,10 +76,10 @@ export async function takeSnapshot(options: TakeOptions): Promise<SnapshotManife
     try {
       const blobs = new BlobWriter(folder, options.full === true ? [] : await store.list(folder.path('data')));
       const earlier = await earlierTopics(folder);
-      const taken = await againIfDisturbed(options, async () => {
-        // from here on no other snapshot of this cluster is finished
+      const taken = await retryIfDisturbed(options, async () => {
+        // from here on no other snapshot of this cluster can complete
         await nodes.pause({ compaction: true });
-        await refuseTaken(folder, name);
+        await throwIfNameTaken(folder, name);
         return new Attempt({ ...options, folder, nodes, blobs, earlier }).run();
       });
       const manifest = { name, cluster: options.cluster, server: options.server, ...taken };
@@ -89,7 +93,7 @@ export async function takeSnapshot(options: TakeOptions): Promise<SnapshotManife
   });
 }
 
-async function againIfDisturbed<T>({ clock, signal }: TakeOptions, attempt: () => Promise<T>): Promise<T> {
+async function retryIfDisturbed<T>({ clock, signal }: TakeOptions, attempt: () => Promise<T>): Promise<T> {
   for (let tries = 1; ; tries++)
     try {
       return await attempt();
@@ -100,10 +104,10 @@ async function againIfDisturbed<T>({ clock, signal }: TakeOptions, attempt: () =
     }
 }
 
-async function refuseTaken(folder: SnapshotFolder, name: string): Promise<void> {
+async function throwIfNameTaken(folder: SnapshotFolder, name: string): Promise<void> {
   if ((await folder.names()).includes(name))
-    throw new RobustError('SNAPSHOT_EXISTS', `there is a snapshot ${name} already`, {
-      hint: 'Take another name, or delete that one',
+    throw new RobustError('SNAPSHOT_EXISTS', `snapshot ${name} already exists`, {
+      hint: 'Use another name, or delete the existing snapshot',
     });
 }
 
@@ -112,7 +116,7 @@ function nameAt(wall: number): string {
   return new Date(wall).toISOString().replace(/[-:Z]/g, '').replace(/[T.]/g, '-');
 }
 
-/** Of the newest snapshot, by id. They only save work, so what is damaged is done without. */
+/** The topics of the newest snapshot, by id. They only save work, so damaged entries are ignored. */
 async function earlierTopics(folder: SnapshotFolder): Promise<Map<string, SavedTopic>> {
   const topics = new Map<string, SavedTopic>();
   const newest = (await snapshotsIn([folder])).at(-1)?.manifest;
@@ -125,7 +129,7 @@ async function earlierTopics(folder: SnapshotFolder): Promise<Map<string, SavedT
   return topics;
 }
 
-interface Parts extends TakeOptions {
+interface SnapshotContext extends TakeOptions {
   readonly folder: SnapshotFolder;
   readonly nodes: PausedNodes;
   readonly blobs: BlobWriter;
@@ -145,14 +149,14 @@ interface Copy {
 }
 
 class Attempt {
-  readonly #parts: Parts;
-  /** The shards that were opened; of compacted ones, their segments then. */
+  readonly #parts: SnapshotContext;
+  /** The shards that were opened, with the segments that compacted ones had at that time. */
   readonly #beforeCut = new Map<string, readonly SegmentInfo[] | undefined>();
   readonly #saved: SavedTopic[] = [];
   #savedBytes = 0;
   readonly #progress = { shardsDone: 0, shards: 0, bytes: 0 };
 
-  constructor(parts: Parts) {
+  constructor(parts: SnapshotContext) {
     this.#parts = parts;
   }
 
@@ -161,12 +165,12 @@ class Attempt {
     await this.#openShards(await this.#topics());
     const cut = await cutLogs(nodes.ask, nodes.holder, () => sleep({ clock, signal }, ROUND_MS));
     const takenAt = Math.floor(clock.wall());
-    // after the cut: whatever its records refer to is there by now
+    // read after the cut, so that everything its records refer to exists
     const topics = await this.#topics();
     const rows = await saveRows(meta, blobs);
     this.#progress.shards = topics.reduce((sum, { shards }) => sum + shards, 0);
     await this.#copy(topics.filter(isCompacted), cut);
-    await nodes.pause({ compaction: false }).catch(() => {}); // said again every second
+    await nodes.pause({ compaction: false }).catch(() => {}); // repeated every second anyway
     await this.#copy(
       topics.filter((topic) => !isCompacted(topic)),
       cut,
@@ -176,18 +180,18 @@ class Attempt {
     return { takenAt, topicCount: this.#saved.length, bytes, newBytes: blobs.newBytes, rows, topics: pages };
   }
 
-  /** As Meta has them: this node's own view may lag. */
+  /** Reads the topics from Meta, since this node's view may lag. */
   async #topics(): Promise<TopicAtCut[]> {
     const { meta, storage } = this.#parts;
     const topics: TopicAtCut[] = [];
     for await (const { key, value } of rowsOf(meta, TOPICS)) {
       const { id, name, shards, overrides } = topicCodec.decode(value, key);
       await this.#unlessDeleted(id, async () => {
-        const topic = await this.#patiently(name, async () => {
+        const topic = await this.#withRetries(name, async () => {
           const known = storage.topicById(id);
           if (known !== undefined && known.shards >= shards) return known;
           const retryable = (await storage.isDeleted?.(id)) !== true;
-          throw new StorageError('TOPIC_UNKNOWN', 'this node has not heard of it yet', { retryable });
+          throw new StorageError('TOPIC_UNKNOWN', 'this node does not know the topic yet', { retryable });
         });
         topics.push({ ...topic, overrides });
       });
@@ -199,9 +203,11 @@ class Attempt {
   #openShards(topics: readonly Topic[]): Promise<void> {
     const { storage } = this.#parts;
     const shards = topics.flatMap((topic) => indexesOf(topic).map((index) => ({ topic, index })));
-    return eachOf(shards, OPENED_AT_ONCE, this.#parts, ({ topic, index }) =>
+    return forEachConcurrently(shards, OPEN_CONCURRENCY, this.#parts, ({ topic, index }) =>
       this.#unlessDeleted(topic.id, async () => {
-        const segments = await this.#patiently(`${topic.name}/${index}`, () => storage.shard(topic, index).segments());
+        const segments = await this.#withRetries(`${topic.name}/${index}`, () =>
+          storage.shard(topic, index).segments(),
+        );
         this.#beforeCut.set(shardKey(topic.id, index), isCompacted(topic) ? segments : undefined);
       }),
     );
@@ -212,11 +218,11 @@ class Attempt {
       const copy: Copy = { topic, shards: [], left: topic.shards };
       return indexesOf(topic).map((index) => ({ copy, index }));
     });
-    return eachOf(jobs, COPIED_AT_ONCE, this.#parts, ({ copy, index }, signal) =>
+    return forEachConcurrently(jobs, COPY_CONCURRENCY, this.#parts, ({ copy, index }, signal) =>
       this.#unlessDeleted(copy.topic.id, async () => {
         copy.shards[index] = await this.#copyShard(copy, index, cut, signal);
         this.#progress.shardsDone++;
-        this.#tell(0);
+        this.#reportProgress(0);
         if (--copy.left === 0) await this.#finish(copy);
       }),
     );
@@ -228,7 +234,7 @@ class Attempt {
     const key = shardKey(topic.id, index);
     const found = cut.get(key);
     if (found === undefined && this.#beforeCut.has(key)) throw disturbed(`${topic.name}/${index} changed its owner`);
-    // one that is newer than the attempt and was not open at the cut had no records then
+    // a shard that was created during the attempt and was not open at the cut had no records then
     const { logStart = 0, end = 0, epoch = 0 } = found ?? {};
     copy.earlier ??= this.#earlierSegments(topic.id);
     return saveShard(
@@ -236,8 +242,8 @@ class Attempt {
       { logStart, end, epoch },
       {
         ...{ blobs, signal, earlier: (await copy.earlier).get(index) ?? [], beforeCut: this.#beforeCut.get(key) },
-        patiently: (ask) => this.#patiently(`${topic.name}/${index}`, ask),
-        saved: (bytes) => this.#tell(bytes),
+        withRetries: (ask) => this.#withRetries(`${topic.name}/${index}`, ask),
+        saved: (bytes) => this.#reportProgress(bytes),
       },
     );
   }
@@ -262,12 +268,12 @@ class Attempt {
     this.#saved.push({ name, id, overrides, settings, shards: shards.map(({ bounds }) => bounds), segments });
   }
 
-  #tell(bytes: number): void {
+  #reportProgress(bytes: number): void {
     this.#progress.bytes += bytes;
     this.#parts.progress?.({ ...this.#progress, newBytes: this.#parts.blobs.newBytes });
   }
 
-  /** A topic that is deleted meanwhile is left out, in whatever way that shows. */
+  /** Ignores any error if the topic has been deleted meanwhile; it is left out of the snapshot. */
   async #unlessDeleted(topicId: string, work: () => Promise<void>): Promise<void> {
     try {
       await work();
@@ -276,10 +282,10 @@ class Attempt {
     }
   }
 
-  /** @throws what `ask` throws, saying what it was about */
-  async #patiently<T>(about: string, ask: () => Promise<T>): Promise<T> {
+  /** @throws the error of `ask`, prefixed with `about` */
+  async #withRetries<T>(about: string, ask: () => Promise<T>): Promise<T> {
     const { clock, signal } = this.#parts;
-    for (const until = clock.monotonic() + PATIENCE_MS; ; await sleep({ clock, signal }, RETRY_MS))
+    for (const until = clock.monotonic() + SHARD_TIMEOUT_MS; ; await sleep({ clock, signal }, RETRY_MS))
       try {
         return await ask();
       } catch (error) {

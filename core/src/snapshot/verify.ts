@@ -9,14 +9,14 @@ export interface Damage {
   readonly problem: string;
 }
 
-/** `progress`: told the bytes of records that were read so far. @throws when the store does not answer */
+/** `progress` is called with the bytes of records read so far. @throws if the store does not answer */
 export async function verifySnapshot(
   folder: SnapshotFolder,
   manifest: SnapshotManifest,
   progress: (bytes: number) => void = () => {},
 ): Promise<Damage[]> {
   const found: Damage[] = [];
-  const look = async (what: string, read: () => Promise<unknown>): Promise<void> => {
+  const check = async (what: string, read: () => Promise<unknown>): Promise<void> => {
     try {
       await read();
     } catch (error) {
@@ -24,15 +24,15 @@ export async function verifySnapshot(
       found.push({ what, problem: error.message });
     }
   };
-  for (const page of manifest.rows) await look('metadata', () => folder.blob(page));
+  for (const page of manifest.rows) await check('metadata', () => folder.blob(page));
   let bytes = 0;
-  await look('the list of topics', async () => {
+  await check('the list of topics', async () => {
     for await (const topic of folder.topics(manifest))
-      await look(topic.name, async () => {
+      await check(topic.name, async () => {
         for (const { shard, base, chunks } of [...(await folder.segments(topic)).values()].flat())
           for (const [at, chunk] of chunks.entries()) {
             const offsets = `offsets ${chunks[at - 1]?.end ?? base} to ${chunk.end - 1}`;
-            await look(`${topic.name}/${shard}, ${offsets}`, () => folder.blob(chunk));
+            await check(`${topic.name}/${shard}, ${offsets}`, () => folder.blob(chunk));
             bytes += chunk.bytes;
             progress(bytes);
           }

@@ -6,7 +6,7 @@ export type FaultOperation = (typeof OPERATIONS)[number];
 export interface FaultStep {
   readonly operation: FaultOperation;
   readonly path: string;
-  /** By so much the file gets longer. */
+  /** The number of bytes by which the file grows. */
   readonly grows?: number;
   /** A write that is on the disk when it returns (O_DSYNC). */
   readonly synced?: boolean;
@@ -29,15 +29,15 @@ export const OPERATIONS = [
   'readdir',
 ] as const;
 
-/** Those that only look: a file that is there already, its bytes, its length, the names in a directory. */
+/** The read-only operations: opening an existing file, reading it, getting its size, and listing a directory. */
 export const READS: readonly FaultOperation[] = ['open', 'read', 'size', 'readdir'];
 
-/** Those that change what is on the disk. */
+/** The operations that modify the disk. */
 export const CHANGES: readonly FaultOperation[] = OPERATIONS.filter((name) => !READS.includes(name));
 
 export const ERRORS = ['EIO', 'ENOSPC', 'EMFILE', 'EACCES', 'ENOENT'] as const;
 
-/** As Node's own errors are. */
+/** Builds an error with the same shape as Node's own. */
 export function plannedError(code: FaultCode, operation: string, path: string): Error {
   const error = new Error(`${code}: planned fault, ${operation} '${path}'`);
   return Object.assign(error, { code, errno: -constants.errno[code], syscall: operation, path });

@@ -10,15 +10,15 @@ import { FaultSteps, STEP_INTS, type StepFault, type StepKind } from './fault-st
 import { UnsyncedWrites } from './unsynced-writes.ts';
 
 /**
- * What a faulty file system is to do wrong, and what it has seen, in shared memory: the test holds one end, the file system of the
- * main thread and that of a worker the other.
+ * The faults that a faulty file system injects, and its counters. They are in shared memory, so the test and the file
+ * systems of the main thread and of a worker all see them.
  *
  *     const plan = new FaultPlan();
  *     plan.fail('write', /\.wal$/, { code: 'EIO', after: 3 });   // the fourth write to a WAL file, once
- *     plan.stall('write', /\.wal$/);  ...  plan.release();       // held until then
- *     plan.budget(1_000_000);                                    // a disk with that much left
- *     plan.failStep(17, { how: 'error', code: 'EIO' });          // the 17th operation from now that changes anything, whatever it is
- *     await plan.cut();                                          // the process is gone: nothing works any more
+ *     plan.stall('write', /\.wal$/);  ...  plan.release();       // blocked until released
+ *     plan.budget(1_000_000);                                    // a disk with that much free space
+ *     plan.failStep(17, { how: 'error', code: 'EIO' });          // the 17th modifying operation from now
+ *     await plan.cut();                                          // simulates a crash: everything fails
  */
 export class FaultPlan {
   readonly shared: SharedFaults;
@@ -42,36 +42,39 @@ export class FaultPlan {
   }
 
   /**
-   * Lets `after` matching operations pass, then fails the next `times` (1 unless told, `Infinity` for all). Gives back a function that says
-   * how many have failed.
+   * Lets `after` matching operations pass, then fails the next `times` (1 by default, `Infinity` for all). Returns a
+   * function that gives the number of failures so far.
    */
   fail(operation: FaultOperation, path: RegExp, options: FailOptions): () => number {
     return this.#add(operation, path, ERRORS.indexOf(options.code) + 1, options.after ?? 0, options.times ?? 1);
   }
 
-  /** Holds matching operations until {@link release}. Gives back a function that says how many have been held. */
+  /** Blocks matching operations until {@link release}. Returns a function that gives the number blocked so far. */
   stall(operation: FaultOperation, path: RegExp, options: { readonly after?: number } = {}): () => number {
     return this.#add(operation, path, STALL, options.after ?? 0, Number.POSITIVE_INFINITY);
   }
 
-  /** Operations so far that change what is on the disk, of both threads: all of them, or those of one kind. */
+  /** The number of modifying operations so far on both threads, in total or of one kind. */
   steps(kind?: StepKind): number {
     return this.#steps.count(kind);
   }
 
-  /** The `nth` step from now (1 is the next) goes wrong; one plan has one such fault. Gives back a function that says how many have. */
+  /**
+   * Injects a fault into the `nth` step from now (1 is the next). A plan has only one such fault. Returns a function
+   * that gives the number of steps hit.
+   */
   failStep(nth: number, fault: StepFault): () => number {
     return this.#steps.arm(nth, fault);
   }
 
-  /** Drops all rules and lets go of everything that is held; counts and budget stay. */
+  /** Drops all rules and unblocks every stalled operation. Counters and the budget are kept. */
   release(): void {
     for (let rule = 0; rule < RULES; rule++) Atomics.store(this.#ints, at(rule, KIND), 0);
     this.#steps.disarm();
     this.#openGate();
   }
 
-  /** As if the process were gone: every operation fails from here on, and none is under way any more once this has resolved. */
+  /** Simulates the end of the process: every later operation fails, and none is still running once this resolves. */
   async cut(): Promise<void> {
     Atomics.store(this.#ints, CUT, 1);
     this.#openGate();
@@ -82,7 +85,10 @@ export class FaultPlan {
     }
   }
 
-  /** From now on files may grow by this many bytes in all; what goes past fails with ENOSPC. `undefined`: as the disk has. */
+  /**
+   * From now on, files may grow by this many bytes in total; further writes fail with ENOSPC. `undefined` removes the
+   * limit.
+   */
   budget(bytes: number | undefined): void {
     Atomics.store(this.#longs, BUDGET, bytes === undefined ? UNLIMITED : BigInt(bytes));
   }
@@ -113,7 +119,7 @@ export class FaultPlan {
     return sum(this.bytesWritten, path);
   }
 
-  /** For the file systems: does what `run` does, as planned. */
+  /** For the file systems: runs one operation, applying any planned fault. */
   async step<T>(step: FaultStep, run: StepRun<Promise<T>, Promise<void>>): Promise<T> {
     let gate = this.#gate();
     for (; this.#judge(step.operation, step.path); gate = this.#gate()) await waitAsync(this.#ints, GATE, gate).value;
@@ -136,7 +142,7 @@ export class FaultPlan {
     }
   }
 
-  /** The same for a thread that blocks. */
+  /** The blocking version of `step`. */
   stepSync<T>(step: FaultStep, run: StepRun<T, void>): T {
     let gate = this.#gate();
     for (; this.#judge(step.operation, step.path); gate = this.#gate()) Atomics.wait(this.#ints, GATE, gate);
@@ -159,12 +165,12 @@ export class FaultPlan {
     }
   }
 
-  /** Before what only looks: a process that is gone sees nothing. */
+  /** Call before a read-only operation. Throws after `cut`. */
   look(operation: string, path: string): void {
     if (Atomics.load(this.#ints, CUT) !== 0) throw plannedError('EIO', operation, path);
   }
 
-  /** Whether the file systems must remember what they write: only while a sync is to forget it. */
+  /** Whether the file systems must track unsynced writes, which is needed only while a `forgotten` fault is armed. */
   get remembers(): boolean {
     return this.#steps.forgets;
   }
@@ -242,7 +248,10 @@ export class FaultPlan {
   }
 }
 
-/** What one operation does: all of it; a half of it (a write); or the undoing of what it was to make durable (a sync). */
+/**
+ * The variants of one operation: complete it, perform half of it (a write), or undo what it should have made durable (a
+ * sync).
+ */
 export interface StepRun<All, Part> {
   all(): All;
   half?(): Part;
@@ -255,7 +264,7 @@ export interface FailOptions {
   readonly times?: number;
 }
 
-/** What crosses to a worker. */
+/** The part that is passed to a worker. */
 export interface SharedFaults {
   readonly memory: SharedArrayBuffer;
 }
@@ -263,7 +272,8 @@ export interface SharedFaults {
 const ONLY_FAIL: ReadonlySet<StepFault['how']> = new Set<StepFault['how']>(['error', 'short', 'forgotten']);
 const STALL = 100;
 
-// The shared memory: three ints (the gate's counter and the two below), four longs from byte 16, the steps, then the rules.
+// The shared memory: three ints (the gate's counter and the two below), four longs from byte 16, the steps, then the
+// rules.
 const GATE = 0;
 const CUT = 1;
 const RUNNING = 2;

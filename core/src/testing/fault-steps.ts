@@ -7,29 +7,33 @@ import {
   OPERATIONS,
 } from './fault-operations.ts';
 
-/** `durable`: syncs, and writes to files that were opened with O_DSYNC. */
+/** `durable` covers syncs, and writes to files that were opened with O_DSYNC. */
 export type StepKind = FaultOperation | 'durable';
 
 export interface StepFault {
   /**
-   * `error`: not done. `short`: a write does a half of it first. `lost`: done, and answered with an error. `forgotten`: a sync fails, and what it
-   * was to sync is gone from the file, as after a write-back that failed; later syncs succeed.
-   * `held`: not done before the gate opens. `late`: done, and answered when it does.
+   * - `error`: fails without effect.
+   * - `short`: a write stores half of its bytes, then fails.
+   * - `lost`: takes effect, but returns an error.
+   * - `forgotten`: a sync fails and the unsynced data disappears from the file, as after a failed write-back. Later
+   *   syncs succeed.
+   * - `held`: does not start until the gate opens.
+   * - `late`: takes effect, but does not return until the gate opens.
    */
   readonly how: 'error' | 'short' | 'lost' | 'forgotten' | 'held' | 'late';
-  /** EIO unless told. */
+  /** EIO by default. */
   readonly code?: FaultCode;
-  /** Only steps of these kinds count; all that change anything unless told. */
+  /** Only steps of these kinds count. By default, all modifying operations. */
   readonly of?: readonly StepKind[];
-  /** Again at every so many steps after it. */
+  /** Repeats the fault at this interval of steps. */
   readonly every?: number;
-  /** Held or late for so long at most; until `release` unless told. */
+  /** The maximum delay for `held` and `late`. By default, until `release`. */
   readonly forMs?: number;
 }
 
 /**
- * Counts the steps that change anything, over all threads that share the memory, and picks the one that goes wrong.
- * The counts come first, by operation and then of the durable ones; behind them the fault.
+ * Counts modifying steps across all threads that share the memory, and selects the one that fails. Memory layout: a
+ * counter per operation, the counter of durable steps, then the fault.
  */
 export class FaultSteps {
   readonly #ints: Int32Array;
@@ -44,7 +48,7 @@ export class FaultSteps {
   }
 
   arm(nth: number, { how, code = 'EIO', of = CHANGES, every = 0, forMs }: StepFault): () => number {
-    if (!(nth >= 1)) throw new Error(`step ${nth} from now is none`);
+    if (!(nth >= 1)) throw new Error(`step ${nth} is invalid: the next step is 1`);
     Atomics.store(this.#ints, HOW, 0);
     Atomics.store(this.#ints, CODE, ERRORS.indexOf(code));
     Atomics.store(
@@ -64,12 +68,12 @@ export class FaultSteps {
     Atomics.store(this.#ints, HOW, 0);
   }
 
-  /** What is not synced must be remembered, since a sync may have to forget it. */
+  /** True if unsynced writes must be tracked, since a sync may have to discard them. */
   get forgets(): boolean {
     return Atomics.load(this.#ints, HOW) === HOWS.indexOf('forgotten') + 1;
   }
 
-  /** Counts the step. @returns what goes wrong with it, if anything */
+  /** Counts the step. @returns the fault to inject, if any */
   next({ operation, synced = false }: FaultStep): Omit<Required<StepFault>, 'of' | 'every'> | undefined {
     const durable = synced || operation === 'sync' || operation === 'syncDirectory';
     Atomics.add(this.#ints, place(operation), 1);
@@ -78,7 +82,7 @@ export class FaultSteps {
     if (how === undefined) return undefined;
     const kinds = (1 << place(operation)) | (durable ? 1 << place('durable') : 0);
     if ((Atomics.load(this.#ints, OF) & kinds) === 0) return undefined;
-    // by one atomic operation: between two, another thread's step would pass unharmed
+    // a single atomic operation: with two, another thread's step could slip through between them
     const beyond = 1 - Atomics.sub(this.#ints, LEFT, 1);
     const every = Atomics.load(this.#ints, EVERY);
     if (beyond < 0 || (every > 0 ? beyond % every : beyond) !== 0) return undefined;
@@ -91,7 +95,7 @@ export class FaultSteps {
 const FOREVER = Number.POSITIVE_INFINITY;
 const HOWS = ['error', 'short', 'lost', 'forgotten', 'held', 'late'] as const;
 
-// The ints.
+// Indexes into the shared ints.
 const DURABLE = OPERATIONS.length;
 const HOW = 16;
 const CODE = 17;

@@ -3,8 +3,8 @@ import type { FaultOperation } from './fault-operations.ts';
 import type { FaultPlan, StepRun } from './fault-plan.ts';
 
 /**
- * A file system that does what `plan` says before it does what it was asked: errors, stalls, a byte budget, counts. Its worker half
- * reads the same plan, which lives in shared memory, so a test can change it while the worker runs.
+ * A file system that applies `plan` before each operation: errors, stalls, a byte budget and counters. Its worker half
+ * reads the same plan from shared memory, so a test can change the plan while the worker runs.
  */
 export function faultyFileSystem(under: FileSystem, plan: FaultPlan): FileSystem {
   return {

@@ -26,7 +26,7 @@ export class LocalNodes {
     };
   }
 
-  /** The node is gone: who calls it hears so at once. */
+  /** Stops a node. Calls to it fail immediately. */
   stop(node: number): void {
     this.#services.delete(node);
   }
@@ -51,7 +51,7 @@ export class LocalNodes {
       const abort = (): void =>
         reject(new StorageError('ABORTED', 'the call was aborted', { where: service, outcome: 'unknown' }));
       signal?.addEventListener('abort', abort);
-      // each side has bytes of its own, as over a network
+      // each side gets its own copy of the bytes, as over a network
       Promise.resolve()
         .then(() => handler(Uint8Array.from(request), from))
         .then((answer) => resolve(Uint8Array.from(answer)))

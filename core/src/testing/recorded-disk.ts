@@ -3,16 +3,17 @@ import type { RecordedCall, RecordedEvent } from './recorded-log.ts';
 import { SECTOR_BYTES, SparseBytes } from './recorded-pages.ts';
 
 /**
- * What a power cut may leave of what was done so far, as journalling file systems do it:
+ * Models what a journalling file system may retain after a power cut:
  *
- * - A write is there for certain when a sync of its file that began after it had returned has returned, or when it was itself O_DSYNC and
- *   has returned. Until then each sector that it covers holds what it held before, or this, or what came later: sectors reach the
- *   disk one by one, in any order.
- * - A file is as long as what has reached the disk makes it. Cutting a file comes before whatever is written to it later.
- * - Names (made, renamed, removed, directories) are there for certain once a sync of their directory has returned that began after them. Until
- *   then the oldest so many of each directory are there; a file may be synced and have no name.
+ * - A write is durable once a sync of its file that began after the write returned has itself returned, or once an
+ *   O_DSYNC write has returned. Until then, each sector that it covers may hold the old data, this write or a later
+ *   one, because sectors reach the disk individually and in any order.
+ * - A file's length follows from what has reached the disk. A truncation is ordered before later writes to the file.
+ * - Directory changes (create, rename, unlink, mkdir) are durable once a sync of their directory that began after them
+ *   has returned. Until then, some prefix of each directory's changes survives. A file may be synced and still have no
+ *   name.
  *
- * Feed it the events in order; between any two of them `left` gives the disk for a choice of what survives.
+ * Feed it the events in order. Between any two, `left` returns the disk image for a given choice of what survives.
  */
 export class RecordedDisk {
   readonly #root: string;
@@ -21,7 +22,7 @@ export class RecordedDisk {
   readonly #running = new Map<number, { readonly call: RecordedCall; readonly at: number; readonly change?: Change }>();
   #time = 0;
 
-  /** Of all paths below `root`, which was there before and is empty; what lies elsewhere is not looked at. */
+  /** Models the paths below `root`, which must already exist and be empty. Other paths are ignored. */
   constructor(root: string) {
     this.#root = root;
   }
@@ -46,7 +47,7 @@ export class RecordedDisk {
     return image;
   }
 
-  /** Writes that a power cut may still undo, oldest first, as far as their files have names. */
+  /** Writes that a power cut may still undo, oldest first. Only files that have a name are included. */
   unsynced(): UnsyncedWrite[] {
     const found: UnsyncedWrite[] = [];
     this.#top.forEachFile('', (path, file) => {
@@ -56,7 +57,7 @@ export class RecordedDisk {
     return found.sort((a, b) => a.op - b.op);
   }
 
-  /** Names made, changed or removed that a power cut may still undo. */
+  /** The number of directory changes that a power cut may still undo. */
   unsyncedNames(): number {
     return this.#top.unsyncedNames();
   }
@@ -96,7 +97,7 @@ export class RecordedDisk {
 
   #end(call: RecordedCall, begunAt: number, change: Change | undefined, failed: boolean): void {
     if (failed) {
-      // a failed write may be there all the same
+      // a failed write may still have reached the disk
       if (change?.kind === 'names') for (const step of change.steps) step.directory.withdraw(change);
       return;
     }
@@ -123,7 +124,7 @@ export class RecordedDisk {
     return nameChange(op, [{ ...place, node: file }]);
   }
 
-  /** One change however many levels are new: it is there when the outermost is. */
+  /** A single change, however many levels are new. It survives if the outermost level does. */
   #makeDirectories(op: number, path: string): Change | undefined {
     let directory = this.#top;
     const steps: NameStep[] = [];
@@ -163,13 +164,15 @@ export class RecordedDisk {
   }
 }
 
-/** What of that which is not certain is there. Asked about the same thing it must say the same. */
+/** Chooses which unsynced changes survive. It must return the same answer for the same arguments. */
 export interface Survivors {
-  /** How many of a directory's `count` changes of names, oldest first; `directory` is a number for each of them. */
+  /**
+   * How many of a directory's `count` changes survive, oldest first. `directory` is a unique number for the directory.
+   */
   names(count: number, directory: number): number;
   /** Whether what the write has put in this sector of its file has reached the disk. */
   sector(write: number, sector: number): boolean;
-  /** Whether a file was cut, or made longer, when nothing that was written behind it tells. */
+  /** Whether a truncation or extension of a file survives, if no later write implies it. */
   resized(op: number): boolean;
 }
 
@@ -211,7 +214,7 @@ interface NameStep {
   readonly node: File | Directory | undefined;
 }
 
-/** The first step's directory decides whether it is there. */
+/** The first step's directory decides whether the change survives. */
 interface NameChange extends Progress {
   readonly kind: 'names';
   readonly op: number;
@@ -248,7 +251,7 @@ class File {
     this.settle();
   }
 
-  /** What nothing can undo any more needs no list. */
+  /** Moves the durable changes at the front of the pending list into the durable contents. */
   settle(): void {
     let count = 0;
     for (const change of this.#pending) {
@@ -271,7 +274,10 @@ class File {
     return bytes;
   }
 
-  /** Which of the changes each sector has seen last: as it was in memory then, with all that came before. */
+  /**
+   * Finds the last change that reached each sector. The sector then holds that change and all earlier ones, as it did
+   * in memory.
+   */
   #newest(survives: Survivors): { readonly sectors: ReadonlyMap<number, number>; readonly resize: number } {
     const sectors = new Map<number, number>();
     let resize = -1;
@@ -292,7 +298,7 @@ class File {
   }
 }
 
-/** Sectors that lie in a row are written as one. */
+/** Consecutive sectors are written together. */
 function writeSectors(into: SparseBytes, write: WriteChange, has: (sector: number) => boolean): void {
   const { position, bytes } = write;
   const end = position + write.length;
@@ -337,7 +343,7 @@ class Directory {
     for (const change of this.#pending.splice(0, last + 1)) this.#apply(change, this.#durable);
   }
 
-  /** Decides about its own changes and those of all directories that it has, ever had, or may have. */
+  /** Chooses the surviving changes of this directory and of every subdirectory that it has, had or may have. */
   choose(survives: Survivors, chosen: Set<NameChange>): void {
     const certain = this.#pending.findLastIndex((change) => change.durable) + 1;
     const count = this.#pending.length === 0 ? 0 : survives.names(this.#pending.length, this.#number);

@@ -1,7 +1,9 @@
 import type { FileHandle, FileSystem } from '../world.ts';
 import type { RecordedCall, RecordedLog } from './recorded-log.ts';
 
-/** Does what it is asked, and writes down in `log` whatever may change the disk. Its worker half writes into the same log. */
+/**
+ * Performs each operation, and records in `log` those that may change the disk. Its worker half writes to the same log.
+ */
 export function recordedFileSystem(under: FileSystem, log: RecordedLog): FileSystem {
   const record = async <T>(call: RecordedCall, work: () => Promise<T>): Promise<T> => {
     const op = log.begin(call);

@@ -1,6 +1,7 @@
 /**
- * What was done to files, in one order over all threads: each call has its begin (with the bytes it writes) and its end, and whoever
- * runs the work puts marks of its own between them. Bounded, in shared memory, so that a worker's file system writes into the same log.
+ * File operations in a single order across all threads. Each call has a begin event (with the bytes it writes) and an
+ * end event, and the test can insert its own marks between them. The log is bounded and in shared memory, so that a
+ * worker's file system can write to it too.
  */
 export class RecordedLog {
   readonly shared: SharedLog;
@@ -8,11 +9,11 @@ export class RecordedLog {
   readonly #ints: Int32Array;
   readonly #bytes: Uint8Array;
 
-  /** @param firstOp number of the first call: for one that goes on where another log was cut off */
+  /** @param firstOp the number of the first call, for a log that continues where another was cut off */
   constructor(shared?: SharedLog, firstOp = 0) {
     this.shared = shared ?? {
       counters: new SharedArrayBuffer(COUNTERS * 4),
-      // no memory until it is written to
+      // uses no memory until it is written to
       entries: new SharedArrayBuffer(LIMIT_BYTES),
     };
     this.#counters = new Int32Array(this.shared.counters);
@@ -21,7 +22,7 @@ export class RecordedLog {
     if (shared === undefined) Atomics.store(this.#counters, NEXT_OP, firstOp);
   }
 
-  /** @returns the number of the call, which names the file from then on when it opens one */
+  /** @returns the number of the call; for an open, this identifies the file in later calls */
   begin(call: RecordedCall, pieces: readonly Uint8Array[] = []): number {
     const op = Atomics.add(this.#counters, NEXT_OP, 1);
     const zeros = pieces.length > 0 && pieces.every(isZero);
@@ -37,20 +38,20 @@ export class RecordedLog {
     this.#put({ kind: 'mark', mark }, []);
   }
 
-  /** All that was recorded until now. @throws when there was more than fits */
+  /** All events recorded so far. @throws if the log has overflowed */
   events(): RecordedEvent[] {
     if (Atomics.load(this.#counters, OVERFLOWED) !== 0)
       throw new Error(`more than ${LIMIT_BYTES} bytes of file operations: too many to be recorded`);
     const events: RecordedEvent[] = [];
     const end = Atomics.load(this.#counters, CURSOR);
     for (let at = 0; at < end; ) {
-      // a thread that is between taking its place and filling it
+      // a thread has reserved this entry but not filled it yet
       if (Atomics.load(this.#ints, at / 4) !== READY) break;
       const textBytes = this.#ints[at / 4 + 1] ?? 0;
       const dataBytes = this.#ints[at / 4 + 2] ?? 0;
       const text = Buffer.from(this.#bytes.subarray(at + HEAD_BYTES, at + HEAD_BYTES + textBytes)).toString();
       const from = at + HEAD_BYTES + textBytes;
-      // as put below
+      // written by #put
       const event = JSON.parse(text) as RecordedEvent;
       events.push(event.kind === 'begin' ? { ...event, bytes: this.#bytes.subarray(from, from + dataBytes) } : event);
       at += entryBytes(textBytes, dataBytes);
@@ -79,10 +80,10 @@ export class RecordedLog {
   }
 }
 
-/** A call that may change what lies on the disk. `file` is the number of the call that opened it. */
+/** A call that may change the disk. `file` is the number of the call that opened the file. */
 export type RecordedCall =
   | { readonly does: 'open'; readonly path: string; readonly flags: string }
-  /** `length` bytes; all of them zeros when the event has none. `synced`: durable when it has returned. */
+  /** Writes `length` bytes, which are zeros if the event has no data. `synced`: durable on return. */
   | {
       readonly does: 'write';
       readonly file: number;
@@ -102,7 +103,7 @@ export type RecordedEvent =
   | { readonly kind: 'end'; readonly op: number; readonly failed: boolean }
   | { readonly kind: 'mark'; readonly mark: unknown };
 
-/** What crosses to a worker. */
+/** The part that is passed to a worker. */
 export interface SharedLog {
   readonly counters: SharedArrayBuffer;
   readonly entries: SharedArrayBuffer;
@@ -123,7 +124,7 @@ function entryBytes(textBytes: number, dataBytes: number): number {
 
 const ZEROS = Buffer.alloc(64 * 1024);
 
-/** Files that are zeroed ahead would fill the log. */
+/** Zeros are not recorded, since preallocating files would fill the log. */
 function isZero(bytes: Uint8Array): boolean {
   for (let at = 0; at < bytes.length; at += ZEROS.length) {
     const length = Math.min(ZEROS.length, bytes.length - at);

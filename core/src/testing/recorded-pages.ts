@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 
 export const PAGE_BYTES = 4096;
-/** What a disk writes whole or not at all. */
+/** The unit that a disk writes atomically. */
 export const SECTOR_BYTES = 512;
 
 /** The bytes of a file: pages of zeros take no memory, and copies share the pages that they have in common. */
@@ -19,12 +19,12 @@ export class SparseBytes {
     return this.#size;
   }
 
-  /** Those that are not zeros alone. */
+  /** The stored pages. Missing pages are all zeros. */
   get pages(): ReadonlyMap<number, Buffer> {
     return this.#pages;
   }
 
-  /** `bytes` of undefined: zeros. */
+  /** Writes zeros if `bytes` is undefined. */
   write(position: number, length: number, bytes?: Uint8Array): void {
     const end = position + length;
     this.#size = Math.max(this.#size, end);
@@ -70,7 +70,7 @@ export class SparseBytes {
     return bytes;
   }
 
-  /** The same for the same bytes. */
+  /** A hash that is equal for equal contents. */
   digest(): string {
     const hash = createHash('sha1').update(String(this.#size));
     for (const [number, page] of [...this.#pages].sort(([a], [b]) => a - b)) {

@@ -1,12 +1,12 @@
-/** What lay where an unsynced write went. */
+/** The previous contents of a range that an unsynced write overwrote. */
 export interface Overwritten {
   readonly position: number;
   readonly bytes: Uint8Array;
-  /** Of the file, before. */
+  /** The file's size before the write. */
   readonly size: number;
 }
 
-/** Writes of one thread that no sync has covered yet, by path: what a sync that fails may lose. */
+/** One thread's unsynced writes, by path. A failed sync may lose them. */
 export class UnsyncedWrites {
   readonly #files = new Map<string, Overwritten[]>();
 
@@ -16,7 +16,7 @@ export class UnsyncedWrites {
     else writes.push(before);
   }
 
-  /** They are safe, or gone: in the order in which they must be undone. */
+  /** Removes and returns a file's writes, once they are synced or lost, in the order in which to undo them. */
   take(path: string): Overwritten[] {
     const writes = this.#files.get(path) ?? [];
     this.#files.delete(path);

@@ -1,6 +1,6 @@
 import type { Clock, Random, Timer } from '../world.ts';
 
-/** A clock that stands still until it is told to move: {@link VirtualClock.advance} fires the timers in between, in order. */
+/** A clock that moves only through {@link VirtualClock.advance}, which fires the due timers in order. */
 export class VirtualClock implements Clock {
   #now = 0;
   #sequence = 0;
@@ -29,7 +29,7 @@ export class VirtualClock implements Clock {
     return this.#timers.size;
   }
 
-  /** Moves on by `ms`, running each timer at its time, and lets promises settle after each. */
+  /** Advances by `ms`, running each timer at its time and letting promises settle after each. */
   async advance(ms: number): Promise<void> {
     const until = this.#now + ms;
     for (let next = this.#nextDue(until); next !== undefined; next = this.#nextDue(until)) {
@@ -51,7 +51,7 @@ export class VirtualClock implements Clock {
   }
 }
 
-/** The same numbers for the same seed (mulberry32). */
+/** A deterministic generator (mulberry32). */
 export class SeededRandom implements Random {
   #state: number;
 

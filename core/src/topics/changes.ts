@@ -8,7 +8,7 @@ import { mergeOverrides, resolveSettings } from './settings.ts';
 import { deletingKey, type TopicRow, type TopicTable, topicCodec, topicKey, topicOf } from './table.ts';
 import { checkInternalCleanup, checkSettings, checkShards, checkTopicName, weakerStorage } from './validate.ts';
 
-/** Creates, alters and deletes topics: each is one commit to Meta, and then in the table. */
+/** Creates, alters and deletes topics. Each change is one commit to Meta, which is then applied to the table. */
 export class TopicChanges {
   readonly #environment: ShardEnvironment;
   readonly #table: TopicTable;
@@ -20,7 +20,7 @@ export class TopicChanges {
 
   async create(name: string, options: CreateTopicOptions = {}): Promise<Topic> {
     checkTopicName(name);
-    if (isInternal(name)) throw new StorageError('TOPIC_INVALID', `${name} is a name of the brokers' own`);
+    if (isInternal(name)) throw new StorageError('TOPIC_INVALID', `${name} is reserved for an internal topic`);
     return this.#create(name, options);
   }
 
@@ -30,12 +30,12 @@ export class TopicChanges {
     const engine = internalEngine(engines, this.#table.policy.defaults.engine, cluster !== undefined);
     const { maxBatchBytes } = instanceOf(this.#environment, engine).definition.capabilities;
     const settings = internalSettings(name, engine, maxBatchBytes);
-    if (known !== undefined) return this.#shared(known.topic, settings);
+    if (known !== undefined) return this.#moveToSharedEngine(known.topic, settings);
     return this.#orExisting(name, this.#create(name, { overrides: settings }));
   }
 
-  /** What a node has kept on its own disk goes to where all nodes reach it, once there are several. */
-  async #shared(topic: Topic, settings: TopicOverrides): Promise<Topic> {
+  /** Moves an internal topic from a node's own disk to an engine that all nodes can reach, once there is a cluster. */
+  async #moveToSharedEngine(topic: Topic, settings: TopicOverrides): Promise<Topic> {
     const { maxMessageBytes } = settings;
     const engine = settings.engine ?? '';
     const { engines, logger } = this.#environment;
@@ -50,7 +50,7 @@ export class TopicChanges {
     } catch (error) {
       // another node may have been faster
       if (!isStorageError(error, 'META_GUARD_FAILED'))
-        logger.warn({ topic: topic.name, engine, err: error }, 'a topic of the brokers stays on the disk of one node');
+        logger.warn({ topic: topic.name, engine, err: error }, 'an internal topic remains on the disk of one node');
       return topic;
     }
   }
@@ -82,7 +82,7 @@ export class TopicChanges {
     return this.#orExisting(name, this.create(name));
   }
 
-  /** What is being created, or what somebody else was faster to create. */
+  /** Returns the topic being created, or the existing one if someone else created it first. */
   async #orExisting(name: string, created: Promise<Topic>): Promise<Topic> {
     try {
       return await created;
@@ -111,7 +111,9 @@ export class TopicChanges {
     checkInternalCleanup(known.topic, settings);
     const weaker = weakerStorage(known.topic.settings, settings, this.#environment.engines);
     if (weaker !== undefined && options.allowWeakerDurability !== true)
-      throw new StorageError('WEAKER_DURABILITY', weaker, { hint: 'Say --allow-weaker-durability if you mean it' });
+      throw new StorageError('WEAKER_DURABILITY', weaker, {
+        hint: 'Pass --allow-weaker-durability if this is intended',
+      });
     if (options.validateOnly) return changed;
     const result = await this.#environment.meta.commit({
       id: this.#environment.random.uuid(),

@@ -1,16 +1,19 @@
 import type { TopicOverrides } from '../adapter.ts';
 import { policyFor, type TopicPolicy } from './policy.ts';
 import { resolveSettings } from './settings.ts';
-import { checkSettings, type Holder } from './validate.ts';
+import { checkSettings, type EngineInfo } from './validate.ts';
 
-export type Holders = ReadonlyMap<string, Holder>;
+export type EngineInfos = ReadonlyMap<string, EngineInfo>;
 
-/** Any topic that the rules or defaults make can be held by its engine. @throws TOPIC_INVALID, ENGINE_UNKNOWN, NOT_SUPPORTED */
-export function checkPolicy(policy: TopicPolicy, engines: Holders): void {
+/**
+ * Checks that every topic that the rules or defaults can produce is supported by its engine.
+ * @throws TOPIC_INVALID, ENGINE_UNKNOWN, NOT_SUPPORTED
+ */
+export function checkPolicy(policy: TopicPolicy, engines: EngineInfos): void {
   for (const { overrides } of [{ overrides: {} }, ...policy.rules]) checkPolicyPart(overrides, policy, engines);
 }
 
-/** One rule over the defaults. @throws as {@link checkPolicy} */
-export function checkPolicyPart(overrides: TopicOverrides, policy: TopicPolicy, engines: Holders): void {
+/** Checks one rule, applied over the defaults. @throws as {@link checkPolicy} */
+export function checkPolicyPart(overrides: TopicOverrides, policy: TopicPolicy, engines: EngineInfos): void {
   checkSettings(resolveSettings('', overrides, policyFor({ ...policy, rules: [] }, engines)).settings, engines);
 }

@@ -7,14 +7,15 @@ const PAGE = 1000;
 export type IsEmpty = (instance: string, prefix: string) => boolean;
 
 /**
- * Looks for the segments of many deleted topics at once, where engines lie on this node: they read a whole directory for each list, whatever its prefix.
- * @param prefixes as `segmentIdPrefix` makes them
+ * Checks many deleted topics for remaining segments in one pass. Only for node-local engines, which read a whole
+ * directory for each `list`, regardless of its prefix.
+ * @param prefixes as returned by `segmentIdPrefix`
  */
 export async function emptyPrefixes({ engines }: ShardEnvironment, prefixes: readonly string[]): Promise<IsEmpty> {
   const empty = new Map<string, ReadonlySet<string>>();
   for (const { name, engine, capabilities } of engines.values()) {
     if (capabilities.placement === 'cluster' || prefixes.length < 2) continue;
-    // then it is asked for each prefix, which tells of the trouble
+    // on failure each prefix is listed separately, which reports the error
     empty.set(name, new Set(await emptyOn(engine, prefixes).catch(() => [])));
   }
   return (instance, prefix) => empty.get(instance)?.has(prefix) === true;

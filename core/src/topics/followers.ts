@@ -1,8 +1,8 @@
 import type { Shard, ShardFollower, Topic } from '../adapter.ts';
 
-/** Who wants to know which shards of which topics are this node's. */
+/** The subscribers to changes in which shards this node owns, by topic. */
 export class Followers {
-  /** With the number of shards that each has been told of. */
+  /** Maps each follower to the topic's shard count as it last saw it. */
   readonly #byTopic = new Map<string, Map<ShardFollower, number>>();
 
   add(topic: Topic, follower: ShardFollower): () => void {
@@ -18,7 +18,7 @@ export class Followers {
     return this.#byTopic.has(topicId);
   }
 
-  /** The topic may have more shards than before. `shard` gives those that are this node's already. */
+  /** Call when the topic may have more shards than before. `shard` returns a shard if this node already owns it. */
   grown(topic: Topic, shard: (index: number) => Shard | undefined): void {
     const followers = this.#byTopic.get(topic.id);
     if (followers === undefined) return;

@@ -2,19 +2,25 @@
 import { INTERNAL_TOPICS, type InternalTopic, NO_ARCHIVE, type Topic, type TopicOverrides } from '../adapter.ts';
 import type { EngineInstance } from '../storage-options.ts';
 
-/** Kafka's names for what it keeps there: tools know them as internal, so they are nobody's here. */
-const KAFKAS_OWN = ['__consumer_offsets', '__transaction_state'];
-const RESERVED: ReadonlySet<string> = new Set([...INTERNAL_TOPICS, ...KAFKAS_OWN]);
+/** The names of Kafka's own internal topics. They are reserved, because tools treat them as internal. */
+const KAFKA_INTERNAL_TOPICS = ['__consumer_offsets', '__transaction_state'];
+const RESERVED: ReadonlySet<string> = new Set([...INTERNAL_TOPICS, ...KAFKA_INTERNAL_TOPICS]);
 
-/** True for names that clients may not create or write to. Every other name is the users', with `__` in front, too. */
+/**
+ * True for names that clients may not create or write to. All other names are available to users, even those that start
+ * with `__`.
+ */
 export function isInternal(name: string): boolean {
   return RESERVED.has(name);
 }
 
-/** Copies of users' messages lie in these: they take what the engine takes. */
+/** These topics hold copies of users' messages, so they accept batches up to the engine's limit. */
 const WITH_MESSAGES: ReadonlySet<InternalTopic> = new Set(['__retained', '__later', '__robust.rocketmq']);
 
-/** What consumers write in order to read. RocketMQ's broker keeps half messages out of its topic while the disk is full. */
+/**
+ * Topics that consumers must write to in order to read. RocketMQ's broker keeps half messages out of its topic while
+ * the disk is full.
+ */
 const CONSUMER_STATE: ReadonlySet<string> = new Set<InternalTopic>([
   '__groups',
   '__transactions',
@@ -23,19 +29,19 @@ const CONSUMER_STATE: ReadonlySet<string> = new Set<InternalTopic>([
   '__robust.rocketmq',
 ]);
 
-/** What an engine is told of the topic's segments beside their settings. */
+/** Whether the topic's segments may use an engine's reserved space. */
 export function reserveFor({ name, internal }: Topic): { readonly mayUseReserve?: true } {
   return internal && CONSUMER_STATE.has(name) ? { mayUseReserve: true } : {};
 }
 
-/** Everything is set on the topic itself: no rule that was written for users' topics may change it. */
+/** Everything is set on the topic itself, so that rules written for users' topics cannot change it. */
 export function internalSettings(name: InternalTopic, engine: string, maxBatchBytes: number): TopicOverrides {
   return {
     engine,
     engineSettings: {},
     shards: 16,
     retention: { ms: -1, bytes: -1 },
-    // a start reads about two of them in each shard, however little is live: 128 MiB in all, some 2 s
+    // startup reads about two segments per shard, however little is live: 128 MiB in total, about 2 s
     segment: { bytes: 4 * 1024 * 1024, ms: 24 * 60 * 60 * 1000 },
     cleanup: 'compact',
     deleteRetentionMs: 60_000,
@@ -47,8 +53,9 @@ export function internalSettings(name: InternalTopic, engine: string, maxBatchBy
 }
 
 /**
- * Where they lie. On a single node: on its disk, if it has an engine for that; the default engine else. In a cluster: where every node reaches them, so that what
- * they tell outlives a node.
+ * Chooses the engine for internal topics. On a standalone node it is a local-file instance if there is one, or else the
+ * default engine. In a cluster it is an engine that every node can reach, so that the state survives the loss of a
+ * node.
  */
 export function internalEngine(
   engines: ReadonlyMap<string, EngineInstance>,
@@ -58,7 +65,7 @@ export function internalEngine(
   const isShared = ({ capabilities }: EngineInstance): boolean =>
     capabilities.placement === 'cluster' && capabilities.append;
   const all = isCluster ? [...engines.values()].filter(isShared) : [];
-  // what groups and sessions wait for is a disk sooner than a bucket
+  // groups and sessions wait for these writes, so prefer replicated disks to an object store
   const shared = all.find(({ capabilities }) => capabilities.durability === 'quorum') ?? all[0];
   if (shared !== undefined) return shared.name;
   const isLocalFile = (name: string): boolean => engines.get(name)?.definition.name === 'local-file';

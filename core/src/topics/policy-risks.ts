@@ -1,4 +1,7 @@
-/** Rules and defaults apply to existing topics, too. This finds the changes by which such a topic would lose records or durability as a side effect. */
+/**
+ * Rules and defaults also apply to existing topics. This finds policy changes that would make such a topic lose records
+ * or durability as a side effect.
+ */
 import type { Topic } from '../adapter.ts';
 import { RobustError } from '../errors.ts';
 import type { EngineInstance } from '../storage-options.ts';
@@ -6,7 +9,7 @@ import type { TopicPolicy } from './policy.ts';
 import { type TopicRow, topicOf } from './table.ts';
 import { weakerStorage } from './validate.ts';
 
-/** How many topics a message names. */
+/** The maximum number of topics listed in a message. */
 const NAMED = 5;
 
 /** @throws RULES_RISK_DATA */
@@ -29,7 +32,10 @@ export function refuseRiskyPolicy(
   });
 }
 
-/** A limit that is written into a rule, or changed in the defaults, is meant. One that applies only because a rule is gone or no longer matches first is not. */
+/**
+ * A limit that is written in a rule, or changed in the defaults, is intentional. One that applies only because a rule
+ * was removed or no longer matches first is not.
+ */
 function lostProtection(before: Topic, after: Topic): string | undefined {
   const fellBack = (path: string): boolean => before.origins[path] !== 'default' && after.origins[path] === 'default';
   const text = (path: string, from: unknown, to: unknown): string =>

@@ -1,20 +1,23 @@
 import type { TopicOverrides, TopicSettings } from '../adapter.ts';
 
-/** What the config says about topics. First matching rule wins, setting by setting over `defaults`. */
+/**
+ * The topic rules and defaults from the configuration. The first matching rule overrides `defaults`, setting by
+ * setting.
+ */
 export interface TopicPolicy {
   readonly rules: readonly TopicRule[];
   /** The cluster default: every setting has a value. */
   readonly defaults: TopicSettings;
-  /** May a topic come into being because a client used it? */
+  /** Whether a topic is created when a client first uses it. */
   readonly autoCreate: boolean;
-  /** The largest batch of an engine instance, for topics on which nobody set `maxMessageBytes`. */
+  /** An engine instance's batch size limit, for topics that do not set `maxMessageBytes`. */
   batchBytesOf?(instance: string): number | undefined;
 }
 
-/** Where nobody says otherwise: payloads of 8 MiB and what goes with them, or less where an engine takes less. */
+/** The default: a payload of 8 MiB plus overhead. An engine with a lower limit reduces it. */
 export const DEFAULT_MESSAGE_BYTES = 8_454_144;
 
-/** The policy, knowing what the engines take. */
+/** Adds the engines' batch size limits to the policy. */
 export function policyFor(
   policy: TopicPolicy,
   engines: ReadonlyMap<string, { readonly capabilities: { readonly maxBatchBytes: number } }>,
@@ -23,7 +26,7 @@ export function policyFor(
 }
 
 export interface TopicRule {
-  /** A glob over the topic name: `*` stands for any run of characters, `?` for one. */
+  /** A glob over the topic name: `*` matches any number of characters, `?` matches one. */
   readonly match: string;
   readonly overrides: TopicOverrides;
 }

@@ -3,7 +3,7 @@ import type { Meta } from '../meta/port.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import type { Random } from '../world.ts';
 
-/** Ids taken from Meta at a time. */
+/** The number of ids reserved in Meta at a time. */
 const BLOCK = 1000;
 const KEY = 'producer-ids';
 const MAX_TRIES = 20;
@@ -13,14 +13,17 @@ const nextCodec: RowCodec<{ next: number }> = rowCodec('P', 1, ({ next }) => {
   return { next };
 });
 
-/** Goes on so much further: some may have been taken of which Meta does not know. */
+/** Skips `count` ids, since some may have been issued that this Meta does not know about. */
 export async function skipProducerIds(meta: Meta, random: Random, count: number): Promise<void> {
   const entry = await meta.get(KEY);
   const next = (entry === undefined ? 0 : nextCodec.decode(entry.value, KEY).next) + count;
   await meta.commit({ id: random.uuid(), puts: [{ key: KEY, value: nextCodec.encode({ next }) }] });
 }
 
-/** Producer ids, never the same twice in a cluster: each node takes them in blocks; what is left of a block at the end is never used. */
+/**
+ * Allocates producer ids that are unique in the cluster. Each node reserves them in blocks, and the unused rest of a
+ * block is never issued.
+ */
 export class ProducerIds {
   readonly #meta: Meta;
   readonly #random: Random;
@@ -57,8 +60,12 @@ export class ProducerIds {
       this.#end = first + BLOCK;
       return;
     }
-    throw new StorageError('META_UNAVAILABLE', 'no producer id could be taken: too many nodes ask at once', {
-      outcome: 'none',
-    });
+    throw new StorageError(
+      'META_UNAVAILABLE',
+      'could not allocate a producer id: too many nodes are allocating at once',
+      {
+        outcome: 'none',
+      },
+    );
   }
 }

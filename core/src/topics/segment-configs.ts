@@ -3,15 +3,15 @@ import type { SegmentConfigs } from '../engine.ts';
 import { segmentIdPrefix, topicKeyOfSegment } from '../shard/chain.ts';
 import type { TopicTable } from './table.ts';
 
-/** A topic's `engineSettings` are meant for the instance that it is written to, and no other. */
+/** A topic's `engineSettings` apply only to the instance that it is written to. */
 export function configOn(instance: string, { settings }: Topic): TopicSettings['engineSettings'] | undefined {
   return settings.engine === instance ? settings.engineSettings : undefined;
 }
 
-/** @returns what an instance is told of the present settings of its segments */
+/** @returns a function that gives an instance the current settings of its segments */
 export function followSegmentConfigs(table: TopicTable): (instance: string) => SegmentConfigs {
   let revision = 0;
-  /** Made when an engine asks. */
+  /** Built lazily, on an engine's first lookup. */
   let byKey: Map<string, Topic> | undefined;
   table.listen(({ type, topic }) => {
     if (type === 'altered') revision++;

@@ -1,4 +1,7 @@
-/** Which settings a topic has: its own over the first matching rule's over the cluster default. Pure. */
+/**
+ * Resolves a topic's settings: its own override those of the first matching rule, which override the cluster defaults.
+ * Pure.
+ */
 import type { TopicOverrides, TopicSettings } from '../adapter.ts';
 import { isInternal } from './internal.ts';
 import { DEFAULT_MESSAGE_BYTES, type TopicPolicy } from './policy.ts';
@@ -8,7 +11,10 @@ export interface ResolvedSettings {
   readonly origins: Readonly<Record<string, string>>;
 }
 
-/** This annotation raises the default of `maxMessageBytes`. Unlike a setting, it lets the topic move to an engine that takes less. */
+/**
+ * This annotation raises the default of `maxMessageBytes`. Unlike a setting, it still lets the topic move to an engine
+ * with a lower limit.
+ */
 const LARGE_MESSAGES = 'robust.large-messages';
 const LARGE_MESSAGE_BYTES = 16 * 1024 * 1024;
 
@@ -59,7 +65,7 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
     if (overrides.annotations?.[LARGE_MESSAGES] === 'true') values.maxMessageBytes = LARGE_MESSAGE_BYTES;
     for (const instance of [values.engine, values['archive.to']])
       values.maxMessageBytes = Math.min(
-        values.maxMessageBytes as number, // it was that number
+        values.maxMessageBytes as number, // a number, as checked above
         policy.batchBytesOf?.(`${instance}`) ?? LARGE_MESSAGE_BYTES,
       );
   }
@@ -78,7 +84,7 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
     ...(values.valueSchema !== undefined && { valueSchema: values.valueSchema }),
     ...(values.keySchema !== undefined && { keySchema: values.keySchema }),
     ...(values.schemaFraming !== undefined && { schemaFraming: values.schemaFraming }),
-    // brokers' state outlasts a default that was written for users' messages
+    // a default meant for users' messages must not expire the brokers' state
     ...(values.messageTtlMs !== undefined && !isInternal(name) && { messageTtlMs: values.messageTtlMs }),
     ...(values.deadLetterTopic !== undefined && { deadLetterTopic: values.deadLetterTopic }),
     ...(values.maxDeliveries !== undefined && { maxDeliveries: values.maxDeliveries }),
@@ -87,7 +93,7 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
   return { settings, origins };
 }
 
-/** What a topic has set after `changes`: `null` takes a setting away. */
+/** Applies `changes` to a topic's overrides. `null` removes a setting. */
 export function mergeOverrides(before: TopicOverrides, changes: TopicOverrides): TopicOverrides {
   const merged: Record<string, unknown> = {};
   for (const path of PATHS) {
@@ -104,7 +110,7 @@ export function mergeOverrides(before: TopicOverrides, changes: TopicOverrides):
   return merged as TopicOverrides; // built path by path
 }
 
-/** `*` stands for any run of characters, `?` for one; everything else for itself. */
+/** `*` matches any number of characters, `?` matches one, and everything else matches itself. */
 export function globMatches(pattern: string, name: string): boolean {
   let p = 0;
   let n = 0;

@@ -1,11 +1,11 @@
-/** How many bytes of which shard lie on which engine instance, from the chains in Meta: no shard is opened to be asked. */
+/** Computes the bytes of each shard on each engine instance from the chains in Meta, without opening any shard. */
 import type { StoredOnInstance, Topic } from '../adapter.ts';
 import { Pace } from '../pace.ts';
 import { type SegmentRow, segmentCodec } from '../shard/chain.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import type { ShardLog } from '../shard/log.ts';
 
-/** Of one shard, by instance. */
+/** The bytes of one shard, by instance. */
 type Bytes = Map<string, number>;
 
 export async function storedOnInstances(
@@ -15,34 +15,37 @@ export async function storedOnInstances(
 ): Promise<StoredOnInstance[]> {
   const byInstance = new Map([...environment.engines.keys()].map((name) => [name, [] as StoredOnInstance['shards']]));
   const pace = new Pace(environment.clock);
-  // what an open shard has in memory is newer
+  // an open shard's in-memory state is newer
   const loaded = (topic: Topic, index: number): ShardLog | undefined => {
     const log = openLog(topic.id, index);
     return log?.phase === 'new' || log?.phase === 'loading' || log?.phase === 'stopped' ? undefined : log;
   };
   const isInMemory = (topic: Topic): boolean =>
     Array.from({ length: topic.shards }).every((_, at) => loaded(topic, at));
-  // for many topics all chains are read at once, instead of a question each
-  const below = topics.length > FEW ? [''] : topics.flatMap((topic) => (isInMemory(topic) ? [] : `${topic.id}/`));
+  // for many topics, list all chains at once instead of making one request per topic
+  const below =
+    topics.length > MAX_TOPICS_LISTED_SEPARATELY
+      ? ['']
+      : topics.flatMap((topic) => (isInMemory(topic) ? [] : `${topic.id}/`));
   const known = await chains(environment, below, pace);
   for (const topic of topics) {
     for (let index = 0; index < topic.shards; index++) {
       const log = loaded(topic, index);
       const bytes = (log ? inMemory(log) : known.get(`${topic.id}/${index}`)) ?? new Map();
-      // one that is empty is where its first record will be
+      // an empty shard is listed under the engine that will get its first record
       if (bytes.size === 0) bytes.set(topic.settings.engine, 0);
       for (const [instance, sum] of bytes) byInstance.get(instance)?.push({ topic, shard: index, bytes: sum });
-      if (index % PIECE === 0) await pace.turn();
+      if (index % ROWS_PER_STEP === 0) await pace.turn();
     }
   }
   return [...byInstance].map(([instance, shards]) => ({ instance, shards }));
 }
 
-const FEW = 100;
-/** Rows between two looks at the clock. */
-const PIECE = 100;
+const MAX_TOPICS_LISTED_SEPARATELY = 100;
+/** The number of rows processed between checks of the clock. */
+const ROWS_PER_STEP = 100;
 
-/** By `topic id/shard`. */
+/** Keyed by `topic id/shard`. */
 async function chains({ meta }: ShardEnvironment, below: readonly string[], pace: Pace): Promise<Map<string, Bytes>> {
   const shards = new Map<string, Bytes>();
   for (const start of below)
@@ -53,7 +56,7 @@ async function chains({ meta }: ShardEnvironment, below: readonly string[], pace
         const bytes = shards.get(shard) ?? new Map<string, number>();
         shards.set(shard, bytes);
         add(bytes, segmentCodec.decode(value, key));
-        if (index % PIECE === 0) await pace.turn();
+        if (index % ROWS_PER_STEP === 0) await pace.turn();
       }
       after = page.entries.at(-1)?.key;
       more = page.more && after !== undefined;
@@ -71,7 +74,7 @@ function inMemory(log: ShardLog): Bytes {
 }
 
 function add(bytes: Bytes, row: SegmentRow): void {
-  // the copy that `archive.keepLocal` keeps takes its room for hours or days
+  // the copy kept for `archive.keepLocal` uses space for hours or days
   if ((row.state !== 'DELETING' || row.kept === true) && row.state !== 'LOST' && row.state !== 'PREPARED')
     bytes.set(row.instance, (bytes.get(row.instance) ?? 0) + row.bytes);
 }

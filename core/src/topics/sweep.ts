@@ -1,21 +1,21 @@
-/** What is done for shards that are not in memory: those of deleted topics, and those nobody has asked for since the start. */
+/** Background work for shards that are not open: those of deleted topics, and those unused since startup. */
 import type { TopicOverrides, TopicSettings } from '../adapter.ts';
-import { leaveDeletion, leaveTopic } from '../cluster/drops.ts';
+import { delegateDeletion, delegateTopicDeletion } from '../cluster/drops.ts';
 import { MOVES, OWNERS } from '../cluster/rows.ts';
 import { deletionTime } from '../deletion-clock.ts';
 import type { MetaEntry, MetaMutation } from '../meta/port.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 import { isUnsealed, type SegmentRow, segmentCodec, segmentIdPrefix } from '../shard/chain.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
-import { homeOf } from '../shard/homes.ts';
 import { mayMove } from '../shard/moves.ts';
+import { targetInstanceOf } from '../shard/tiering.ts';
 import { emptyPrefixes, type IsEmpty } from './empty-prefixes.ts';
 import { deletingKey, type TopicRow, type TopicTable } from './table.ts';
 
-/** Each row may leave another behind, in the same commit. */
+/** Deleting a row may also write another in the same commit. */
 const PAGE = 50;
 
-/** A deleted topic, as {@link topicCodec} writes it, and when the last of its rows went. */
+/** A deleted topic, as {@link topicCodec} writes it, plus the time when its last row was deleted. */
 interface DeletedTopic extends TopicRow {
   readonly emptiedAt?: number;
 }
@@ -24,11 +24,11 @@ const deletedCodec: RowCodec<DeletedTopic> = rowCodec('T', 1, (json) => {
   const { id, name, shards, overrides, emptiedAt } = json;
   if (typeof id !== 'string' || typeof name !== 'string' || typeof shards !== 'number')
     throw new Error('a field is missing');
-  const row = { id, name, shards, overrides: (overrides ?? {}) as TopicOverrides }; // was checked before it was written
+  const row = { id, name, shards, overrides: (overrides ?? {}) as TopicOverrides }; // validated before it was written
   return typeof emptiedAt === 'number' ? { ...row, emptiedAt } : row;
 });
 
-/** Deletes the segments and rows of deleted topics, as far as their engines let it; the rest is tried again next time. */
+/** Deletes the segments and rows of deleted topics. Whatever an engine fails to delete is retried next time. */
 export async function sweepDeletedTopics(environment: ShardEnvironment, topicIds?: readonly string[]): Promise<void> {
   const { meta } = environment;
   if (topicIds !== undefined) {
@@ -58,8 +58,8 @@ export async function sweepDeletedTopics(environment: ShardEnvironment, topicIds
 }
 
 /**
- * What the rows name goes at once. A segment that was being created or copied when the topic went has no row by then: after the grace
- * period the engines are asked.
+ * Segments that have a row are deleted immediately. A segment that was being created or copied when the topic was
+ * deleted has no row, so the engines are listed for orphans after the grace period.
  */
 async function sweepEntry(environment: ShardEnvironment, entry: MetaEntry, isEmpty: IsEmpty): Promise<void> {
   const { meta, random, clock, tuning } = environment;
@@ -71,7 +71,7 @@ async function sweepEntry(environment: ShardEnvironment, entry: MetaEntry, isEmp
   if (!(await sweepTopic(environment, topic.id))) return;
   if (isDue) {
     if (await sweepOrphans(environment, topic.id, isEmpty))
-      await remove(environment, [entry.key], leaveTopic(environment, segmentIdPrefix(topic.id)));
+      await remove(environment, [entry.key], delegateTopicDeletion(environment, segmentIdPrefix(topic.id)));
     return;
   }
   await meta.commit({
@@ -93,7 +93,10 @@ async function sweepOrphans(environment: ShardEnvironment, topicId: string, isEm
         ids = await engine.list({ prefix, limit: PAGE, after: ids.at(-1) ?? '' });
       }
     } catch (error) {
-      environment.logger.warn({ topicId, instance: name, err: error }, 'a deleted topic could not be swept yet');
+      environment.logger.warn(
+        { topicId, instance: name, err: error },
+        'could not clean up a deleted topic; will retry',
+      );
       return false;
     }
   }
@@ -125,7 +128,7 @@ async function sweepTopic(environment: ShardEnvironment, topicId: string): Promi
   return true;
 }
 
-/** @returns whether its row can go: it is deleted, or `left` to another node */
+/** @returns whether its row can be removed: the segment is deleted, or handed to another node through `left` */
 async function deleteSegmentOf(
   environment: ShardEnvironment,
   entry: MetaEntry,
@@ -136,10 +139,10 @@ async function deleteSegmentOf(
     instance: name,
     incarnation,
     node,
-  } = JSON.parse(Buffer.from(entry.value.subarray(4)).toString()) as Partial<SegmentRow>; // of either kind
+  } = JSON.parse(Buffer.from(entry.value.subarray(4)).toString()) as Partial<SegmentRow>; // a chain row or a copy row
   if (id === undefined || name === undefined) return true;
   environment.readers.drop(id);
-  const elsewhere = leaveDeletion(environment, { instance: name, id, node });
+  const elsewhere = delegateDeletion(environment, { instance: name, id, node });
   if (elsewhere !== undefined) {
     left.push(elsewhere);
     return true;
@@ -153,7 +156,7 @@ async function deleteSegmentOf(
     environment.counters.deletedSegments.value++;
     return true;
   } catch (error) {
-    environment.logger.warn({ segment: id, err: error }, 'a segment of a deleted topic could not be deleted yet');
+    environment.logger.warn({ segment: id, err: error }, 'could not delete a segment of a deleted topic; will retry');
     return false;
   }
 }
@@ -165,15 +168,15 @@ async function remove(environment: ShardEnvironment, keys: readonly string[], pu
 }
 
 export interface ScanOptions {
-  /** Else all topics. */
+  /** All topics if absent. */
   readonly topicIds?: readonly string[] | undefined;
   isOpen(topicId: string, shard: number): boolean;
-  /** A segment of the topic lies on an instance that is not configured. */
+  /** Called when a segment of the topic is on an instance that is not configured. */
   absent(instance: string, topicName: string): void;
 }
 
-/** Shards that are not open and have a segment to be recovered, to be moved, to be deleted, or past its retention. */
-export async function* unopenedInNeed(
+/** Yields the unopened shards that have a segment to recover, move or delete, or one that is past its retention. */
+export async function* unopenedShardsWithWork(
   environment: ShardEnvironment,
   table: TopicTable,
   options: ScanOptions,
@@ -202,7 +205,7 @@ async function* unopenedBelow(
       if (row.state !== 'LOST' && !environment.engines.has(row.instance)) options.absent(row.instance, topic.name);
       if (name === offered || options.isOpen(topicId, shard)) continue;
       size = sizeWith(row, name, size);
-      if (!needsCare(environment, row, topic.settings) && !isTooLarge(size, topic.settings)) continue;
+      if (!needsMaintenance(environment, row, topic.settings) && !isTooLarge(size, topic.settings)) continue;
       offered = name;
       yield { topicId, shard };
     }
@@ -211,7 +214,7 @@ async function* unopenedBelow(
   }
 }
 
-/** Of the rows of a shard that have been listed so far. */
+/** Totals over the rows of a shard that have been listed so far. */
 interface ShardSize {
   readonly name: string;
   readonly bytes: number;
@@ -227,10 +230,10 @@ function isTooLarge({ bytes, oldest }: ShardSize, { cleanup, retention }: TopicS
   return cleanup !== 'compact' && retention.bytes >= 0 && bytes - oldest.bytes >= retention.bytes;
 }
 
-function needsCare(environment: ShardEnvironment, row: SegmentRow, settings: TopicSettings): boolean {
+function needsMaintenance(environment: ShardEnvironment, row: SegmentRow, settings: TopicSettings): boolean {
   if (isUnsealed(row) || row.state === 'DELETING') return true;
   const wall = environment.clock.wall();
-  const home = homeOf(row, settings, wall);
+  const home = targetInstanceOf(row, settings, wall);
   if (row.state === 'SEALED' && home !== row.instance && mayMove(environment.engines, settings, row, home)) return true;
   return settings.retention.ms >= 0 && row.appendMaxTs + settings.retention.ms < deletionTime(environment.clock);
 }

@@ -1,9 +1,9 @@
 /**
  * This node's view of the topics in Meta, kept up to date by a watch.
  *
- *     topic/<name>        name, id, shards, what was set on it
- *     live/<id>           exists as long as the topic: guards every commit of its shards
- *     deleting/<id>       a deleted topic whose segments are not all gone
+ *     topic/<name>        name, id, shards, overrides
+ *     live/<id>           exists as long as the topic does; guards every commit of its shards
+ *     deleting/<id>       a deleted topic that still has segments
  */
 import { isDeepStrictEqual } from 'node:util';
 import { flatName, type Topic, type TopicEvent, type TopicOverrides } from '../adapter.ts';
@@ -25,7 +25,7 @@ export const topicCodec: RowCodec<TopicRow> = rowCodec('T', 1, (json) => {
   const { id, name, shards, overrides } = json;
   if (typeof id !== 'string' || typeof name !== 'string' || typeof shards !== 'number')
     throw new Error('a field is missing');
-  return { id, name, shards, overrides: (overrides ?? {}) as TopicOverrides }; // was checked before it was written
+  return { id, name, shards, overrides: (overrides ?? {}) as TopicOverrides }; // validated before it was written
 });
 
 export const TOPICS = 'topic/';
@@ -42,13 +42,13 @@ export interface KnownTopic extends FollowedRow<TopicRow> {
   readonly topic: Topic;
 }
 
-/** What brokers see of a row, by the rules of this configuration. */
+/** Resolves a row into the topic that brokers see, using the given policy. */
 export function topicOf({ id, name, shards, overrides }: TopicRow, policy: TopicPolicy): Topic {
   const { settings, origins } = resolveSettings(name, overrides, policy);
   const { annotations } = overrides;
   return {
     ...{ id, name, shards, internal: isInternal(name), settings: { ...settings, shards }, origins },
-    // what was merged has no null in it
+    // merged annotations contain no null
     ...(annotations !== undefined && { annotations: annotations as Record<string, string> }),
   };
 }
@@ -58,7 +58,7 @@ export class TopicTable {
   #policy: TopicPolicy;
   readonly #byName = new Map<string, KnownTopic>();
   readonly #byId = new Map<string, KnownTopic>();
-  /** Names with a dot in them, by their flat name. */
+  /** Names that contain a dot, keyed by their flat name. */
   readonly #dotted = new Map<string, readonly string[]>();
   readonly #listeners = new Set<(event: TopicEvent) => void>();
   #rows: FollowedRows<TopicRow> | undefined;
@@ -117,7 +117,7 @@ export class TopicTable {
     return () => void this.#listeners.delete(listener);
   }
 
-  /** Takes in a row that this node has just written, ahead of the watch. */
+  /** Applies a row that this node has just written, without waiting for the watch. */
   put(row: TopicRow, revision: number): Topic {
     this.#rows?.take(row.name, row, revision);
     return this.#byName.get(row.name)?.topic ?? topicOf(row, this.#policy);
@@ -131,7 +131,7 @@ export class TopicTable {
     return this.#policy;
   }
 
-  /** Other rules hold from now on: topics whose settings they change are told of as altered. */
+  /** Replaces the policy, and emits `altered` for each topic whose settings change. */
   setPolicy(policy: TopicPolicy): void {
     this.#policy = policy;
     for (const { topic, row, revision } of [...this.#byName.values()]) {

@@ -9,46 +9,49 @@ const NAME = /^[A-Za-z0-9._-]{1,249}$/;
 const MAX_SHARDS = 10_000;
 const MIN_SEGMENT_BYTES = 1024;
 
-/** From nothing to the most an acknowledgement can mean. */
+/** Durability levels, from weakest to strongest. */
 const RANK: Readonly<Record<Durability, number>> = { none: 0, fsync: 1, pipeline: 1, quorum: 2, 'object-store': 2 };
 
 /** @throws TOPIC_INVALID */
 export function checkTopicName(name: string): void {
   if (!NAME.test(name) || name === '.' || name === '..')
-    throw new StorageError('TOPIC_INVALID', `${JSON.stringify(name.slice(0, 300))} is no topic name`, {
+    throw new StorageError('TOPIC_INVALID', `${JSON.stringify(name.slice(0, 300))} is not a valid topic name`, {
       hint: 'Use 1 to 249 letters, digits, ".", "_" and "-", but not "." or ".."',
     });
 }
 
-/** What has to be known of an engine instance to say which topics it can hold. */
-export type Holder = Pick<EngineInstance, 'name' | 'definition' | 'capabilities'>;
+/** The parts of an engine instance needed to validate a topic's settings. */
+export type EngineInfo = Pick<EngineInstance, 'name' | 'definition' | 'capabilities'>;
 
-/** The settings make sense, and the engine can hold such a topic. @throws TOPIC_INVALID, ENGINE_UNKNOWN, NOT_SUPPORTED */
-export function checkSettings(settings: TopicSettings, engines: ReadonlyMap<string, Holder>): void {
+/**
+ * Checks that the settings are valid and that the engine supports them.
+ * @throws TOPIC_INVALID, ENGINE_UNKNOWN, NOT_SUPPORTED
+ */
+export function checkSettings(settings: TopicSettings, engines: ReadonlyMap<string, EngineInfo>): void {
   const engine = engines.get(settings.engine);
   if (engine === undefined)
     throw new StorageError('ENGINE_UNKNOWN', `no engine instance is named ${JSON.stringify(settings.engine)}`, {
-      hint: `Configured are: ${[...engines.keys()].join(', ')}`,
+      hint: `Configured instances: ${[...engines.keys()].join(', ')}`,
     });
   if (!engine.capabilities.append)
-    throw new StorageError('NOT_SUPPORTED', `engine ${settings.engine} takes whole segments only, not appends`, {
+    throw new StorageError('NOT_SUPPORTED', `engine ${settings.engine} accepts whole segments only, not appends`, {
       hint: 'Use it as a cold tier',
     });
-  wholeBetween('shards', settings.shards, 1, MAX_SHARDS);
-  wholeBetween('retention.ms', settings.retention.ms, -1, Number.MAX_SAFE_INTEGER);
-  wholeBetween('retention.bytes', settings.retention.bytes, -1, Number.MAX_SAFE_INTEGER);
-  wholeBetween('segment.bytes', settings.segment.bytes, MIN_SEGMENT_BYTES, Number.MAX_SAFE_INTEGER);
-  wholeBetween('segment.ms', settings.segment.ms, 1, Number.MAX_SAFE_INTEGER);
-  wholeBetween('deleteRetentionMs', settings.deleteRetentionMs, 0, Number.MAX_SAFE_INTEGER);
-  wholeBetween('minCompactionLagMs', settings.minCompactionLagMs, 0, Number.MAX_SAFE_INTEGER);
+  checkIntegerRange('shards', settings.shards, 1, MAX_SHARDS);
+  checkIntegerRange('retention.ms', settings.retention.ms, -1, Number.MAX_SAFE_INTEGER);
+  checkIntegerRange('retention.bytes', settings.retention.bytes, -1, Number.MAX_SAFE_INTEGER);
+  checkIntegerRange('segment.bytes', settings.segment.bytes, MIN_SEGMENT_BYTES, Number.MAX_SAFE_INTEGER);
+  checkIntegerRange('segment.ms', settings.segment.ms, 1, Number.MAX_SAFE_INTEGER);
+  checkIntegerRange('deleteRetentionMs', settings.deleteRetentionMs, 0, Number.MAX_SAFE_INTEGER);
+  checkIntegerRange('minCompactionLagMs', settings.minCompactionLagMs, 0, Number.MAX_SAFE_INTEGER);
   const { maxCompactionLagMs = Number.MAX_SAFE_INTEGER, minCompactionLagMs } = settings;
-  wholeBetween('maxCompactionLagMs', maxCompactionLagMs, Math.max(1, minCompactionLagMs), Number.MAX_SAFE_INTEGER);
+  checkIntegerRange('maxCompactionLagMs', maxCompactionLagMs, Math.max(1, minCompactionLagMs), Number.MAX_SAFE_INTEGER);
   if (!(settings.minDirtyRatio >= 0 && settings.minDirtyRatio <= 1))
     throw new StorageError('TOPIC_INVALID', `minDirtyRatio is ${settings.minDirtyRatio}, it must be from 0 to 1`);
-  wholeBetween('messageTtlMs', settings.messageTtlMs ?? -1, -1, Number.MAX_SAFE_INTEGER);
-  wholeBetween('maxDeliveries', settings.maxDeliveries ?? 1, 1, 32_767);
+  checkIntegerRange('messageTtlMs', settings.messageTtlMs ?? -1, -1, Number.MAX_SAFE_INTEGER);
+  checkIntegerRange('maxDeliveries', settings.maxDeliveries ?? 1, 1, 32_767);
   if (settings.deadLetterTopic !== undefined) checkDeadLetterTopic(settings.deadLetterTopic);
-  wholeBetween('maxMessageBytes', settings.maxMessageBytes, 1, Number.MAX_SAFE_INTEGER);
+  checkIntegerRange('maxMessageBytes', settings.maxMessageBytes, 1, Number.MAX_SAFE_INTEGER);
   if (settings.maxMessageBytes > engine.capabilities.maxBatchBytes)
     throw new StorageError(
       'NOT_SUPPORTED',
@@ -56,7 +59,7 @@ export function checkSettings(settings: TopicSettings, engines: ReadonlyMap<stri
     );
   if (!['delete', 'compact', 'compact,delete'].includes(settings.cleanup))
     throw new StorageError('TOPIC_INVALID', `cleanup is ${JSON.stringify(settings.cleanup)}`, {
-      hint: 'It is one of: delete, compact, compact,delete',
+      hint: 'Use one of: delete, compact, compact,delete',
     });
   checkEngineSettings(settings, engine);
   checkArchive(settings, engine, engines);
@@ -66,26 +69,26 @@ function checkDeadLetterTopic(name: string): void {
   checkTopicName(name);
   if (isInternal(name))
     throw new StorageError('TOPIC_INVALID', `deadLetterTopic is ${name}, in which brokers keep their state`, {
-      hint: 'Name a topic of your own',
+      hint: 'Use a different topic name',
     });
 }
 
-function checkArchive(settings: TopicSettings, engine: Holder, engines: ReadonlyMap<string, Holder>): void {
+function checkArchive(settings: TopicSettings, engine: EngineInfo, engines: ReadonlyMap<string, EngineInfo>): void {
   const { to, after, keepLocal } = settings.archive;
-  wholeBetween('archive.after', after, 1, Number.MAX_SAFE_INTEGER);
-  wholeBetween('archive.keepLocal', keepLocal, 0, Number.MAX_SAFE_INTEGER);
+  checkIntegerRange('archive.after', after, 1, Number.MAX_SAFE_INTEGER);
+  checkIntegerRange('archive.keepLocal', keepLocal, 0, Number.MAX_SAFE_INTEGER);
   if (to === NO_ARCHIVE) return;
   const target = engines.get(to);
   if (target === undefined)
     throw new StorageError('ENGINE_UNKNOWN', `no engine instance is named ${JSON.stringify(to)} (archive.to)`, {
-      hint: `Configured are: ${[...engines.keys()].join(', ')}`,
+      hint: `Configured instances: ${[...engines.keys()].join(', ')}`,
     });
   if (target === engine)
     throw new StorageError(
       'TOPIC_INVALID',
-      `engine and archive.to are both ${to}: what lies there already is not archived there`,
+      `engine and archive.to are both ${to}: a topic cannot be archived to its own engine`,
       {
-        hint: 'Say archive.to none (--archive-to none), or name another engine instance for one of the two',
+        hint: 'Set archive.to to none (--archive-to none), or use another engine instance for one of the two',
       },
     );
   if (target.capabilities.maxBatchBytes < settings.maxMessageBytes)
@@ -94,10 +97,16 @@ function checkArchive(settings: TopicSettings, engine: Holder, engines: Readonly
       `maxMessageBytes is ${settings.maxMessageBytes}, engine ${to} takes batches of up to ${target.capabilities.maxBatchBytes}`,
     );
   if (target.capabilities.durability === 'none')
-    throw new StorageError('NOT_SUPPORTED', `engine ${to} keeps nothing past its process: it is no archive`);
+    throw new StorageError(
+      'NOT_SUPPORTED',
+      `engine ${to} loses its data when the process ends, so it cannot be an archive`,
+    );
 }
 
-/** A topic may get more shards, never fewer; an internal one keeps its own, since the hash of an id picks the shard. @throws TOPIC_INVALID */
+/**
+ * A topic's shard count can only grow. That of an internal topic is fixed, since the hash of an id selects the shard.
+ * @throws TOPIC_INVALID
+ */
 export function checkShards(changes: TopicOverrides, { shards, internal }: Topic): void {
   const wanted = changes.shards;
   if (wanted === undefined || wanted === shards) return;
@@ -113,7 +122,7 @@ export function isWeaker(to: EngineInstance, than: EngineInstance): boolean {
   return RANK[to.capabilities.durability] < RANK[than.capabilities.durability];
 }
 
-/** Says why, if the new settings put records on an engine that promises less than the one they would be on now. */
+/** Returns the reason if the new settings would put records on a less durable engine than the current settings do. */
 export function weakerStorage(
   before: TopicSettings,
   after: TopicSettings,
@@ -123,7 +132,7 @@ export function weakerStorage(
   const [archiveBefore, archive] = [before.archive.to, after.archive.to];
   if (archive !== archiveBefore) {
     if (archive !== NO_ARCHIVE) moves.push([after.engine, archive]);
-    // what is in the archive comes out of it: to the next one, or back to the engine
+    // archived data moves to the new archive, or back to the engine
     if (archiveBefore !== NO_ARCHIVE) moves.push([archiveBefore, archive === NO_ARCHIVE ? after.engine : archive]);
   }
   for (const names of moves) {
@@ -134,7 +143,11 @@ export function weakerStorage(
   return undefined;
 }
 
-/** Brokers rebuild their state from the whole log of an internal topic, so nothing but compaction may remove its records. @throws TOPIC_INVALID */
+/**
+ * Brokers rebuild their state from the whole log of an internal topic, so nothing but compaction may remove its
+ * records.
+ * @throws TOPIC_INVALID
+ */
 export function checkInternalCleanup(before: Topic, { cleanup }: TopicSettings): void {
   if (before.internal && cleanup !== 'compact' && cleanup !== before.settings.cleanup)
     throw new StorageError('TOPIC_INVALID', `brokers keep their state in ${before.name}: its cleanup must be compact`, {
@@ -142,7 +155,7 @@ export function checkInternalCleanup(before: Topic, { cleanup }: TopicSettings):
     });
 }
 
-function checkEngineSettings(settings: TopicSettings, engine: Holder): void {
+function checkEngineSettings(settings: TopicSettings, engine: EngineInfo): void {
   const schema = engine.definition.segmentConfigSchema;
   if (schema === undefined) {
     if (Object.keys(settings.engineSettings).length === 0) return;
@@ -159,7 +172,7 @@ function checkEngineSettings(settings: TopicSettings, engine: Holder): void {
   engine.definition.checkSegmentConfig?.(settings.engineSettings);
 }
 
-function wholeBetween(path: string, value: number, low: number, high: number): void {
+function checkIntegerRange(path: string, value: number, low: number, high: number): void {
   if (Number.isSafeInteger(value) && value >= low && value <= high) return;
   throw new StorageError(
     'TOPIC_INVALID',

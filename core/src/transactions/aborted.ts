@@ -1,10 +1,15 @@
 import { type BatchHeader, isTransactional } from '../batch/header.ts';
 import { countWhile } from '../search.ts';
 
-/** Aborted transactions stand in the chain row of the segment that holds their marker: what a segment carries was written before they ended. */
+/**
+ * An aborted transaction. It is stored in the chain row of the segment that holds its marker, because the state
+ * snapshot in a segment was written before the transaction ended.
+ */
 export interface AbortedTransaction {
   readonly producerId: number;
-  /** Offset of its first record, and of the marker that ends it; where that is lost, the last before the offset gap. */
+  /**
+   * The offsets of its first record and of its marker. If the marker is lost, `last` is the last offset before the gap.
+   */
   readonly first: number;
   readonly last: number;
 }
@@ -20,10 +25,13 @@ interface Segment {
   readonly uncommitted?: readonly BegunTransaction[];
 }
 
-/** At so many a segment is sealed: a chain row must stay small. */
+/** A segment is sealed at this many aborted transactions, to keep its chain row small. */
 export const MAX_ABORTED = 1000;
 
-/** Those with a record in `[from, to)`, in the order in which they ended. A marker may lie far behind the last record. */
+/**
+ * The aborted transactions with a record in `[from, to)`, in the order in which they ended. A marker may come long
+ * after the last record.
+ */
 export function abortedIn(
   rows: readonly Segment[],
   open: readonly AbortedTransaction[],
@@ -43,12 +51,14 @@ export function abortedIn(
   return found;
 }
 
-/** All of a shard of which there are only these segments. */
+/** All aborted transactions of a shard of which only these segments remain. */
 export function abortedInArchive(segments: readonly Segment[]): readonly AbortedTransaction[] {
   return abortedIn(segments, segments.slice(-1).flatMap(cutOff), { from: 0, to: Number.POSITIVE_INFINITY });
 }
 
-/** What follows the segment is lost, markers included: what is not known to be committed counts as aborted. */
+/**
+ * The data after the segment is lost, including markers, so transactions not known to be committed count as aborted.
+ */
 function cutOff({ uncommitted = [], end }: Segment): AbortedTransaction[] {
   return uncommitted.map((one) => ({ ...one, last: end - 1 }));
 }
@@ -59,11 +69,11 @@ export function belongsTo(header: BatchHeader, { producerId, first, last }: Abor
   return header.producerId === producerId && first <= baseOffset && baseOffset <= last && isTransactional(header);
 }
 
-/** For many questions to a long list. */
+/** An index for many lookups in a long list of aborted transactions. */
 export class AbortedIndex {
   readonly #byProducer = new Map<number, AbortedTransaction[]>();
 
-  /** `all`: in the order in which they ended. */
+  /** @param all in the order in which they ended */
   constructor(all: readonly AbortedTransaction[]) {
     for (const one of all) {
       const own = this.#byProducer.get(one.producerId) ?? [];
@@ -72,7 +82,7 @@ export class AbortedIndex {
     }
   }
 
-  /** Whether the batch holds records of one of them. */
+  /** Whether the batch belongs to an aborted transaction. */
   has(header: BatchHeader): boolean {
     const own = this.#byProducer.get(header.producerId);
     const found = own?.[countWhile(own.length, (at) => (own[at]?.first ?? 0) <= header.baseOffset) - 1];

@@ -3,7 +3,7 @@ import { StorageError } from '../errors.ts';
 import type { ShardState } from '../fold/shard-state.ts';
 import { MAX_OPEN_TRANSACTIONS } from './open.ts';
 
-/** Whether a producer's new batch fits the transactions of the shard. @throws TRANSACTION_STATE, BACKPRESSURE */
+/** Checks a producer's new batch against the shard's transaction state. @throws TRANSACTION_STATE, BACKPRESSURE */
 export function checkTransaction(
   header: BatchHeader,
   transaction: number | undefined,

@@ -2,7 +2,10 @@ import type { ShardRead } from '../adapter.ts';
 import { type BatchHeader, isControl, isTransactional } from '../batch/header.ts';
 import { belongsTo } from './aborted.ts';
 
-/** Whether the batch's records are for readers: no marker, and of no transaction that was aborted. Of a read with isolation `stable`. */
+/**
+ * Whether a batch from a read with isolation `stable` is visible to readers: it is neither a marker nor part of an
+ * aborted transaction.
+ */
 export function isForReaders(header: BatchHeader, { aborted }: Pick<ShardRead, 'aborted'>): boolean {
   if (isControl(header)) return false;
   return !isTransactional(header) || !aborted.some((one) => belongsTo(header, one));

@@ -1,10 +1,10 @@
 /**
- * The batch that ends a transaction, as Kafka writes it: one record whose key says how.
+ * The control batch that ends a transaction, as Kafka writes it: one record whose key holds the outcome.
  *
  *     key    version int16 (0) | type int16: 0 abort, 1 commit
  *     value  version int16 (0) | coordinator epoch int32
  *
- * The number of the transaction, where it has one, is a header of that record, in decimal digits. Clients skip it.
+ * If the transaction has a number, it is stored in decimal in a header of that record. Clients ignore it.
  */
 import { BATCH_HEADER_BYTES } from '../batch/header.ts';
 import { RecordCursor } from '../batch/records-cursor.ts';
@@ -37,7 +37,7 @@ export function encodeEnd({ producerId, producerEpoch, ending, transaction }: En
 
 /** How the control batch at `at` ends its producer's transaction; undefined for a control record of another kind. */
 export function endingOf(bytes: Uint8Array, at: number): Ending | undefined {
-  // small, and never compressed: no other check than that it is there
+  // control batches are small and never compressed, so only the length is checked
   if (bytes.length < at + BATCH_HEADER_BYTES) return undefined;
   const cursor = new RecordCursor(bytes, at);
   const key = cursor.next() ? cursor.key : null;
@@ -46,7 +46,7 @@ export function endingOf(bytes: Uint8Array, at: number): Ending | undefined {
   return type === COMMIT ? 'commit' : type === ABORT ? 'abort' : undefined;
 }
 
-/** The number of the transaction that the control batch at `at` ends; 0 when it names none. */
+/** The number of the transaction that the control batch at `at` ends, or 0 if it has none. */
 export function transactionOf(bytes: Uint8Array, at: number): number {
   const cursor = new RecordCursor(bytes, at);
   const digits = cursor.next() ? cursor.headers().find(({ key }) => key === NUMBER_HEADER)?.value : undefined;

@@ -3,7 +3,11 @@ import { StorageError } from '../errors.ts';
 import type { ShardState } from '../fold/shard-state.ts';
 import type { Ending } from './control-batch.ts';
 
-/** What the marker says that ends a producer's transaction, by all that is committed; undefined when none is to be written. @throws PRODUCER_FENCED */
+/**
+ * The outcome for the marker that ends a producer's transaction, based on the committed state. `undefined` if no marker
+ * is needed.
+ * @throws PRODUCER_FENCED
+ */
 export function endingFor(end: TransactionEnd, { producers, transactions }: ShardState): Ending | undefined {
   const { producerId, producerEpoch, outcome, transaction } = end;
   const first = transactions.firstOf(producerId);

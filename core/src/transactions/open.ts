@@ -2,7 +2,7 @@ import { type BatchHeader, isControl, isTransactional } from '../batch/header.ts
 import type { AbortedTransaction, BegunTransaction } from './aborted.ts';
 import { endingOf } from './control-batch.ts';
 
-/** Of one shard; beyond it a batch that would open another is refused. */
+/** Per shard. Beyond this, a batch that would open another transaction is rejected. */
 export const MAX_OPEN_TRANSACTIONS = 5000;
 
 interface Open {
@@ -12,21 +12,24 @@ interface Open {
   seenAt?: number;
 }
 
-/** The transactions that have begun in a shard and not ended: a function of its log. */
+/** A shard's open transactions, derived from its log. */
 export class OpenTransactions {
-  /** By producer id, in order of their first offsets. Most shards never have any, and there may be many shards. */
+  /**
+   * By producer id, ordered by first offset. Created lazily, since there may be many shards and most never have a
+   * transaction.
+   */
   #open: Map<number, Open> | undefined;
 
   get size(): number {
     return this.#open?.size ?? 0;
   }
 
-  /** Where the oldest begins: readers of committed records go no further. */
+  /** The first offset of the oldest open transaction. Readers of committed records stop there. */
   get oldest(): number | undefined {
     return this.#open?.values().next().value?.first;
   }
 
-  /** For how long this process has known of the oldest. */
+  /** How long this process has known of the oldest open transaction. */
   oldestAgeMs(now: number): number {
     const oldest = this.#open?.values().next().value;
     if (oldest === undefined) return 0;
@@ -43,7 +46,7 @@ export class OpenTransactions {
     return this.#open?.get(producerId)?.first;
   }
 
-  /** Takes in one committed batch. @returns the transaction that it has aborted */
+  /** Applies one committed batch. @returns the transaction that the batch aborted, if any */
   apply(header: BatchHeader, bytes: Uint8Array, at: number, now: number): AbortedTransaction | undefined {
     const { producerId, baseOffset, producerEpoch } = header;
     if (!isTransactional(header) || producerId < 0) return undefined;
@@ -72,7 +75,7 @@ export class OpenTransactions {
     return bytes;
   }
 
-  /** @throws RangeError on bytes that {@link encode} did not make */
+  /** @throws RangeError on bytes that {@link encode} did not produce */
   static decode(encoded: Uint8Array): OpenTransactions {
     const bytes = Buffer.from(encoded.buffer, encoded.byteOffset, encoded.byteLength);
     const transactions = new OpenTransactions();

@@ -3,20 +3,23 @@ import type { SegmentUsage } from '../engine.ts';
 import { segmentIdPrefix, topicKeyOfSegment } from '../shard/chain.ts';
 import type { Counter, Metrics } from '../world.ts';
 
-/** Topics that have counters of their own, per instance; what is used for more of them counts for no topic, like housekeeping. */
+/**
+ * The maximum number of topics with their own counters, per instance. Usage of further topics is attributed to no
+ * topic, like housekeeping.
+ */
 const MAX_TOPICS = 2000;
-const NOBODY = '';
+const NO_TOPIC = '';
 
 /**
- * Adds up what engines that pay by the request report for segments, per topic and instance. What is made for no segment, for one of a
- * topic that is gone, or before topics are known, counts for the topic without a name, so that the sums are those of the bill.
+ * Sums the usage that pay-per-request engines report for segments, per topic and instance. Requests for no segment, for
+ * a deleted topic, or from before topics are known count under an empty topic name, so that the totals match the bill.
  */
 export class TopicUsage {
   readonly #metrics: Metrics;
   readonly #topics: () => Iterable<Topic>;
   readonly #instances = new Map<string, Map<string, Totals>>();
 
-  /** @param topics those that exist now */
+  /** @param topics returns the topics that currently exist */
   constructor(metrics: Metrics, topics: () => Iterable<Topic>) {
     this.#metrics = metrics;
     this.#topics = topics;
@@ -29,13 +32,13 @@ export class TopicUsage {
   #totals(instance: string, topic: string): Totals {
     let known = this.#instances.get(instance);
     if (known === undefined) {
-      known = new Map([[NOBODY, new Totals(this.#metrics, { topic: NOBODY, instance })]]);
+      known = new Map([[NO_TOPIC, new Totals(this.#metrics, { topic: NO_TOPIC, instance })]]);
       this.#instances.set(instance, known);
     }
     const totals = known.get(topic);
     if (totals !== undefined) return totals;
     const name = known.size <= MAX_TOPICS ? this.#nameOf(topic) : undefined;
-    if (name === undefined) return this.#totals(instance, NOBODY);
+    if (name === undefined) return this.#totals(instance, NO_TOPIC);
     const made = new Totals(this.#metrics, { topic: name, instance });
     known.set(topic, made);
     return made;

@@ -1,14 +1,17 @@
 import type { Clock, Timer } from '../world.ts';
 
-/** Something that is to happen at the latest at a time, or before that by a call. */
+/** Something that expires at a deadline, or earlier by an explicit call. */
 export interface Expiring {
   expire(): void;
 }
 
-/** Deadlines fall on ticks of this many milliseconds, so that many share one. */
+/** Deadlines are rounded up to ticks of this many milliseconds, so that many share one tick. */
 const TICK_MS = 10;
 
-/** Any number of deadlines on one timer. It stays armed when none is left: the next wait most likely begins at once, and needs none of its own then. */
+/**
+ * Runs any number of deadlines on one timer. The timer stays armed when none is left, because the next wait usually
+ * starts immediately and can reuse it.
+ */
 export class Deadlines {
   readonly #clock: Clock;
   readonly #ticks = new Map<number, Set<Expiring>>();

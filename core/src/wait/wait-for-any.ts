@@ -9,54 +9,58 @@ export type Position = Parameters<StorageAdapter['wait']>[0][number];
 export type WaitOptions = Parameters<StorageAdapter['wait']>[1];
 
 interface Options extends WaitOptions {
-  /** Opens shards, as far as they can be. */
+  /** Opens those of the shards that can be opened. */
   open(logs: readonly ShardLog[]): Promise<void>;
 }
 
-/** As {@link StorageAdapter.wait}: here for shards that this node owns, and by one request to each other node for those that it owns. */
+/**
+ * Implements {@link StorageAdapter.wait}. Waits locally for the shards that this node owns, and with one request to
+ * each other owner for the rest.
+ */
 export async function waitForAny(
   environment: ShardEnvironment,
   positions: readonly Position[],
   options: Options,
 ): Promise<void> {
-  const here: Position[] = [];
+  const local: Position[] = [];
   const byPeer = new Map<Peer, Position[]>();
   for (const position of positions) {
     const { shard } = position;
     const peer = shard instanceof RoutedShard ? shard.peer : undefined;
-    const there = shard instanceof RoutedShard ? shard.there : undefined;
-    if (peer === undefined || there === undefined) {
-      here.push(position);
+    const remote = shard instanceof RoutedShard ? shard.there : undefined;
+    if (peer === undefined || remote === undefined) {
+      local.push(position);
       continue;
     }
     const known = byPeer.get(peer);
-    if (known === undefined) byPeer.set(peer, [{ ...position, shard: there }]);
-    else known.push({ ...position, shard: there });
+    if (known === undefined) byPeer.set(peer, [{ ...position, shard: remote }]);
+    else known.push({ ...position, shard: remote });
   }
-  if (byPeer.size === 0) return waitHere(environment, here, options);
+  if (byPeer.size === 0) return waitLocally(environment, local, options);
   const end = new AbortController();
   const abort = (): void => end.abort();
   options.signal?.addEventListener('abort', abort);
   const until = { ...options, signal: end.signal };
-  // what went wrong shows when the shard is read
-  const waits = [...byPeer].map(([peer, there]) => peer.wait(there, until).catch(() => {}));
-  if (here.length > 0) waits.push(waitHere(environment, here, until));
+  // any error surfaces when the shard is read
+  const waits = [...byPeer].map(([peer, remote]) => peer.wait(remote, until).catch(() => {}));
+  if (local.length > 0) waits.push(waitLocally(environment, local, until));
   await Promise.race(waits);
   options.signal?.removeEventListener('abort', abort);
   end.abort();
 }
 
-async function waitHere(
+async function waitLocally(
   { clock, deadlines }: ShardEnvironment,
   positions: readonly Position[],
   options: Options,
 ): Promise<void> {
-  const logs = positions.map(({ shard, ...position }) => ({ log: (shard as LogShard).log, ...position })); // core gave it out
+  // core created this shard
+  const logs = positions.map(({ shard, ...position }) => ({ log: (shard as LogShard).log, ...position }));
   const closed = logs.filter(({ log }) => !log.isOpen);
   if (closed.length > 0) await options.open(closed.map(({ log }) => log));
   const sets = logs.map(({ log }) => log.waiters);
   const until = clock.monotonic() + options.maxWaitMs;
-  // a wake may be for others: a commit behind an open transaction is no news to readers of what is stable
+  // a wake-up may not concern this reader: a commit after an open transaction does not advance the stable offset
   for (let left = options.maxWaitMs; left > 0 && options.signal?.aborted !== true; left = until - clock.monotonic()) {
     const hasArrived = logs.some(
       ({ log, from, isolation }) => log.endFor(isolation) > from || log.logStart > from || log.refusal() !== undefined,

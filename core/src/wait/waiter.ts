@@ -16,14 +16,16 @@ export class WaitSet {
     this.#waiters.delete(waiter);
   }
 
-  /** Wakes all: each looks for itself whether there is something for it. */
+  /** Wakes all waiters. Each checks for itself whether it has new data. */
   wake(): void {
     if (this.#waiters.size === 0) return;
     for (const waiter of [...this.#waiters]) waiter.expire();
   }
 }
 
-/** One call that waits on one or more shards: ends by a wake, by its deadline or by its signal, whichever is first. */
+/**
+ * One call that waits on one or more shards. It ends on a wake-up, its deadline or its signal, whichever comes first.
+ */
 export class Waiter implements Expiring {
   readonly done: Promise<void>;
   readonly #sets: readonly WaitSet[];
@@ -51,7 +53,10 @@ export class Waiter implements Expiring {
   }
 }
 
-/** A reader waits with the same signal again and again, and listeners are slow to add and to remove: each signal has one, for good. */
+/**
+ * One permanent abort listener per signal. A reader waits with the same signal repeatedly, and adding and removing
+ * listeners is slow.
+ */
 const bySignal = new WeakMap<AbortSignal, WaitSet>();
 
 function waitersOf(signal: AbortSignal): WaitSet {

@@ -91,7 +91,7 @@ describe('A keeper of manifests', () => {
     const { putManifest } = store.shelf;
     store.shelf.putManifest = (number, bytes) =>
       number === next ? putManifest(number, bytes) : Promise.reject(new Error('the node is dead'));
-    keeper.retell();
+    keeper.markTopicsChanged();
     await meta.commit({ id: random.uuid(), deletes: [segmentKey(topic.id, 1, 10)] });
     keeper.touch(`${topic.id}/1`);
     await expect(keeper.round()).rejects.toThrow('the node is dead');

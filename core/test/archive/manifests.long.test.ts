@@ -100,7 +100,10 @@ describe('Manifests', () => {
   });
 });
 
-/** A manifest that any reader may take for the newest never names what has been deleted, and no number ever stands for two contents. */
+/**
+ * A manifest that any reader may take for the newest never names what has been deleted, and no number ever stands for
+ * two contents.
+ */
 it.each([1, 2, 3, 4, 5, 6])(
   'seed %i: no manifest names what is gone, whatever fails',
   { timeout: 60_000 },

@@ -1,6 +1,6 @@
 import { compressSync } from 'snappy';
 import { expect, test } from 'vitest';
-import { decompressAside } from '../../src/batch/codec/aside.ts';
+import { decompressAsync } from '../../src/batch/codec/async.ts';
 import { compress } from '../../src/batch/codec/codec.ts';
 import { decodeRecords, encodeBatch, encodeBatchPaced, Pace } from '../../src/index.ts';
 
@@ -29,10 +29,10 @@ test.each([
   setImmediate(() => {
     hasTurned = true;
   });
-  expect(plain.equals(await decompressAside(codec, compressed, plain.length))).toBe(true);
+  expect(plain.equals(await decompressAsync(codec, compressed, plain.length))).toBe(true);
   // a thread of the pool may be done before the loop has come to its immediates
   if (codec === 'lz4' || name === 'framed snappy') expect(hasTurned).toBe(true);
-  await expect(decompressAside(codec, compressed, plain.length - 1)).rejects.toMatchObject({ code: 'BATCH_INVALID' });
+  await expect(decompressAsync(codec, compressed, plain.length - 1)).rejects.toMatchObject({ code: 'BATCH_INVALID' });
 });
 
 test('a batch that is encoded in pieces has the same bytes', async () => {

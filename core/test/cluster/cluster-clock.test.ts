@@ -16,8 +16,8 @@ it('a node whose clock is off says so, and the others do not', () => {
   const offs = times.map((own, node) => {
     const clock = new ClusterClock(Object.assign(new VirtualClock(), { wall: () => own }));
     for (const before of [1, 0])
-      for (const [other, at] of times.entries()) if (other !== node) clock.heard(`${other}`, at - before);
-    const far = [...clock.aheadOfMost(`${node}`)].filter(([, ms]) => Math.abs(ms) > 1000);
+      for (const [other, at] of times.entries()) if (other !== node) clock.recordTime(`${other}`, at - before);
+    const far = [...clock.aheadOfMajority(`${node}`)].filter(([, ms]) => Math.abs(ms) > 1000);
     expect(far).toEqual([['2', expect.closeTo(2 * HOUR, -4)]]);
     return clock.offMs();
   });
@@ -26,6 +26,6 @@ it('a node whose clock is off says so, and the others do not', () => {
 
 it('what a node said before it went away says nothing of clocks', () => {
   const clock = new ClusterClock(new VirtualClock());
-  clock.heard('2', clock.wall() - 3_600_000);
+  clock.recordTime('2', clock.wall() - 3_600_000);
   expect(clock.offMs()).toBeUndefined();
 });

@@ -45,7 +45,9 @@ describe('Roles and zones', () => {
     await ownersOf(storage, 'kept', 1);
     await storage.shard(storage.topic('kept'), 0).append([batch(['a'])]);
     await nodes.stop(1);
-    await expect(nodes.start(1, { traits: { roles: ['meta'] } })).rejects.toThrow(/alone has records of kept/);
+    await expect(nodes.start(1, { traits: { roles: ['meta'] } })).rejects.toThrow(
+      /has the only copy of records of kept/,
+    );
   });
 
   it('the shards of a topic go to different zones, as long as that overloads no node', async () => {

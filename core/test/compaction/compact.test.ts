@@ -107,7 +107,9 @@ function build(plans: readonly BatchPlan[]): { log: Uint8Array; rows: Row[] } {
   return { log: Buffer.concat(log), rows };
 }
 
-/** Where the map must end: at the first record whose key is one too many, else at the end of what is left of the log. */
+/**
+ * Where the map must end: at the first record whose key is one too many, else at the end of what is left of the log.
+ */
 function modelTo(rows: readonly Row[], from: number, maxKeys: number, end: number): number {
   const known = new Set<string>();
   for (const { key, offset } of rows) {

@@ -91,14 +91,10 @@ test('--set takes the same texts as the file', async () => {
 });
 
 test.each<readonly [string, Given, string]>([
-  ['a name in a legacy code page', { yaml: Buffer.from('data: ./Köln', 'latin1') }, '1:10: data: here is a character'],
-  [
-    'a no-break space in a name',
-    { yaml: 'topics:\n  - match: "a\u00A0b"' },
-    '2:14: topics[0].match: here is a no-break',
-  ],
-  ['a mark between two joined files', { yaml: 'data: x\n\uFEFFadmin: {}' }, '2:1: here is a byte-order mark (U+FEFF)'],
-  ['typographic quotes', { yaml: 'data: “./x”' }, '1:7: data: “ is no quote'],
+  ['a name in a legacy code page', { yaml: Buffer.from('data: ./Köln', 'latin1') }, '1:10: data: found a character'],
+  ['a no-break space in a name', { yaml: 'topics:\n  - match: "a\u00A0b"' }, '2:14: topics[0].match: found a no-break'],
+  ['a mark between two joined files', { yaml: 'data: x\n\uFEFFadmin: {}' }, '2:1: found a byte-order mark (U+FEFF)'],
+  ['typographic quotes', { yaml: 'data: “./x”' }, '1:7: data: “ is not a quote'],
   ['typographic quotes around a colon', { yaml: 'data: “a: b”' }, '1:7: the quotes are typographic'],
   [
     'a tab below spaces',
@@ -107,8 +103,8 @@ test.each<readonly [string, Given, string]>([
   ],
   ['a code fence', { yaml: '```yaml\nadmin:\n  port: 1\n```' }, '1:1: a line with ```'],
   ['a full-width colon', { yaml: 'data: x\nadmin：\n  port: 1' }, '2:6: the line has a full-width colon'],
-  ['no space behind a colon', { yaml: 'admin:\n  port:1\n  host: x' }, '2:7: a space is missing behind the colon'],
-  ['no space behind the only colon', { yaml: 'admin:\n  port:1' }, 'Write a colon and a space behind the name'],
+  ['no space behind a colon', { yaml: 'admin:\n  port:1\n  host: x' }, '2:7: a space is missing after the colon'],
+  ['no space behind the only colon', { yaml: 'admin:\n  port:1' }, 'Write a colon and a space after the name'],
   ['a bare star', { yaml: 'topics:\n  - match: *' }, '2:12: * refers to an anchor in YAML'],
   ['a star in front', { yaml: 'topics:\n  - match: *.eu' }, '2:12: topics[0].match: * refers to an anchor in YAML'],
   ['a comment of JavaScript', { yaml: '{\n  // here\n  "data": "x"\n}' }, 'Comments begin with #'],
@@ -122,10 +118,10 @@ test.each<readonly [string, Given, string]>([
   [
     'a comma that ends a value',
     { yaml: 'node: {id: 10,000}' },
-    'node.000: there is no such setting. Numbers have no comma',
+    'node.000: there is no such setting. Write numbers without commas',
   ],
   ['a key in another letter case', { yaml: 'Data: ./x' }, '1:1: Data: there is no such setting. Did you mean data?'],
-  ['a needed key in another letter case', { yaml: 'engines: {a: {Use: memory}}' }, 'Is it meant by Use?'],
+  ['a needed key in another letter case', { yaml: 'engines: {a: {Use: memory}}' }, 'Is Use a typo for it?'],
   ['a value in place of a map', { yaml: 'defaults: {retention: 10GB}' }, 'Its settings are ms, bytes'],
   ['a number for a text', { yaml: 'admin: {host: 127}' }, '127 is not a text. Put it in quotes'],
 ])('%s is refused with its place and what to do', async (_, given, message) => {

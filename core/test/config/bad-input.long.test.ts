@@ -21,7 +21,7 @@ const wrong: Readonly<Record<string, readonly [Given, string]>> = {
   ],
   'an etcd without endpoints': [
     { yaml: 'meta:\n  use: etcd\n' },
-    'CONFIG_VALUE robust.yaml:2:8: meta.use: an etcd needs endpoints. Set meta.endpoints to the URLs of its members',
+    'CONFIG_VALUE robust.yaml:2:8: meta.use: etcd needs endpoints. Set meta.endpoints to the URLs of its members',
   ],
   'endpoints without an etcd': [
     { yaml: 'meta: {endpoints: ["http://127.0.0.1:2379"]}' },
@@ -29,7 +29,7 @@ const wrong: Readonly<Record<string, readonly [Given, string]>> = {
   ],
   'a certificate without its key': [
     { yaml: 'meta: {use: etcd, endpoints: ["https://a:2379"], tls: {certificate: a.pem}}' },
-    'CONFIG_VALUE robust.yaml:1:55: meta.tls: certificate and key belong together. Set both or none',
+    'CONFIG_VALUE robust.yaml:1:55: meta.tls: certificate and key must be set together. Set both or none',
   ],
   'a missing key': [
     { yaml: 'topics:\n  - engine: memory\n' },
@@ -79,7 +79,7 @@ const wrong: Readonly<Record<string, readonly [Given, string]>> = {
   ],
   'a key that stands there twice': [
     { yaml: 'admin: {port: 1}\nadmin: {port: 2}\n' },
-    'CONFIG_DUPLICATE_KEY robust.yaml:2:1: this key stands here for the second time. Keep one of the two',
+    'CONFIG_DUPLICATE_KEY robust.yaml:2:1: this key appears twice. Keep one of the two',
   ],
   'a tab': [{ yaml: 'admin:\n\tport: 1\n' }, 'CONFIG_SYNTAX robust.yaml:2:1'],
   'an open bracket': [{ yaml: 'admin: {port: 1\n' }, 'CONFIG_SYNTAX robust.yaml:'],
@@ -87,7 +87,7 @@ const wrong: Readonly<Record<string, readonly [Given, string]>> = {
   'an unknown tag': [{ yaml: 'data: !!js/function "x"\n' }, 'CONFIG_SYNTAX robust.yaml:1:7'],
   'bytes that are no UTF-8': [
     { yaml: Uint8Array.of(0x64, 0xff, 0xfe) },
-    'CONFIG_ENCODING robust.yaml:1:2: here is a character that is not UTF-8',
+    'CONFIG_ENCODING robust.yaml:1:2: found a character that is not UTF-8',
   ],
   'a huge file': [
     { yaml: `# ${'x'.repeat(1_100_000)}` },
@@ -102,7 +102,7 @@ const wrong: Readonly<Record<string, readonly [Given, string]>> = {
   ],
   'a --set through a value': [
     { sets: ['data=x', 'data.y=1'] },
-    'CONFIG_OVERRIDE --set data.y=1: data.y: there is no such place',
+    'CONFIG_OVERRIDE --set data.y=1: data.y: the path cannot be set',
   ],
   'a --set that is no setting': [
     { sets: ['admin.prot=1'] },
@@ -127,17 +127,17 @@ test.each([
   [
     'two brokers on one port',
     'brokers: {mqtt: {port: 9092}, kafka: {}}',
-    'CONFIG_VALUE robust.yaml:1:38: brokers.kafka.port: 9092 is the port of brokers.mqtt.port, too',
+    'CONFIG_VALUE robust.yaml:1:38: brokers.kafka.port: 9092 is also the port of brokers.mqtt.port',
   ],
   [
     'a broker on the port of the admin',
     'brokers: {kafka: {port: 9644, host: 0.0.0.0}}',
-    'CONFIG_VALUE robust.yaml:1:25: brokers.kafka.port: 9644 is the port of admin.port, too',
+    'CONFIG_VALUE robust.yaml:1:25: brokers.kafka.port: 9644 is also the port of admin.port',
   ],
   [
     'two instances in one directory',
     'engines: {a: {use: local-file, dir: /x}, b: {use: local-file, dir: /x/}}',
-    'CONFIG_VALUE robust.yaml:1:68: engines.b.dir: /x/ is the directory of engines.a.dir, too',
+    'CONFIG_VALUE robust.yaml:1:68: engines.b.dir: /x/ is also the directory of engines.a.dir',
   ],
 ])('what two parts cannot both have: %s', async (_, yaml, message) => {
   expect(await refusal({ yaml })).toContain(message);

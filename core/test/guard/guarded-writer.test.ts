@@ -21,7 +21,7 @@ describe('a guarded writer', () => {
     inner.appends[0]?.succeed();
     await Promise.all(appends);
     expect(settled).toEqual([1, 2, 3]);
-    expect(told).toEqual(['segment s-1 of hot: an append was acknowledged before the one in front of it']);
+    expect(told).toEqual(['segment s-1 of hot: an append was acknowledged before an earlier one']);
   });
 
   it('fails everything in flight behind a failed append, and refuses later ones without touching the engine', async () => {

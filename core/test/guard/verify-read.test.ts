@@ -29,10 +29,10 @@ describe('what an engine has read', () => {
   });
 
   it.each([true, false])('is damaged when it begins below what was asked for, or goes back (dense: %s)', (dense) => {
-    expect(() => read([batch(4)], 5, dense)).toThrow(damaged('4 to 5 where 5 is wanted'));
-    expect(() => read([batch(2)], 5, dense)).toThrow(damaged('2 to 3 where 5 is wanted'));
-    expect(() => read([batch(5, 3), batch(7)], 5, dense)).toThrow(damaged('7 to 8 where 8 is wanted'));
-    expect(() => read([batch(5), batch(5)], 5, dense)).toThrow(damaged('5 to 6 where 6 is wanted'));
+    expect(() => read([batch(4)], 5, dense)).toThrow(damaged('4 to 5 where 5 was expected'));
+    expect(() => read([batch(2)], 5, dense)).toThrow(damaged('2 to 3 where 5 was expected'));
+    expect(() => read([batch(5, 3), batch(7)], 5, dense)).toThrow(damaged('7 to 8 where 8 was expected'));
+    expect(() => read([batch(5), batch(5)], 5, dense)).toThrow(damaged('5 to 6 where 6 was expected'));
   });
 
   it('is damaged when it lies outside of the segment', () => {
@@ -43,8 +43,8 @@ describe('what an engine has read', () => {
   });
 
   it('is damaged where it is no whole batch, and says where', () => {
-    expect(() => read([new Uint8Array(60)], 5)).toThrow(damaged('60 bytes that are no whole batch'));
-    expect(() => read([batch(5), new Uint8Array(5)], 5)).toThrow(damaged('5 bytes that are no whole batch'));
+    expect(() => read([new Uint8Array(60)], 5)).toThrow(damaged('60 bytes that are not a whole batch'));
+    expect(() => read([batch(5), new Uint8Array(5)], 5)).toThrow(damaged('5 bytes that are not a whole batch'));
     expect(() => read([batch(5), batch(6).subarray(0, 99)], 5)).toThrow(
       expect.objectContaining({ where: 'segment s, offset 6, byte 100 of a read from 5', cause: expect.anything() }),
     );

@@ -123,7 +123,10 @@ describe('each way to go wrong has an error of its own:', () => {
     ['./syntax.mjs', /^PLUGIN_LOAD_FAILED /],
     ['./nothing.mjs', /^PLUGIN_NO_EXPORT .* It must say: export default defineEngine/],
     ['./number.mjs', /^PLUGIN_NO_EXPORT /],
-    ['./newer.mjs', /^PLUGIN_API_VERSION .* was written for engine API 99, this server serves 0.1 Upgrade the server/],
+    [
+      './newer.mjs',
+      /^PLUGIN_API_VERSION .* was written for engine API 99, this server supports 0.1 Upgrade the server/,
+    ],
     ['./older.mjs', /^PLUGIN_API_VERSION .* Upgrade the plug-in/],
     ['./unversioned.mjs', /^PLUGIN_INVALID .*: apiVersion is not a number/],
     ['./nameless.mjs', /^PLUGIN_INVALID .*: name is not/],
@@ -132,7 +135,7 @@ describe('each way to go wrong has an error of its own:', () => {
     ['./durable.mjs', /^PLUGIN_INVALID .*: capabilities.durability is not one of none, fsync/],
     ['./small.mjs', /^PLUGIN_INVALID .*: capabilities.maxBatchBytes is not a number of at least 1048576/],
     ['./broker.mjs', /^PLUGIN_INVALID .*: capabilities is missing/],
-    ['./clash.mjs', /^PLUGIN_NAME_CLASH .* calls itself "own"/],
+    ['./clash.mjs', /^PLUGIN_NAME_CLASH .* is named "own"/],
     ['liar', /^PLUGIN_INVALID .*: name is "other", expected "liar"/],
   ])('%s', async (use, message) => expect(await failure(use)).toMatch(message));
 

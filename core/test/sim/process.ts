@@ -1,4 +1,7 @@
-/** A process of a node as seen from outside: whatever it asks of the world passes its gate, which a pause closes for a while and a kill for good. */
+/**
+ * A process of a node as seen from outside: whatever it asks of the world passes its gate, which a pause closes for a
+ * while and a kill for good.
+ */
 export class Process {
   #state = 'running';
   /** What its calls to Meta take more than others'. */

@@ -327,8 +327,9 @@ export class World {
   }
 
   /**
-   * A broker on one of the nodes, which appends without numbers of its own. What was not applied it sends again, and what may have been it never does: so that a
-   * wrong word about it shows as something that is there twice, or not at all.
+   * A broker on one of the nodes, which appends without numbers of its own. What was not applied it sends again, and
+   * what may have been it never does: so that a wrong word about it shows as something that is there twice, or not at
+   * all.
    */
   async #publish(id) {
     const name = this.#pick(['shared', 'both']);

@@ -3,7 +3,10 @@ import { cutLogs } from '../../src/snapshot/cut.ts';
 import { type PauseAnswer, type PauseRequest, SnapshotPause } from '../../src/snapshot/pause.ts';
 import { SeededRandom, VirtualClock } from '../../src/testing.ts';
 
-/** A step writes to a user's log, then to the state, which decides it, then the marker; the nodes answer at different times and hold nothing. */
+/**
+ * A step writes to a user's log, then to the state, which decides it, then the marker; the nodes answer at different
+ * times and hold nothing.
+ */
 test('whenever the nodes answer, a cut has no state beyond its log and no marker that is not decided', async () => {
   let cuts = 0;
   for (let seed = 1; seed <= 300; seed++) {

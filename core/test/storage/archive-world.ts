@@ -48,7 +48,9 @@ function gone(): StorageError {
   return new StorageError('META_UNAVAILABLE', 'the process is dead');
 }
 
-/** A node with a hot engine, two cold ones, one that keeps nothing past its process, and a clock that a test can turn. */
+/**
+ * A node with a hot engine, two cold ones, one that keeps nothing past its process, and a clock that a test can turn.
+ */
 export class ArchiveWorld {
   readonly clock = { shift: 0, ...systemClock, wall: () => systemClock.wall() + this.clock.shift };
   readonly meta: Meta = new MemoryMeta();

@@ -194,7 +194,7 @@ describe('Archiving', () => {
     await world.restart();
     await world.rounds();
     const { log } = await world.shard();
-    expect(log.moves.trouble).toMatchObject({ to: 'cold' });
+    expect(log.moves.failure).toMatchObject({ to: 'cold' });
     expect(await world.chain()).toEqual(['0-1 hot']);
     cold.engine.ingest = ingest;
     await world.restart();
@@ -230,7 +230,7 @@ describe('Archiving', () => {
     };
     await world.rounds();
     const { log } = await world.shard();
-    expect(log.moves.trouble?.error).toMatchObject({ code: 'CORRUPT', message: expect.stringMatching(seen) });
+    expect(log.moves.failure?.error).toMatchObject({ code: 'CORRUPT', message: expect.stringMatching(seen) });
     expect(await world.chain()).toEqual(['0-1 hot']);
     cold.engine.openReader = openReader;
     expect(await world.read()).toEqual(values(1));

@@ -20,7 +20,10 @@ const WINDOW = 4;
 
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** Everything that may go wrong between a shard and what it stands on, by one source of chance, until it is told to be calm. */
+/**
+ * Everything that may go wrong between a shard and what it stands on, by one source of chance, until it is told to be
+ * calm.
+ */
 class Weather {
   readonly random: SeededRandom;
   calm = false;

@@ -38,7 +38,10 @@ function over(target, members) {
   });
 }
 
-/** Ten MiB of an idempotent producer, then another node takes the shard. @returns what it reads before its first append, and its segment */
+/**
+ * Ten MiB of an idempotent producer, then another node takes the shard.
+ * @returns what it reads before its first append, and its segment
+ */
 async function takenOver(given) {
   const { read, options } = await engineWith(given);
   const former = await openNode(options);

@@ -1,7 +1,10 @@
 import { decodeRecords, forEachBatch, isControl, isTransactional } from '@robustmq/core';
 import { endingOf } from '../../src/transactions/control-batch.ts';
 
-/** As Kafka's consumers read: a producer is skipped from the first offset of an aborted transaction until its marker comes by. */
+/**
+ * As Kafka's consumers read: a producer is skipped from the first offset of an aborted transaction until its marker
+ * comes by.
+ */
 export async function consume(shard) {
   const found = { newest: new Map(), batches: 0, listed: 0 };
   for (let at = 0; ; ) {

@@ -1,6 +1,6 @@
 import { INTERNAL_TOPICS, StorageError } from '@robustmq/core';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { relieve } from '../../src/shard/pressure.ts';
+import { relievePressure } from '../../src/shard/pressure.ts';
 import { ArchiveWorld, MINUTE } from './archive-world.ts';
 import { batch } from './harness.ts';
 
@@ -30,7 +30,7 @@ test('a full engine loses its copies of what is archived, and nothing else', asy
   expect(await world.chain()).toEqual(['0-1 cold', '1-2 hot', '~0-1 hot']);
   const { log } = await world.shard();
   const engines = new Map([['hot', { name: 'hot', health: { status: 'full' } }]]);
-  for (const _round of [1, 2]) await relieve({ ...log.environment, engines }, [log]);
+  for (const _round of [1, 2]) await relievePressure({ ...log.environment, engines }, [log]);
   expect(await world.chain()).toEqual(['0-1 cold', '1-2 hot']);
   expect(await world.read()).toEqual(['0:v0', '1:v1']);
 });

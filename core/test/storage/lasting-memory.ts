@@ -1,7 +1,10 @@
 import { type EngineCapabilities, type EngineDefinition, isStorageError, StorageError } from '@robustmq/core';
 import memoryEngine from '@robustmq/engine-memory';
 
-/** What it holds outlives the storage layer above it, which is what a crash of that layer is about; what it does not have it never had. */
+/**
+ * What it holds outlives the storage layer above it, which is what a crash of that layer is about; what it does not
+ * have it never had.
+ */
 export function lastingMemory(claims: Partial<EngineCapabilities> = {}): EngineDefinition {
   const memory = memoryEngine as EngineDefinition;
   return {

@@ -9,10 +9,10 @@ const header = (sequence) => readHeader(batch(['a'], { id: 7, epoch: 0, sequence
 it('a refused batch is waited for, but not once it has turned out to be stored', () => {
   const [pending, committed] = [new PendingSequences(), new Producers()];
   // sent again and given up, while the outcome of the first one was unknown
-  pending.expect({ headers: [header(0)] });
+  pending.expectRetry({ headers: [header(0)] });
   expect(() => pending.check(header(1), committed)).toThrow(/comes first/);
   committed.apply(header(0), 0);
   expect(pending.check(header(0), committed)).toMatchObject({ kind: 'duplicate' });
-  expect(() => pending.check(header(2), committed)).toThrow(/comes next/);
+  expect(() => pending.check(header(2), committed)).toThrow(/sent sequence \d+, expected \d+/);
   expect(pending.check(header(1), committed)).toEqual({ kind: 'new' });
 });

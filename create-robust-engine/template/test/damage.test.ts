@@ -19,7 +19,8 @@ import {
 import { MemoryMeta } from '@robustmq/core/testing';
 import engine from '../src/index.ts';
 
-// What is special about this engine's file. Put tests of your own beside these; the suite looks at every promise of the contract.
+// What is special about this engine's file. Put tests of your own beside these; the suite looks at every promise of the
+// contract.
 describe('segments.log', () => {
   it('cuts a torn tail at the last whole frame', async (test) => {
     const place = await directory(test);

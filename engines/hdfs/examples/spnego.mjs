@@ -1,6 +1,6 @@
 /**
- * `authorize` for clusters that ask for Kerberos: a ticket for each request to a NameNode. It takes Debian's python3-gssapi, and a keytab of the user in
- * KRB5_CLIENT_KTNAME (or tickets that `kinit` or k5start keeps fresh).
+ * `authorize` for clusters that ask for Kerberos: a ticket for each request to a NameNode. It takes Debian's
+ * python3-gssapi, and a keytab of the user in KRB5_CLIENT_KTNAME (or tickets that `kinit` or k5start keeps fresh).
  */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';

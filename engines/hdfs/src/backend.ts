@@ -10,14 +10,14 @@ import { type Authorize, WebHdfs } from './webhdfs/client.ts';
 import type { Tls } from './webhdfs/exchange.ts';
 import { type DelegationToken, fixedToken, TokenFile } from './webhdfs/token.ts';
 
-/** Whatever would keep a node from starting. @throws STORE_MISCONFIGURED */
+/** Checks for configuration errors that would keep a node from starting. @throws STORE_MISCONFIGURED */
 export function checkConfig(settings: HdfsSettings): void {
   checkSettings(settings);
   tlsOf(settings);
   if (settings.authorize !== undefined) moduleOf(settings.authorize);
 }
 
-/** Nothing is sent yet. @throws STORE_MISCONFIGURED */
+/** Creates the backend without sending a request. @throws STORE_MISCONFIGURED */
 export async function backendOf(
   settings: HdfsSettings,
   clock: Clock,
@@ -48,26 +48,26 @@ export async function backendOf(
 }
 
 export const HINTS: Hints = {
-  'not-found': 'The file was deleted from outside: restore it from the trash, a snapshot or a copy',
-  truncated: 'The file was changed from outside: restore it from a snapshot or a copy',
+  'not-found': 'The file was deleted externally: restore it from the trash, a snapshot or a copy',
+  truncated: 'The file was modified externally: restore it from a snapshot or a copy',
   unreachable:
-    'Check nameNodes and the network; DataNodes are reached by the names that the NameNode gives, which have to be known and open here',
-  timeout: 'HDFS is slow or gone: check its NameNodes and DataNodes, or raise nameNodeTimeoutMs and requestTimeoutMs',
-  gone: 'The directory of this cluster was renamed or deleted: bring it back, by its name, out of the trash or a snapshot',
-  'not-active': 'Name all NameNodes of the cluster in nameNodes, and see that one of them is active',
+    'Check nameNodes and the network; the DataNode host names that the NameNode returns must be resolvable and reachable from this node',
+  timeout: 'HDFS is slow or down: check its NameNodes and DataNodes, or raise nameNodeTimeoutMs and requestTimeoutMs',
+  gone: 'The directory of this cluster was renamed or deleted: restore it under its original name from the trash or a snapshot',
+  'not-active': 'List all NameNodes of the cluster in nameNodes, and make sure that one of them is active',
   'read-only':
-    'The NameNode is in safe mode: it ends by itself after a start, else with `hdfs dfsadmin -safemode leave`',
+    'The NameNode is in safe mode: after a start it leaves safe mode automatically; otherwise run `hdfs dfsadmin -safemode leave`',
   unclosed:
-    'Its DataNodes were killed while it was written: HDFS gives none of it away until it has closed the file, one to three minutes after they are back. It is asked to, and tried again, by itself',
-  server: "Look into the NameNode's and the DataNodes' own logs, and whether DataNodes run and have room",
+    'Its DataNodes were killed during a write: HDFS serves none of the file until it has closed it, one to three minutes after they are back. The engine requests this and retries automatically',
+  server: "Check the NameNode's and the DataNodes' logs, and that the DataNodes are running and have free space",
   full: 'Free space on the DataNodes, or raise the quota of the directory',
   denied:
-    'Let this user read and write the directory of the setting path: hdfs dfs -mkdir -p and hdfs dfs -chown, or another user; in an encryption zone the KMS has to allow the key, too',
+    'Give this user read and write access to the directory in the path setting (hdfs dfs -mkdir -p and hdfs dfs -chown), or use another user; in an encryption zone the KMS must also allow access to the key',
   credentials:
-    'Set user, delegationToken or delegationTokenFile, authorize or caFile to what the cluster asks for: the file of a token holds what GETDELEGATIONTOKEN gives (urlString), and is read again by itself',
+    'Set user, delegationToken or delegationTokenFile, authorize or caFile as the cluster requires; a token file holds the urlString that GETDELEGATIONTOKEN returns, and is reloaded automatically',
   expired:
-    'Get a new delegation token, and write it into the file of delegationTokenFile, which is read again by itself; delegationToken is read at a start',
-  refused: 'Check nameNodes and path: what answers there does not take requests of WebHDFS',
+    'Get a new delegation token and write it to delegationTokenFile, which is reloaded automatically; delegationToken is only read at startup',
+  refused: 'Check nameNodes and path: the server at that address does not accept WebHDFS requests',
 };
 
 async function tokenOf(
@@ -89,7 +89,7 @@ export function tlsOf({ caFile, certFile, keyFile }: HdfsSettings): Tls {
   };
   if (caFile === undefined && certFile === undefined && keyFile === undefined) return {};
   const options = {
-    ...(caFile === undefined ? {} : { ca: trustedBeside(read(caFile)) }),
+    ...(caFile === undefined ? {} : { ca: withDefaultCertificates(read(caFile)) }),
     ...(certFile === undefined ? {} : { cert: read(certFile) }),
     ...(keyFile === undefined ? {} : { key: read(keyFile) }),
   };
@@ -98,14 +98,14 @@ export function tlsOf({ caFile, certFile, keyFile }: HdfsSettings): Tls {
   } catch (cause) {
     const why = cause instanceof Error ? cause.message : String(cause);
     throw new StorageError('STORE_MISCONFIGURED', `caFile, certFile and keyFile cannot be used: ${why}`, {
-      hint: 'Each is a text file (PEM): certificates, or one key without a passphrase that belongs to certFile',
+      hint: 'Each must be a PEM file: certificates, or one key without a passphrase that matches certFile',
       cause,
     });
   }
 }
 
-/** What is given takes the place of what Node knows. */
-export function trustedBeside(own: string): string[] {
+/** Adds `own` to Node's default CA certificates, which the `ca` option would otherwise replace. */
+export function withDefaultCertificates(own: string): string[] {
   return [...tls.getCACertificates(), own];
 }
 
@@ -119,13 +119,13 @@ async function authorizeOf(module: string | undefined): Promise<Authorize | unde
     throw new StorageError('STORE_MISCONFIGURED', `authorize: ${module} cannot be loaded`, { cause });
   }
   if (typeof loaded.default !== 'function')
-    throw new StorageError('STORE_MISCONFIGURED', `authorize: ${module} has no function as its default export`, {
-      hint: 'It is called with {method, url} before each request, and gives headers',
+    throw new StorageError('STORE_MISCONFIGURED', `authorize: the default export of ${module} is not a function`, {
+      hint: 'The function is called with {method, url} before each request and returns headers',
     });
-  return loaded.default as Authorize; // what it gives is the author's word
+  return loaded.default as Authorize; // the return type cannot be checked here
 }
 
-/** What to import. A package is looked for by that. @throws STORE_MISCONFIGURED */
+/** Returns the specifier to import. A package name is left for `import` to resolve. @throws STORE_MISCONFIGURED */
 function moduleOf(module: string): string {
   if (!isAbsolute(module) && !/^\.{1,2}\//.test(module)) return module;
   const path = resolve(module);

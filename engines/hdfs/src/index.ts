@@ -1,6 +1,4 @@
-/**
- * Segments in HDFS over WebHDFS, in few and large files. See README.md.
- */
+/** Stores segments in HDFS over WebHDFS, in a small number of large files. See README.md. */
 import { defineEngine, ENGINE_API_VERSION, type EngineDefinition } from '@robustmq/core';
 import { forecast, MAX_BATCH_BYTES, openObjectArchive, openObjects } from '@robustmq/engine-objects';
 import { backendOf, checkConfig } from './backend.ts';

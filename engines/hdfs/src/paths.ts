@@ -1,15 +1,15 @@
 import { basename, dirname } from 'node:path/posix';
 
 /**
- * Where objects lie in HDFS. A NameNode keeps every directory in memory, so there are few: two digits of the hash that a name begins with make one, and what is
- * behind it becomes part of the file's name.
+ * Maps object keys to HDFS paths. A NameNode keeps every directory in memory, so few are used: the first two digits of
+ * the hash that starts an object's name select the directory, and the rest is flattened into the file name.
  *
  * Below `<path>/<prefix><cluster>`:
  *
  *     3f/3f2a~seg~shared~1-4-0a1b...     object 3f2a/seg/shared/1-4-0a1b...
  *     manifest/0000000000000017          object manifest/0000000000000017
  *     medium                             object medium
- *     tmp/1-4-0a1b.../...                what is not whole yet: kept as it is
+ *     tmp/1-4-0a1b.../...                incomplete files: the name is unchanged
  */
 export class Paths {
   readonly #path: string;
@@ -30,8 +30,8 @@ export class Paths {
     return `${root}/${first}/${rest.join(SLASH)}`;
   }
 
-  /** The mark of the cluster that an object belongs to. */
-  markOf(key: string): string {
+  /** Returns the path of the marker file of the cluster that an object belongs to. */
+  markerOf(key: string): string {
     return `${this.rootOf(this.#split(key).cluster)}/medium`;
   }
 
@@ -40,19 +40,21 @@ export class Paths {
     return `${this.#path}/${this.#prefix}${cluster}`;
   }
 
-  /** What the names of all directories of clusters begin with: the directory that they lie in, and the first letters. */
+  /** The parent directory of all cluster directories, and the prefix that their names share. */
   get clusters(): { readonly directory: string; readonly letters: string } {
     const some = `${this.#path}/${this.#prefix}x`;
     return { directory: dirname(some), letters: basename(some).slice(0, -1) };
   }
 
-  /** @returns the names of objects in a directory of a cluster begin with this; `undefined`: it has none */
-  static beginningIn(directory: string): string | undefined {
+  /**
+   * @returns the prefix of all object names in this subdirectory of a cluster, or `undefined` if it holds no objects
+   */
+  static namePrefixIn(directory: string): string | undefined {
     if (directory === WORK) return undefined;
     return HASHED.test(directory) ? directory : `${directory}/`;
   }
 
-  /** The object that a file of such a directory is. */
+  /** Returns the name of the object that a file in such a directory holds. */
   static nameOf(directory: string, file: string): string {
     const name = file.replaceAll(SLASH, '/');
     return HASHED.test(directory) ? name : `${directory}/${name}`;
@@ -61,7 +63,7 @@ export class Paths {
   #split(key: string): { cluster: string; name: string } {
     const rest = key.slice(this.#prefix.length);
     const slash = rest.indexOf('/');
-    if (!key.startsWith(this.#prefix) || slash < 0) throw new Error(`${key} is no key of this store`);
+    if (!key.startsWith(this.#prefix) || slash < 0) throw new Error(`${key} is not a key of this store`);
     return { cluster: rest.slice(0, slash), name: rest.slice(slash + 1) };
   }
 }
@@ -70,5 +72,5 @@ const WORK = 'tmp';
 const DIGITS = 2;
 const HASH = /^[0-9a-f]{4}$/;
 const HASHED = /^[0-9a-f]{2}$/;
-/** In no name of an object. */
+/** Replaces `/` in file names. Object names never contain it. */
 const SLASH = '~';

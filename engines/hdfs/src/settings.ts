@@ -3,7 +3,7 @@ import { duration, OBJECT_PROPERTIES, type ObjectSettings, size, text, whole } f
 
 const MiB = 1024 * 1024;
 
-/** What each is for, and its default, stands in the schema below. */
+/** The schema below has the description and the default of each setting. */
 export interface HdfsSettings extends Omit<ObjectSettings, FixedName> {
   readonly nameNodes: readonly string[];
   readonly path: string;
@@ -21,10 +21,13 @@ export interface HdfsSettings extends Omit<ObjectSettings, FixedName> {
 
 type FixedName = 'uploads' | 'partBytes' | 'partsAtOnce';
 
-/** What a file takes one after the other: flushes of the log, and parts of a stream, of which one is written while the next is gathered. */
+/**
+ * A file is written sequentially, so log flushes run one at a time, and one part of a stream is written while the next
+ * is buffered.
+ */
 const FIXED: Pick<ObjectSettings, FixedName> = { uploads: 1, partBytes: 4 * MiB, partsAtOnce: 2 };
 
-/** What the shared part of the engine wants to know. */
+/** Adds the fixed settings that the shared object-store code needs. */
 export function objectSettings(settings: HdfsSettings): HdfsSettings & ObjectSettings {
   return { ...settings, ...FIXED };
 }
@@ -49,7 +52,7 @@ export const SETTINGS_SCHEMA: JsonSchema = {
       maxItems: 8,
       items: { type: 'string', format: 'http-url', minLength: 1 },
       description:
-        'Addresses of WebHDFS: all NameNodes of the cluster, such as http://nn1:9870; or a gateway with its path, such as https://knox:8443/gateway/default/webhdfs/v1',
+        'WebHDFS addresses: all NameNodes of the cluster, such as http://nn1:9870, or a gateway with its path, such as https://knox:8443/gateway/default/webhdfs/v1',
     },
     path: {
       type: 'string',
@@ -58,25 +61,25 @@ export const SETTINGS_SCHEMA: JsonSchema = {
       maxLength: 1000,
       description: 'Directory in HDFS; it is created when missing',
     },
-    user: text('Sent as user.name, where the cluster does not authenticate users'),
+    user: text('Sent as user.name, for clusters that do not authenticate users'),
     delegationToken: { ...text('A delegation token, in place of user'), secret: true },
     delegationTokenFile: {
       ...text(
-        'A file with a delegation token in one line of text: read at the start, again when it changes, and when the cluster refuses the token',
+        'A file with a delegation token on one line; read at startup, when it changes, and when the cluster rejects the token',
       ),
       format: 'input-file',
     },
     authorize: {
       ...text(
-        'A module (path, or name of a package) whose default export is called with {method, url} before each request and gives its headers: for SPNEGO and the like',
+        'A module (path or package name) whose default export is called with {method, url} before each request and returns its headers, for example for SPNEGO',
       ),
       localPath: true,
     },
-    caFile: text('Certificate authorities (PEM) to trust, beside those of Node'),
-    certFile: text('Client certificate (PEM); with keyFile'),
-    keyFile: text('Key (PEM) of certFile'),
+    caFile: text("Certificate authorities (PEM) to trust in addition to Node's defaults"),
+    certFile: text('Client certificate (PEM); requires keyFile'),
+    keyFile: text('Private key (PEM) for certFile'),
     nameNodeTimeoutMs: duration(
-      'How long a NameNode may take to answer, before the next one is asked where there is one',
+      'How long to wait for a NameNode before trying the next one, if there is one',
       5000,
       100,
     ),
@@ -85,52 +88,53 @@ export const SETTINGS_SCHEMA: JsonSchema = {
       type: 'integer',
       minimum: 1,
       maximum: 512,
-      description: 'Copies of each block; by default as many as the cluster makes',
+      description: "Replicas of each block; defaults to the cluster's replication factor",
     },
     ...shared,
     flushIntervalMs: duration('Time between two appends to the log of a busy node', 1000, 1),
     idleFlushMs: duration('How long the first append after a pause waits for others', 10, 0),
     pieceBytes: size('Size of the aligned pieces that files are read in', 8 * MiB, 64 * 1024),
-    // a file is streamed in one of them, from what another one reads
-    hotRequests: whole('Requests for live data at once', 16, 2, 512),
-    coldRequests: whole('Reads of sealed segments at once', 8, 1, 512),
+    // streaming a file takes one request while another one reads its source
+    hotRequests: whole('Maximum concurrent requests for live data', 16, 2, 512),
+    coldRequests: whole('Maximum concurrent reads of sealed segments', 8, 1, 512),
     prices: {
       type: 'object',
       additionalProperties: false,
       default: {},
       description:
-        'What the store costs, in any currency, for `robust-server cost` and the metrics; by default three copies on disks of AWS (st1, us-east-1), in US dollars, and no request',
+        'Prices of the store, in any currency, for `robust-server cost` and the metrics; the defaults are three replicas on AWS disks (st1, us-east-1) in US dollars, with free requests',
       properties: {
         per1000Puts: price('1,000 writes: a file, an append, a part of a large file'),
         per1000Gets: price('1,000 reads'),
-        perGbMonth: price('Storage of 1 GB for a month, all of its copies together', 0.135),
+        perGbMonth: price('Storage of 1 GB for a month, including all replicas', 0.135),
         perGbRead: price('1 GB read'),
       },
     },
   },
 };
 
-/** Where WebHDFS answers, below an address without a path. */
+/** The WebHDFS path that is used when an address has none. */
 const API_PATH = '/webhdfs/v1';
 
-/** What the schema can't say. @returns where WebHDFS answers @throws STORE_MISCONFIGURED */
+/** Checks the rules that the schema cannot express. @returns the WebHDFS base URLs @throws STORE_MISCONFIGURED */
 export function checkSettings(settings: HdfsSettings): URL[] {
   const { nameNodes, path, prefix, certFile, keyFile } = settings;
   if ((certFile === undefined) !== (keyFile === undefined))
-    throw wrong('of certFile and keyFile one is set', 'Set both, or none');
+    throw misconfigured('only one of certFile and keyFile is set', 'Set both or neither');
   const names = (['user', 'delegationToken', 'delegationTokenFile'] as const).filter(
     (name) => settings[name] !== undefined,
   );
-  if (names.length > 1) throw wrong(`${names.join(' and ')} are set`, 'Set one of them: a token says whose it is');
+  if (names.length > 1)
+    throw misconfigured(`${names.join(' and ')} are set`, 'Set only one of them: a token already identifies its user');
   if (!`${path}/${prefix}cluster`.split('/').slice(1).every(isName))
-    throw wrong(
+    throw misconfigured(
       `path and prefix are ${JSON.stringify(path)} and ${JSON.stringify(prefix)}`,
-      'HDFS has no names with a colon, and none that are empty, `.` or `..`',
+      'An HDFS name cannot contain a colon, be empty, or be `.` or `..`',
     );
   return nameNodes.map((address) => {
     const url = URL.parse(address);
     if (url === null || !/^https?:$/.test(url.protocol) || url.search !== '' || url.hash !== '' || url.username !== '')
-      throw wrong(
+      throw misconfigured(
         `nameNodes has ${JSON.stringify(withoutSecrets(address))}`,
         'Give scheme, host and the port of WebHDFS (not of RPC), such as http://nn1:9870',
       );
@@ -139,7 +143,7 @@ export function checkSettings(settings: HdfsSettings): URL[] {
   });
 }
 
-/** As far as a password or a token may begin. */
+/** Removes the parts of an address that may hold a password or a token. */
 function withoutSecrets(address: string): string {
   return address.replace(/[?#].*$/s, '').replace(/\/\/.*@/s, '//...@');
 }
@@ -148,6 +152,6 @@ function isName(name: string): boolean {
   return name !== '' && name !== '.' && name !== '..' && !name.includes(':');
 }
 
-function wrong(message: string, hint: string): StorageError {
+function misconfigured(message: string, hint: string): StorageError {
   return new StorageError('STORE_MISCONFIGURED', message, { hint });
 }

@@ -1,7 +1,8 @@
 /**
- * HDFS as a store of objects and of files that grow. A file gets its name when it is whole: it is written into the work folder of this session, closed, and
- * renamed, which a NameNode does or does not, also when two ask. What a failure leaves in the folder is deleted when this process
- * next tidies up, and with the whole folder when its session is over.
+ * HDFS as a store of objects and appendable files. A file gets its final name only when it is complete: it is written
+ * to this session's work folder, closed, and renamed. The NameNode renames atomically, even under concurrent requests.
+ * Files that a failure leaves in the folder are deleted at this process's next cleanup, or with the whole folder after
+ * its session has ended.
  */
 import type { Logger } from '@robustmq/core';
 import {
@@ -17,13 +18,16 @@ import {
 import { Paths } from './paths.ts';
 import type { CreateOptions, FileStatus, FileWrite, WebHdfs } from './webhdfs/client.ts';
 
-/** Says which attempt made a file: an answer that was lost is no stranger's file. */
+/**
+ * Identifies the attempt that created a file, so that after a lost response the file is not mistaken for another
+ * writer's.
+ */
 const UID_ATTRIBUTE = 'user.robust.uid';
-/** Directories that are known to be there. */
+/** Maximum number of directories cached as existing. */
 const MAX_DIRECTORIES = 4096;
-const GATHERED_BYTES = 1024 * 1024;
-/** Temporary files that are deleted in one go. */
-const LEFT_AT_ONCE = 8;
+const WRITE_BUFFER_BYTES = 1024 * 1024;
+/** Maximum number of temporary files deleted in one cleanup. */
+const CLEANUP_BATCH_SIZE = 8;
 
 export interface HdfsStoreOptions {
   readonly client: WebHdfs;
@@ -35,10 +39,10 @@ export interface HdfsStoreOptions {
 
 interface Upload {
   readonly write: FileWrite;
-  /** Sent. */
+  /** Bytes sent so far. */
   bytes: number;
   readonly uid: string;
-  /** Parts in the order in which they were given. */
+  /** The latest part's write. Parts are chained so that they are written in the order of the calls. */
   last: Promise<void>;
   parts: number;
   isWritten: boolean;
@@ -51,19 +55,19 @@ export class HdfsStore implements FileStore {
   readonly #client: WebHdfs;
   readonly #paths: Paths;
   readonly #directories = new Set<string>();
-  /** Clusters whose mark was seen: as long as it is gone nothing is made there anew. */
+  /** Clusters whose marker file has been seen. While the marker is missing, no directory is recreated there. */
   readonly #marked = new Set<string>();
   readonly #uploads = new Map<string, Upload>();
-  /** Paths in the work folder of which nothing will become. */
-  readonly #left = new Set<string>();
-  /** Files that HDFS is just asked to close. */
+  /** Paths of abandoned files in the work folder. */
+  readonly #abandoned = new Set<string>();
+  /** Files for which a request to close them is in flight. */
   readonly #closing = new Set<string>();
   #folder: string | undefined;
-  #named = 0;
+  #temporaryCount = 0;
   #hasAttributes = true;
-  /** The directory is erasure coded: only a file that is made in copies takes appends. */
-  #isCoded = false;
-  #saidNoAppends = false;
+  /** Whether the directory is erasure coded. If so, only a file created as replicated accepts appends. */
+  #isErasureCoded = false;
+  #warnedNoAppends = false;
 
   constructor(options: HdfsStoreOptions) {
     this.#options = options;
@@ -76,27 +80,29 @@ export class HdfsStore implements FileStore {
     this.#folder = folder;
   }
 
-  /** @returns what an operator should know of the directory: asked at the start, when it may not be there yet */
+  /**
+   * @returns a warning for the operator about the directory. Called at startup, when the directory may not exist yet.
+   */
   async warning(): Promise<string | undefined> {
     try {
-      this.#isCoded = (await this.#client.status(this.#options.path, {}))?.ecBit === true;
+      this.#isErasureCoded = (await this.#client.status(this.#options.path, {}))?.ecBit === true;
     } catch (error) {
-      // the first file tells it, too
+      // erasure coding is also detected when the first file is created
       if (!(error instanceof StoreError)) throw error;
     }
-    return this.#isCoded ? this.#codedWarning() : undefined;
+    return this.#isErasureCoded ? this.#erasureCodingWarning() : undefined;
   }
 
   async put(key: string, body: readonly Uint8Array[], { uid, ifAbsent, signal }: PutOptions): Promise<void> {
     const options = callOptions(signal);
     const temporary = this.#temporary(uid);
-    await this.#orLeft(temporary, async () => {
+    await this.#abandonOnError(temporary, async () => {
       await this.#create(temporary, key, body, options);
-      await this.#mark(temporary, uid, options);
+      await this.#setUid(temporary, uid, options);
       if (ifAbsent === true) await this.#publish(temporary, key, options);
       else await this.#replace(temporary, key, options);
     });
-    this.#seen(key);
+    this.#noteMarker(key);
   }
 
   async append(
@@ -109,22 +115,22 @@ export class HdfsStore implements FileStore {
     const path = this.#paths.of(key);
     if (at > 0) {
       const bytes = await writeAll(await this.#client.append(path, options), body, options);
-      await this.#checkEnd(path, at + bytes, options);
+      await this.#checkLength(path, at + bytes, options);
       return;
     }
     const temporary = this.#temporary('file');
-    await this.#orLeft(temporary, async () => {
-      const inCopies = this.#isCoded;
-      const made = await this.#create(temporary, key, body, { ...options, inCopies });
+    await this.#abandonOnError(temporary, async () => {
+      const inCopies = this.#isErasureCoded;
+      const made = await this.#create(temporary, key, body, { ...options, replicated: inCopies });
       if (made.ecBit === true) {
-        this.#foundCoded(inCopies);
+        this.#onErasureCoded(inCopies);
         takesNoMore?.();
       }
       try {
         await this.#publish(temporary, key, options);
       } catch (error) {
-        // nobody else makes a file of this name: another NameNode had renamed it before its answer was lost
-        if (!isTrouble(error, 'exists')) throw error;
+        // no other writer creates this name: another NameNode renamed the file, and its response was lost
+        if (!isStoreError(error, 'exists')) throw error;
       }
     });
   }
@@ -140,8 +146,8 @@ export class HdfsStore implements FileStore {
   ): Promise<{ readonly bytes: Uint8Array; readonly size: number }> {
     const path = this.#paths.of(key);
     const found = await this.#client.status(path, options);
-    if (found === undefined) throw new StoreError('not-found', `${path} is not there`, { mayBeApplied: false });
-    this.#seen(key);
+    if (found === undefined) throw new StoreError('not-found', `${path} does not exist`, { mayBeApplied: false });
+    this.#noteMarker(key);
     const size = found.length;
     const wanted = Math.min(bytes, size);
     if (wanted === 0) return { bytes: new Uint8Array(0), size };
@@ -184,13 +190,13 @@ export class HdfsStore implements FileStore {
   }
 
   get left(): number {
-    return this.#left.size;
+    return this.#abandoned.size;
   }
 
   async tidyUp(options: CallOptions = {}): Promise<void> {
-    for (const path of [...this.#left].slice(0, LEFT_AT_ONCE)) {
+    for (const path of [...this.#abandoned].slice(0, CLEANUP_BATCH_SIZE)) {
       await this.#client.delete(path, { ...options, recursive: false });
-      this.#left.delete(path);
+      this.#abandoned.delete(path);
     }
   }
 
@@ -201,10 +207,10 @@ export class HdfsStore implements FileStore {
   async beginUpload(key: string, { uid, signal }: PutOptions): Promise<string> {
     const path = this.#temporary(uid);
     const options = callOptions(signal);
-    return await this.#orLeft(path, async () => {
-      await this.#within(path, key, options);
+    return await this.#abandonOnError(path, async () => {
+      await this.#ensureDirectory(path, key, options);
       const write = await this.#client.create(path, this.#options.replication, options).catch((error: unknown) => {
-        throw this.#withoutDirectory(path, error);
+        throw this.#mapMissingDirectory(path, error);
       });
       this.#uploads.set(path, {
         write,
@@ -227,7 +233,7 @@ export class HdfsStore implements FileStore {
     options: CallOptions = {},
   ): Promise<string> {
     const found = this.#upload(key, upload);
-    if (part !== found.parts + 1) throw noUpload(key, `part ${part} comes behind part ${found.parts}`);
+    if (part !== found.parts + 1) throw noUpload(key, `part ${part} cannot follow part ${found.parts}`);
     found.parts = part;
     const writing = found.last.then(async () => {
       for (const chunk of body) {
@@ -236,7 +242,7 @@ export class HdfsStore implements FileStore {
       }
     });
     found.last = writing;
-    writing.catch(() => this.#uploads.delete(upload)); // no later part can make good for it
+    writing.catch(() => this.#uploads.delete(upload)); // the upload cannot continue after a failed part
     await writing;
     return String(part);
   }
@@ -254,22 +260,22 @@ export class HdfsStore implements FileStore {
       try {
         await found.last;
         await found.write.end(options);
-        await this.#checkEnd(upload, found.bytes, options);
+        await this.#checkLength(upload, found.bytes, options);
         found.isWritten = true;
       } catch (error) {
         this.#uploads.delete(upload);
-        throw this.#withoutDirectory(upload, error);
+        throw this.#mapMissingDirectory(upload, error);
       }
     }
     if (!found.isMarked) {
-      await this.#mark(upload, found.uid, options);
+      await this.#setUid(upload, found.uid, options);
       found.isMarked = true;
     }
     try {
       await this.#publish(upload, key, options);
     } catch (error) {
-      // the answer to an earlier rename was lost
-      const isOurs = isTrouble(error, 'exists') && (await this.head(key, options))?.uid === found.uid;
+      // the response to an earlier rename may have been lost
+      const isOurs = isStoreError(error, 'exists') && (await this.head(key, options))?.uid === found.uid;
       if (!isOurs) throw error;
     }
     this.#uploads.delete(upload);
@@ -292,7 +298,7 @@ export class HdfsStore implements FileStore {
       return await this.#client.read(path, at, bytes, options);
     } catch (error) {
       if (!(error instanceof StoreError) || error.trouble !== 'unclosed') throw error;
-      const refusal = await this.#askToClose(path, options);
+      const refusal = await this.#recoverLease(path, options);
       if (refusal === undefined) throw error;
       const { trouble, message, mayBeApplied, code, status } = error;
       throw new StoreError(trouble, `${message}; asked to close it: ${refusal.message}`, {
@@ -305,12 +311,14 @@ export class HdfsStore implements FileStore {
   }
 
   /**
-   * A file that is not closed when all DataNodes of its last block are killed can't be read, not even what was acknowledged long before (HDFS-17863), until the NameNode has taken it
-   * from its writer. By itself it does so after 20 minutes; when another writer comes, a minute after the last one was heard of. WebHDFS has
-   * no `recoverLease`: an append of nothing does it. Of what recovers, the second try succeeds where the first meets a generation stamp that the NameNode has given twice.
-   * @returns why it can't be asked, if it is anything but that it is not time yet
+   * If all DataNodes of an open file's last block are killed, the file is unreadable, including data acknowledged long
+   * before (HDFS-17863), until the NameNode recovers the writer's lease. The NameNode does that automatically after 20
+   * minutes, or, if another writer asks for the file, one minute after it last heard from the previous writer. WebHDFS
+   * has no `recoverLease`, so an empty append triggers the recovery. Where the first recovery attempt hits a generation
+   * stamp that the NameNode has issued twice, the second one succeeds.
+   * @returns the error of the request, unless it only means that the lease has not expired yet
    */
-  async #askToClose(path: string, options: CallOptions): Promise<StoreError | undefined> {
+  async #recoverLease(path: string, options: CallOptions): Promise<StoreError | undefined> {
     if (this.#closing.has(path)) return undefined;
     this.#closing.add(path);
     try {
@@ -318,50 +326,53 @@ export class HdfsStore implements FileStore {
       return undefined;
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      // as long as the file is open it is refused: the next read asks again
+      // the append is rejected while the file is open, and the next read tries again
       return error.trouble === 'conflict' ? undefined : error;
     } finally {
       this.#closing.delete(path);
     }
   }
 
-  /** A file that was to grow is erasure coded. @param wasAsked to make it in copies */
-  #foundCoded(wasAsked: boolean): void {
+  /**
+   * Called when a file meant for appends turns out to be erasure coded.
+   * @param wasAsked whether a replicated file was requested
+   */
+  #onErasureCoded(wasAsked: boolean): void {
     const { logger, path } = this.#options;
-    if (!this.#isCoded) {
-      this.#isCoded = true;
-      logger?.warn({ path }, this.#codedWarning());
-    } else if (wasAsked && !this.#saidNoAppends) {
-      this.#saidNoAppends = true;
+    if (!this.#isErasureCoded) {
+      this.#isErasureCoded = true;
+      logger?.warn({ path }, this.#erasureCodingWarning());
+    } else if (wasAsked && !this.#warnedNoAppends) {
+      this.#warnedNoAppends = true;
       logger?.warn(
         { path },
-        `This gateway makes no files in copies where ${path} is erasure coded, so each flush is a file of its own: name the NameNodes in its place, or run ${replicate(path)}`,
+        `This gateway cannot create replicated files because ${path} is erasure coded, so each flush creates its own file: configure the NameNodes instead of the gateway, or run ${replicate(path)}`,
       );
     }
   }
 
-  #codedWarning(): string {
+  #erasureCodingWarning(): string {
     const { path } = this.#options;
-    return `${path} is erasure coded, and such files take no appends: those that grow are made in copies. To have all in copies run ${replicate(path)}`;
+    return `${path} is erasure coded, and such files do not support appends, so files that need appends are created as replicated. To replicate all files, run ${replicate(path)}`;
   }
 
   #upload(key: string, upload: string): Upload {
     const found = this.#uploads.get(upload);
-    if (found === undefined) throw noUpload(key, 'the connection that it was written over has ended');
+    if (found === undefined) throw noUpload(key, 'the connection of the upload has closed');
     return found;
   }
 
-  /** A name that no other try has. */
+  /** Returns a temporary path that is unique to this attempt. */
   #temporary(uid: string): string {
     const folder = this.#folder ?? `${this.#options.prefix}none/tmp/`;
-    return this.#paths.of(`${folder}${uid}-${this.#named++}`);
+    return this.#paths.of(`${folder}${uid}-${this.#temporaryCount++}`);
   }
 
-  async #orLeft<T>(path: string, run: () => Promise<T>): Promise<T> {
+  async #abandonOnError<T>(path: string, run: () => Promise<T>): Promise<T> {
     try {
       return await run();
     } catch (error) {
-      this.#left.add(path);
+      this.#abandoned.add(path);
       throw error;
     }
   }
@@ -370,30 +381,36 @@ export class HdfsStore implements FileStore {
     path: string,
     key: string,
     body: readonly Uint8Array[] | AsyncIterable<Uint8Array>,
-    { inCopies = false, ...options }: CreateOptions,
+    { replicated: inCopies = false, ...options }: CreateOptions,
   ): Promise<FileStatus> {
-    await this.#within(path, key, options);
+    await this.#ensureDirectory(path, key, options);
     try {
-      const write = await this.#client.create(path, this.#options.replication, { ...options, inCopies });
-      return await this.#checkEnd(path, await writeAll(write, body, options), options);
+      const write = await this.#client.create(path, this.#options.replication, { ...options, replicated: inCopies });
+      return await this.#checkLength(path, await writeAll(write, body, options), options);
     } catch (error) {
-      throw onlyTemporary(this.#withoutDirectory(path, error));
+      throw asNotApplied(this.#mapMissingDirectory(path, error));
     }
   }
 
-  /** The directory of a file that was just made is gone: next time it is made again, if it may be. */
-  #withoutDirectory(path: string, error: unknown): unknown {
-    if (!isTrouble(error, 'not-found')) return error;
+  /**
+   * Handles a newly created file whose directory has disappeared: the next attempt recreates the directory, if that is
+   * allowed.
+   */
+  #mapMissingDirectory(path: string, error: unknown): unknown {
+    if (!isStoreError(error, 'not-found')) return error;
     this.#directories.delete(directoryOf(path));
     return new StoreError('conflict', `The directory of ${path} is gone`, { mayBeApplied: false, cause: error });
   }
 
-  #seen(key: string): void {
-    if (this.#paths.markOf(key) === this.#paths.of(key)) this.#marked.add(this.#paths.markOf(key));
+  #noteMarker(key: string): void {
+    if (this.#paths.markerOf(key) === this.#paths.of(key)) this.#marked.add(this.#paths.markerOf(key));
   }
 
-  /** All that was sent is there, and no more. @throws conflict when something on the way, or somebody else, has cut or written to it */
-  async #checkEnd(path: string, bytes: number, options: CallOptions): Promise<FileStatus> {
+  /**
+   * Checks that the file has exactly the bytes that were sent.
+   * @throws conflict if an intermediary or another writer has truncated or extended it
+   */
+  async #checkLength(path: string, bytes: number, options: CallOptions): Promise<FileStatus> {
     const found = await this.#client.status(path, options);
     if (found?.length === bytes) return found;
     throw new StoreError('conflict', `${path} has ${found?.length ?? 'no'} bytes, not ${bytes}`, {
@@ -401,13 +418,13 @@ export class HdfsStore implements FileStore {
     });
   }
 
-  async #mark(path: string, uid: string, options: CallOptions): Promise<void> {
+  async #setUid(path: string, uid: string, options: CallOptions): Promise<void> {
     if (!this.#hasAttributes) return;
     try {
       await this.#client.setAttribute(path, UID_ATTRIBUTE, uid, options);
     } catch (error) {
-      // a cluster may have none: then a lost answer is told as one
-      if (!saysNoAttributes(error)) throw onlyTemporary(error);
+      // the cluster may not support extended attributes; a lost response is then reported as such
+      if (!isAttributesUnsupported(error)) throw asNotApplied(error);
       this.#hasAttributes = false;
     }
   }
@@ -416,7 +433,7 @@ export class HdfsStore implements FileStore {
     try {
       return await this.#client.attribute(path, UID_ATTRIBUTE, options);
     } catch (error) {
-      if (isTrouble(error, 'refused') || isTrouble(error, 'not-found')) return undefined;
+      if (isStoreError(error, 'refused') || isStoreError(error, 'not-found')) return undefined;
       throw error;
     }
   }
@@ -424,39 +441,43 @@ export class HdfsStore implements FileStore {
   /** @throws exists */
   async #publish(from: string, key: string, options: CallOptions): Promise<void> {
     const to = this.#paths.of(key);
-    await this.#within(to, key, options);
+    await this.#ensureDirectory(to, key, options);
     if (await this.#client.rename(from, to, options)) return;
     if ((await this.#client.status(to, options)) !== undefined)
-      throw new StoreError('exists', `${to} is there`, { mayBeApplied: false });
-    // somebody has tidied up the directory
+      throw new StoreError('exists', `${to} already exists`, { mayBeApplied: false });
+    // someone has deleted the directory
     this.#directories.delete(directoryOf(to));
     throw new StoreError('conflict', `${from} could not be renamed to ${to}`, { mayBeApplied: false });
   }
 
   async #replace(from: string, key: string, options: CallOptions): Promise<void> {
     const to = this.#paths.of(key);
-    await this.#within(to, key, options);
+    await this.#ensureDirectory(to, key, options);
     try {
       if (await this.#client.replace(from, to, options)) return;
-      // over HttpFS there is a moment without any
+      // over HttpFS the file is briefly missing
       await this.#client.delete(to, { ...options, recursive: false });
       if (await this.#client.rename(from, to, options)) return;
       throw new StoreError('conflict', `${from} could not be renamed to ${to}`, { mayBeApplied: false });
     } catch (error) {
       this.#directories.delete(directoryOf(to));
-      throw isTrouble(error, 'not-found')
+      throw isStoreError(error, 'not-found')
         ? new StoreError('conflict', `${from} could not be renamed to ${to}`, { mayBeApplied: false, cause: error })
         : error;
     }
   }
 
-  /** @throws gone when the mark of the cluster is: a tree made anew beside it would be taken for another cluster's at the next start */
-  async #within(path: string, key: string, options: CallOptions): Promise<void> {
+  /**
+   * Creates the parent directory of `path` if necessary.
+   * @throws gone if the cluster's marker file has disappeared, because a tree recreated without it would be mistaken
+   * for another cluster's at the next start
+   */
+  async #ensureDirectory(path: string, key: string, options: CallOptions): Promise<void> {
     const directory = directoryOf(path);
     if (this.#directories.has(directory)) return;
-    const mark = this.#paths.markOf(key);
+    const mark = this.#paths.markerOf(key);
     if (this.#marked.has(mark) && (await this.#client.status(mark, options)) === undefined)
-      throw new StoreError('gone', `${mark}, which was there, is not`, { mayBeApplied: false });
+      throw new StoreError('gone', `${mark} has disappeared`, { mayBeApplied: false });
     await this.#client.makeDirectory(directory, options);
     if (this.#directories.size >= MAX_DIRECTORIES) this.#directories.clear();
     this.#directories.add(directory);
@@ -478,7 +499,10 @@ export class HdfsStore implements FileStore {
     return { objects: [], prefixes: prefixes.slice(0, limit), more: prefixes.length > limit };
   }
 
-  /** In the order of their names; directories in which all come before `after`, or none begins with `prefix`, are not looked into. */
+  /**
+   * Yields a cluster's objects in name order. Skips directories whose objects all sort before `after` or cannot start
+   * with `prefix`.
+   */
   async *#objectsOf(
     cluster: string,
     prefix: string,
@@ -492,7 +516,7 @@ export class HdfsStore implements FileStore {
         continue;
       }
       const directory = entry.pathSuffix;
-      const beginning = Paths.beginningIn(directory);
+      const beginning = Paths.namePrefixIn(directory);
       if (beginning === undefined || beginning < after.slice(0, beginning.length)) continue;
       const common = Math.min(beginning.length, prefix.length);
       if (beginning.slice(0, common) !== prefix.slice(0, common)) continue;
@@ -512,7 +536,7 @@ function callOptions(signal: AbortSignal | undefined): CallOptions {
   return signal === undefined ? {} : { signal };
 }
 
-/** @returns how many bytes it was */
+/** @returns the number of bytes written */
 async function writeAll(
   write: FileWrite,
   body: readonly Uint8Array[] | AsyncIterable<Uint8Array>,
@@ -520,7 +544,7 @@ async function writeAll(
 ): Promise<number> {
   let bytes = 0;
   try {
-    for await (const chunk of gathered(body)) {
+    for await (const chunk of coalesce(body)) {
       await write.write(chunk, options);
       bytes += chunk.length;
     }
@@ -532,9 +556,9 @@ async function writeAll(
   }
 }
 
-/** Small chunks are sent together: each write is a wait. */
-async function* gathered(body: readonly Uint8Array[] | AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  const buffer = Buffer.allocUnsafe(GATHERED_BYTES);
+/** Combines small chunks, because each write has to be awaited. */
+async function* coalesce(body: readonly Uint8Array[] | AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  const buffer = Buffer.allocUnsafe(WRITE_BUFFER_BYTES);
   let used = 0;
   for await (const chunk of body) {
     if (used + chunk.length > buffer.length) {
@@ -551,19 +575,19 @@ async function* gathered(body: readonly Uint8Array[] | AsyncIterable<Uint8Array>
   if (used > 0) yield buffer.subarray(0, used);
 }
 
-function saysNoAttributes(error: unknown): boolean {
+function isAttributesUnsupported(error: unknown): boolean {
   if (!(error instanceof StoreError) || error.trouble !== 'refused') return false;
   return error.code === 'UnsupportedOperationException' || /XAttr operation has been rejected/.test(error.message);
 }
 
-/** Whatever becomes of it, it has no name yet. */
-function onlyTemporary(error: unknown): unknown {
+/** Marks an error as not applied: it only affects a temporary file, which does not have its final name yet. */
+function asNotApplied(error: unknown): unknown {
   if (!(error instanceof StoreError) || !error.mayBeApplied) return error;
   const { trouble, message, code, status } = error;
   return new StoreError(trouble, message, { mayBeApplied: false, code, status, cause: error });
 }
 
-function isTrouble(error: unknown, trouble: StoreError['trouble']): boolean {
+function isStoreError(error: unknown, trouble: StoreError['trouble']): boolean {
   return error instanceof StoreError && error.trouble === trouble;
 }
 
@@ -579,7 +603,7 @@ function sorted<T>(entries: readonly T[], nameOf: (entry: T) => string): T[] {
   return entries.toSorted((a, b) => compare(nameOf(a), nameOf(b)));
 }
 
-/** In the order of UTF-8 bytes. */
+/** Compares in UTF-8 byte order. */
 function compare(a: string, b: string): number {
   return Buffer.compare(Buffer.from(a), Buffer.from(b));
 }

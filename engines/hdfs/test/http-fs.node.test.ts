@@ -109,7 +109,7 @@ test('a gateway that makes no copies where a directory is erasure coded is told 
   const { files, told, warning } = await storeOn(hdfs);
   await warning?.();
   for (const key of ['c/log/1', 'c/log/2', 'c/log/3']) expect(await append(files, key, 'one')).toEqual([true]);
-  expect(told).toEqual([expect.stringMatching(/each flush is a file of its own/)]);
+  expect(told).toEqual([expect.stringMatching(/each flush creates its own file/)]);
   expect(hdfs.server.asked.filter((asked) => asked.includes('APPEND'))).toEqual([]);
 });
 

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   logObject,
-  MARK_OBJECT,
+  MARKER_OBJECT,
   manifestObject,
   probeObjects,
   segmentObject,
@@ -28,7 +28,7 @@ const name = fc.oneof(
   fc.tuple(segment, uid).map((parts) => stateObject(...parts)),
   fc.tuple(life, uid, fc.nat(7)).map(([its, id, number]) => probeObjects(its, id)[number] ?? ''),
   offset.map(manifestObject),
-  fc.constant(MARK_OBJECT),
+  fc.constant(MARKER_OBJECT),
 );
 const prefix = fc.constantFrom('', 'robust/', 'a/b/', 'team-', 'a/team-');
 const cluster = fc.uuid();
@@ -53,7 +53,7 @@ describe('where objects lie in HDFS', () => {
           return;
         }
         expect(Paths.nameOf(directory, file)).toBe(object);
-        expect(object.startsWith(Paths.beginningIn(directory) ?? '?')).toBe(true);
+        expect(object.startsWith(Paths.namePrefixIn(directory) ?? '?')).toBe(true);
       }),
     );
   });
@@ -96,7 +96,7 @@ describe('where objects lie in HDFS', () => {
     const paths = new Paths('/robust', 'a/');
     const folder = workFolder('1-4', '0a1b2c3d-0000-0000-0000-000000000000');
     expect(paths.of(`a/c/${folder}x-1`)).toBe(`/robust/a/c/${folder}x-1`);
-    expect(Paths.beginningIn('tmp')).toBeUndefined();
+    expect(Paths.namePrefixIn('tmp')).toBeUndefined();
   });
 
   test.each([
@@ -111,6 +111,6 @@ describe('where objects lie in HDFS', () => {
   });
 
   test.each(['other/c/medium', 'a/c', 'a/'])('of %s is not asked: it is no key here', (key) => {
-    expect(() => new Paths('/robust', 'a/').of(key)).toThrow('no key of this store');
+    expect(() => new Paths('/robust', 'a/').of(key)).toThrow('not a key of this store');
   });
 });

@@ -5,7 +5,9 @@ import { backendOf } from '../src/backend.ts';
 import { json, littleServer } from './support/little-server.ts';
 import { settingsOf } from './support/settings.ts';
 
-/** An HDFS whose files have so many bytes, whatever was sent: something on the way has cut them, and ended them well. */
+/**
+ * An HDFS whose files have so many bytes, whatever was sent: something on the way has cut them, and ended them well.
+ */
 async function cutting(length: number, run: (store: FileStore) => Promise<unknown>): Promise<unknown> {
   const status = { pathSuffix: '', type: 'FILE', length, modificationTime: 7 };
   const server = await littleServer((request, response) => {

@@ -12,34 +12,43 @@ export interface Copies {
   damaged?(disk: Disk, error: StorageError): void;
 }
 
-export type Question<T> = (replica: ReplicaPort, target: Target) => Promise<T>;
+export type ReplicaCall<T> = (replica: ReplicaPort, target: Target) => Promise<T>;
 
-/** The first answer: of this node, then of those likely to give one. @throws damage only when no disk that is silent may have it */
-export async function askAny<T>({ members, copy, replicas, damaged }: Copies, ask: Question<T>): Promise<T> {
+/**
+ * Returns the first successful response, trying this node first and recently unresponsive nodes last.
+ * @throws a corruption error only if no unresponsive disk could still have the data
+ */
+export async function callAnyReplica<T>(
+  { members, copy, replicas, damaged }: Copies,
+  call: ReplicaCall<T>,
+): Promise<T> {
   const rank = ({ node }: Disk): number => (node === members.self.node ? 0 : members.isAvoided(node) ? 2 : 1);
-  let silence: unknown;
+  let unreachable: unknown;
   let damage: unknown;
   for (const disk of replicas.toSorted((a, b) => rank(a) - rank(b)))
     try {
-      return await ask(members.of(disk.node), { copy, storage: disk.storage });
+      return await call(members.of(disk.node), { copy, storage: disk.storage });
     } catch (error) {
       if (isDamage(error)) {
         damage ??= error;
         damaged?.(disk, error);
-      } else if (isAmong(disk, members.known)) silence ??= error;
+      } else if (isAmong(disk, members.known)) unreachable ??= error;
       if (isStorageError(error, 'NODE_DOWN', 'TIMEOUT')) members.avoid(disk.node);
     }
   throw (
-    silence ??
+    unreachable ??
     damage ??
     new StorageError('SEGMENT_LOST', 'All disks that had the segment were wiped, or their nodes removed', {
       where: `copy ${copy}`,
-      hint: 'Put an old disk back, or give the segment up with `topic recover --accept-loss`',
+      hint: 'Restore one of the old disks, or abandon the segment with `topic recover --accept-loss`',
     })
   );
 }
 
-/** Damage shows here, while there is another copy to ask. @throws CORRUPT */
+/**
+ * Reads and validates batches, so that corruption is detected while another replica can still be tried.
+ * @throws CORRUPT
+ */
 export async function readChecked(replica: ReplicaPort, target: Target, options: ReadOptions): Promise<SegmentRead> {
   const where = `copy ${target.copy}`;
   try {
@@ -55,7 +64,7 @@ export async function readChecked(replica: ReplicaPort, target: Target, options:
   }
 }
 
-/** The disk has answered, and does not have the copy as it should be. */
+/** Whether the disk responded but its copy is missing or corrupt. */
 export function isDamage(error: unknown): error is StorageError {
   return isStorageError(error, 'CORRUPT', 'BATCH_INVALID', 'SEGMENT_LOST', 'SEGMENT_UNKNOWN');
 }

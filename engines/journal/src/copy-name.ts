@@ -1,6 +1,7 @@
 /**
- * Names of copies: the segment's id, a dot, and eight random hex digits. Where the segment may use the reserve of a full disk, the first of them is an `r`. So
- * a replica knows it after a restart, too, and to one of an earlier version it is a name like any other.
+ * A copy's name is the segment id, a dot and eight random hex digits. If the segment may use the reserved space of a
+ * full disk, the first digit is replaced by `r`. That way a replica still knows after a restart, and older versions see
+ * an ordinary name.
  */
 import type { Random, SegmentId } from '@robustmq/core';
 

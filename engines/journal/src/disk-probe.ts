@@ -3,7 +3,10 @@ import type { FileHandle, FileSystem } from '@robustmq/core';
 
 const BLOCK = new Uint8Array(4096);
 
-/** Overwrites one block of a file in the journal's directory and syncs it. It works on an idle node too, which is how a repaired disk is noticed. */
+/**
+ * Overwrites one block of a file in the journal's directory and syncs it. It works on an idle node too, which is how a
+ * repaired disk is noticed.
+ */
 export class DiskProbe {
   readonly #fs: FileSystem;
   readonly #path: string;
@@ -23,7 +26,7 @@ export class DiskProbe {
   }
 
   async close(): Promise<void> {
-    await this.#running?.catch(() => {}); // its caller was told
+    await this.#running?.catch(() => {}); // the caller of `run` already got the error
     await this.#file?.close();
   }
 

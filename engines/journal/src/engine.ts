@@ -25,16 +25,16 @@ import { dropCopies, placeSegment } from './new-segment.ts';
 import { isAmong } from './placement.ts';
 import { JournalReader } from './reader.ts';
 import type { CopyStore, Replica } from './replica/replica.ts';
-import { type Disk, isSame, type SegmentRow } from './rows.ts';
+import { type Disk, isSameDisk, type SegmentRow } from './rows.ts';
 import type { KnownSegment, SegmentRows } from './segment-rows.ts';
 import type { JournalSettings } from './settings.ts';
 import { takeOver } from './takeover.ts';
 import type { Upkeep } from './upkeep/upkeep.ts';
 import { JournalWriter } from './writer/journal-writer.ts';
 
-/** So long Meta is waited for where something is known already. */
-const META_MS = 1000;
-const MAX_READ = 10_000;
+/** How long to wait for Meta when a cached row is available. */
+const META_TIMEOUT_MS = 1000;
+const MAX_CACHED_ROWS = 10_000;
 
 export interface JournalCounters {
   readonly leftOut: Counter;
@@ -42,7 +42,7 @@ export interface JournalCounters {
 }
 
 export interface EngineParts {
-  /** Names all disks of the instance together. */
+  /** Identifies the instance's set of disks as a whole. */
   readonly incarnation: string;
   readonly settings: Pick<JournalSettings, 'replicas' | 'quorum'>;
   readonly meta: RetryingMeta;
@@ -56,22 +56,22 @@ export interface EngineParts {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** The other nodes are not served any more. */
+  /** Stops serving requests from other nodes. */
   leave(): void;
   closeDisk(): Promise<void>;
 }
 
-/** Segments on the disks of several nodes. */
+/** Storage engine that replicates segments to the disks of several nodes. */
 export class JournalEngine implements StorageEngine {
   readonly incarnation: string;
   readonly replication: EngineReplication;
   readonly #parts: EngineParts;
   readonly #locks = new IdLocks();
   readonly #writers = new Map<SegmentId, JournalWriter>();
-  /** Rows of segments that were read. */
-  readonly #read = new Map<SegmentId, SegmentRow>();
-  /** What is told to replicas without anybody waiting for it. */
-  readonly #told = new Set<Promise<unknown>>();
+  /** Cached rows of segments that were opened for reading. */
+  readonly #cachedRows = new Map<SegmentId, SegmentRow>();
+  /** Fire-and-forget calls to replicas that are still in flight. */
+  readonly #notifications = new Set<Promise<unknown>>();
   #closing: Promise<void> | undefined;
 
   constructor(parts: EngineParts) {
@@ -103,7 +103,7 @@ export class JournalEngine implements StorageEngine {
   }
 
   async openReader(id: SegmentId): Promise<SegmentReader> {
-    return this.#readerOf(id, await this.#orKnown(id, () => this.#sealedRow(id)));
+    return this.#readerOf(id, await this.#loadOrCached(id, () => this.#sealedRow(id)));
   }
 
   delete(id: SegmentId): Promise<void> {
@@ -141,7 +141,7 @@ export class JournalEngine implements StorageEngine {
     members.close();
     meta.close();
     await upkeep.close();
-    await Promise.all(this.#told);
+    await Promise.all(this.#notifications);
     leave();
     await closeDisk();
   }
@@ -158,7 +158,7 @@ export class JournalEngine implements StorageEngine {
       ...{ copy, base, epoch, replicas, quorum, wanted },
       ...{ state: 'OPEN', end: -1, term: 1 },
     };
-    // the copies are there: whoever reads the row can ask each of them where it ends
+    // the copies already exist, so any reader of the row can ask each replica for its end offset
     const revision = await rows.put(id, row, 0);
     if (revision === undefined) {
       await dropCopies(members, copy, replicas);
@@ -185,22 +185,23 @@ export class JournalEngine implements StorageEngine {
     if (before !== undefined) return sameCopy(before, uid);
     const copy = newCopyName(id, this.#parts.random, options.mayUseReserve);
     const make = async (disk: Disk): Promise<void> => {
-      if (isSame(disk, self)) return;
+      if (isSameDisk(disk, self)) return;
       await members.of(disk.node).fill({ copy, storage: disk.storage }, { base, end, term: 1, uid, from: self });
     };
     const undo = async (error: unknown): Promise<never> => {
       await dropCopies(members, copy, [self]);
       throw error;
     };
-    // the batches come once, so the others pull them from here; disks know terms, no epochs
+    // the batches can be iterated only once, so the other replicas pull them from this node; disks use terms, not
+    // epochs
     const result = await store.ingest(copy, { ...options, epoch: 1 }, batches).catch(undo);
     const placed = await placeSegment(this.#parts, { id, copy, config, make }).catch(undo);
     const row: SegmentRow = { copy, base, end, epoch, ...placed, state: 'SEALED', term: 1, ingest: { uid, ...result } };
     if ((await rows.put(id, row, 0)) === undefined) {
       await dropCopies(members, copy, [self, ...row.replicas]);
-      return sameCopy(await this.#known(id), uid);
+      return sameCopy(await this.#requireRow(id), uid);
     }
-    // upkeep deletes the copy here once all others have theirs
+    // upkeep deletes the local copy once all replicas have theirs
     if (!isAmong(self, row.replicas)) this.#parts.replica.suspects.add(id);
     return result;
   }
@@ -212,52 +213,59 @@ export class JournalEngine implements StorageEngine {
   }
 
   async #sealedRow(id: SegmentId): Promise<SegmentRow> {
-    const { row } = await this.#known(id);
+    const { row } = await this.#requireRow(id);
     if (row.state === 'SEALED') return row;
     throw new StorageError('SEGMENT_NOT_SEALED', 'The segment is not sealed', { where: `segment ${id}` });
   }
 
-  /** While Meta is away what was read before will do: where a sealed segment lies may change, what is in it never does. */
-  async #orKnown(id: SegmentId, load: () => Promise<SegmentRow>): Promise<SegmentRow> {
+  /**
+   * Falls back to the cached row while Meta is unavailable: a sealed segment's location may change, but its content
+   * never does.
+   */
+  async #loadOrCached(id: SegmentId, load: () => Promise<SegmentRow>): Promise<SegmentRow> {
     const { clock } = this.#parts;
-    const known = this.#read.get(id);
+    const known = this.#cachedRows.get(id);
     const over = new AbortController();
     try {
-      const late = known && sleep({ clock, signal: over.signal }, META_MS).then(() => known);
+      const late = known && sleep({ clock, signal: over.signal }, META_TIMEOUT_MS).then(() => known);
       const row = await (late === undefined ? load() : Promise.race([load(), late]));
-      const [oldest] = this.#read.keys();
-      if (this.#read.size >= MAX_READ && oldest !== undefined) this.#read.delete(oldest);
-      this.#read.set(id, row);
+      const [oldest] = this.#cachedRows.keys();
+      if (this.#cachedRows.size >= MAX_CACHED_ROWS && oldest !== undefined) this.#cachedRows.delete(oldest);
+      this.#cachedRows.set(id, row);
       return row;
     } finally {
       over.abort();
     }
   }
 
-  async #known(id: SegmentId): Promise<KnownSegment> {
+  async #requireRow(id: SegmentId): Promise<KnownSegment> {
     const known = await this.#parts.rows.get(id);
     if (known !== undefined) return known;
     throw new StorageError('SEGMENT_UNKNOWN', 'There is no such segment', { where: `segment ${id}`, outcome: 'none' });
   }
 
-  /** Its copies need their place in the log of their disks no more, and there may be too few. Who does not hear it finds out by itself. Resolves with the nearest one. */
+  /**
+   * Notifies the replicas that the segment is sealed, so that they can release its WAL space, and notifies upkeep,
+   * since it may be under-replicated. A replica that misses the notification finds out on its own. Resolves when the
+   * local replica has responded, or the first one if none is local.
+   */
   #sealed(id: SegmentId, row: SegmentRow): Promise<unknown> {
     const { copy, term, end, replicas } = row;
     const { members } = this.#parts;
     const told = replicas.map(({ node, storage }) =>
-      this.#tell(members.of(node).seal({ copy, storage }, { term, end })),
+      this.#trackNotification(members.of(node).seal({ copy, storage }, { term, end })),
     );
     this.#parts.upkeep.sealed(id, row);
-    return told[replicas.findIndex((disk) => isSame(disk, members.self))] ?? Promise.race(told);
+    return told[replicas.findIndex((disk) => isSameDisk(disk, members.self))] ?? Promise.race(told);
   }
 
-  #tell(told: Promise<unknown>): Promise<unknown> {
+  #trackNotification(told: Promise<unknown>): Promise<unknown> {
     const done = told.catch((error: unknown) => {
       if (!isStorageError(error, 'NODE_DOWN', 'TIMEOUT', 'CLOSED'))
         this.#parts.logger.debug({ err: error }, 'a replica could not seal its copy yet');
     });
-    this.#told.add(done);
-    void done.then(() => this.#told.delete(done));
+    this.#notifications.add(done);
+    void done.then(() => this.#notifications.delete(done));
     return done;
   }
 }
@@ -268,7 +276,7 @@ function sameCopy({ id, row: { ingest } }: KnownSegment, uid: string): IngestRes
 }
 
 function exists(id: SegmentId): StorageError {
-  return new StorageError('SEGMENT_EXISTS', 'There is a segment of this name', {
+  return new StorageError('SEGMENT_EXISTS', 'A segment with this name already exists', {
     where: `segment ${id}`,
     outcome: 'none',
   });

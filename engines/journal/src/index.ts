@@ -1,4 +1,6 @@
-/** Segments on the disks of several nodes: an append is acknowledged once a majority of them has synced it. */
+/**
+ * Replicates segments to the disks of several nodes. An append is acknowledged once a majority of them has synced it.
+ */
 import { defineEngine, ENGINE_API_VERSION, type EngineDefinition, keptBytes, roomForecast } from '@robustmq/core';
 import { MAX_BATCH_BYTES } from './limits.ts';
 import { openJournal } from './open.ts';

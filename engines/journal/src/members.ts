@@ -16,15 +16,15 @@ import type { ReplicaPort } from './replica/port.ts';
 import { RemoteReplica } from './replica/remote-replica.ts';
 import { type Disk, diskCodec, NODE_PREFIX } from './rows.ts';
 
-/** Who has come or gone is seen after so long. */
-const KNOWN_MS = 5000;
-/** A node that did not answer is asked last for so long. */
+/** How long the member list is cached. Joins and removals are seen within this time. */
+const MEMBERS_CACHE_MS = 5000;
+/** How long an unresponsive node is tried last. */
 const AVOIDED_MS = 10_000;
 
 export interface MembersOptions {
   readonly instance: string;
   readonly self: Disk;
-  /** Absent where there is one node. */
+  /** Undefined on a standalone node. */
   readonly nodes: Nodes | undefined;
   readonly meta: RetryingMeta;
   readonly clock: Clock;
@@ -36,7 +36,7 @@ export interface MembersOptions {
   registered(): Promise<readonly RegisteredNode[]>;
 }
 
-/** The nodes that have a disk for this instance, and the way to each. */
+/** The nodes that have a disk for this instance, and a `ReplicaPort` for each. */
 export class Members {
   readonly self: Disk;
   readonly service: string;
@@ -44,16 +44,16 @@ export class Members {
   readonly #closing = new AbortController();
   readonly #ports = new Map<number, ReplicaPort>();
   #roster: readonly Omit<Member, 'presence'>[] = [];
-  /** Of Meta: a slow one must not replace what a later one has found. */
+  /** Sequence numbers of Meta reads, so that a slow read cannot overwrite the result of a later one. */
   readonly #reads = { begun: 0, taken: 0 };
-  /** By node, since when it has answered no survey. */
+  /** Per node, the time since which it has failed every survey. */
   readonly #missing = new Map<number, number>();
   #readAt = Number.NEGATIVE_INFINITY;
-  /** By node, when it did not answer. */
-  readonly #silent = new Map<number, number>();
-  /** By node, since when no call has found a connection to it. */
+  /** Per node, when it last failed to respond. */
+  readonly #unresponsiveAt = new Map<number, number>();
+  /** Per node, the time since which every call has failed with NODE_DOWN. */
   readonly #downSince = new Map<number, number>();
-  /** For all who ask meanwhile: when a node goes, hundreds of new segments do. */
+  /** Shared by concurrent callers: when a node fails, hundreds of new segments need the member list at once. */
   #refreshing: Promise<readonly Member[]> | undefined;
 
   constructor(options: MembersOptions) {
@@ -62,12 +62,12 @@ export class Members {
     this.service = `journal.${options.instance}`;
   }
 
-  /** The replica of this node. */
+  /** Registers the local replica. */
   serve(replica: ReplicaPort): void {
     this.#ports.set(this.self.node, replica);
   }
 
-  /** Tells the others which disk this node has. @throws INSTANCE_CHANGED on a single node that had another one */
+  /** Publishes this node's disk in Meta. @throws INSTANCE_CHANGED on a standalone node whose disk was replaced */
   async join({ isUnverified }: { readonly isUnverified: boolean }): Promise<void> {
     const { meta, nodes, logger, random, traits } = this.#options;
     const row = { ...this.self, ...traits, ...(isUnverified && { isUnverified }) };
@@ -85,34 +85,34 @@ export class Members {
       if (isReplaced)
         logger.warn(
           { node: this.self.node },
-          'the disk was wiped or replaced: it gets its copies again from other nodes',
+          'the disk was wiped or replaced: its copies will be restored from other nodes',
         );
       const guards = [{ key, revision: found?.revision ?? 0 }];
       if ((await meta.commit({ id: random.uuid(), guards, puts: [{ key, value: diskCodec.encode(row) }] })).ok) return;
     }
   }
 
-  /** Ends the wait for answers of other nodes. */
+  /** Aborts pending calls to other nodes. */
   close(): void {
     this.#closing.abort();
   }
 
-  /** The way to a node's disk. @throws NODE_DOWN where there is one node, and it is another one */
+  /** Returns the port for a node's disk. @throws NODE_DOWN if this node is standalone and `node` is a different one */
   of(node: number): ReplicaPort {
     const known = this.#ports.get(node);
     if (known !== undefined) return known;
     const { nodes } = this.#options;
     if (nodes === undefined)
-      throw new StorageError('NODE_DOWN', `node ${node} cannot be reached: this node is in no cluster`, {
+      throw new StorageError('NODE_DOWN', `node ${node} cannot be reached: this node is not in a cluster`, {
         where: this.service,
       });
-    const call: Nodes['call'] = (...args) => this.#noted(node, nodes.call(...args));
+    const call: Nodes['call'] = (...args) => this.#trackReachability(node, nodes.call(...args));
     const port = new RemoteReplica({ nodes: { call }, node, service: this.service, signal: this.#closing.signal });
     this.#ports.set(node, port);
     return port;
   }
 
-  /** As they were read last, this node among them, whether they answer or not. */
+  /** The members as last read, including this node and unresponsive nodes. */
   get known(): readonly Member[] {
     const { clock, replaceAfterMs } = this.#options;
     return this.#roster.map((member) => {
@@ -122,16 +122,16 @@ export class Members {
     });
   }
 
-  /** As they were a few seconds ago at most. */
+  /** The members, cached for a few seconds at most. */
   async all(): Promise<readonly Member[]> {
-    if (this.#options.clock.monotonic() - this.#readAt < KNOWN_MS) return this.known;
+    if (this.#options.clock.monotonic() - this.#readAt < MEMBERS_CACHE_MS) return this.known;
     this.#refreshing ??= this.refresh().finally(() => {
       this.#refreshing = undefined;
     });
     return await this.#refreshing;
   }
 
-  /** As they are now: a disk that a row named before this call and that is not among them is gone. */
+  /** Reads the current members. A disk that a row referenced before this call and that is not in the result is gone. */
   async refresh(): Promise<readonly Member[]> {
     const now = this.#options.clock.monotonic();
     const read = ++this.#reads.begun;
@@ -144,7 +144,7 @@ export class Members {
     return this.known;
   }
 
-  /** Asks each whether it is there. */
+  /** Pings every member. */
   async survey(): Promise<readonly Member[]> {
     const ask = async ({ node, storage, hasBadDisk }: Member): Promise<void> => {
       const port = this.of(node);
@@ -162,23 +162,23 @@ export class Members {
     return this.known;
   }
 
-  /** The node did not answer. */
+  /** Records that the node did not respond. */
   avoid(node: number): void {
-    this.#silent.set(node, this.#options.clock.monotonic());
+    this.#unresponsiveAt.set(node, this.#options.clock.monotonic());
     this.#readAt = Number.NEGATIVE_INFINITY;
   }
 
   isAvoided(node: number): boolean {
-    return this.#options.clock.monotonic() - (this.#silent.get(node) ?? Number.NEGATIVE_INFINITY) < AVOIDED_MS;
+    return this.#options.clock.monotonic() - (this.#unresponsiveAt.get(node) ?? Number.NEGATIVE_INFINITY) < AVOIDED_MS;
   }
 
-  /** For how long no call has found a connection to the node, whichever segment it was for. */
+  /** How long all calls to the node, for any segment, have failed with NODE_DOWN. */
   downMs(node: number): number {
     const now = this.#options.clock.monotonic();
     return now - (this.#downSince.get(node) ?? now);
   }
 
-  #noted<Answer>(node: number, call: Promise<Answer>): Promise<Answer> {
+  #trackReachability<Answer>(node: number, call: Promise<Answer>): Promise<Answer> {
     const reached = (): void => void this.#downSince.delete(node);
     call.then(reached, (error: unknown) => {
       if (!isStorageError(error, 'NODE_DOWN')) reached();

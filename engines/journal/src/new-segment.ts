@@ -1,11 +1,11 @@
 import { type Clock, isStorageError, type SegmentId, StorageError } from '@robustmq/core';
 import type { Members } from './members.ts';
-import { isAmong, takesCopies } from './placement.ts';
+import { acceptsCopies, isAmong } from './placement.ts';
 import { recruit } from './recruit.ts';
 import type { Disk, SegmentRow } from './rows.ts';
 import { type JournalSettings, type ReplicationSettings, replicationOf, writeQuorumOf } from './settings.ts';
 
-export interface PlacingOptions {
+export interface PlacementOptions {
   readonly members: Members;
   readonly clock: Clock;
   readonly settings: Pick<JournalSettings, 'replicas' | 'quorum'>;
@@ -15,16 +15,17 @@ export interface NewSegment {
   readonly id: SegmentId;
   readonly copy: string;
   readonly config: Partial<ReplicationSettings>;
-  /** Gives a disk its copy. */
+  /** Creates the copy on a disk. */
   make(disk: Disk): Promise<unknown>;
 }
 
 /**
- * Makes the copies of a new segment: one here if this node takes any, and as many as there should be and answer, `quorum` at least.
- * @throws NODE_DOWN, NOT_SUPPORTED, and what the disks throw
+ * Creates the copies of a new segment: a local one if this node accepts copies, and up to the configured number on
+ * nodes that respond, at least `quorum` in total.
+ * @throws NODE_DOWN, NOT_SUPPORTED, or a disk's error
  */
 export async function placeSegment(
-  options: PlacingOptions,
+  options: PlacementOptions,
   { id, copy, config, make }: NewSegment,
 ): Promise<Pick<SegmentRow, 'replicas' | 'quorum' | 'wanted'>> {
   const { members } = options;
@@ -35,14 +36,14 @@ export async function placeSegment(
     asked.push(disk);
     return make(disk);
   };
-  const have = isAmong(self, candidates.filter(takesCopies)) ? [self] : [];
+  const have = isAmong(self, candidates.filter(acceptsCopies)) ? [self] : [];
   const own = Promise.all(have.map(ask));
-  own.catch(() => {}); // it is waited for below
+  own.catch(() => {}); // awaited below
   try {
-    const { came, failed } = await recruit(options, { id, have, candidates, wanted, quorum, make: ask });
+    const { succeeded: came, failed } = await recruit(options, { id, have, candidates, wanted, quorum, make: ask });
     await own;
     if (came.length >= quorum) return { replicas: came, quorum, wanted };
-    throw tooFew(copy, `${came.length} of ${quorum}`, failed);
+    throw tooFewReplicas(copy, `${came.length} of ${quorum}`, failed);
   } catch (error) {
     await own.catch(() => {});
     await dropCopies(members, copy, asked);
@@ -50,41 +51,44 @@ export async function placeSegment(
   }
 }
 
-/** Where a copy can't be deleted now, its node finds that no row names it. */
+/** Best effort: if a copy cannot be deleted now, its node later removes it as an orphan. */
 export async function dropCopies(members: Members, copy: string, disks: readonly Disk[]): Promise<void> {
   await Promise.allSettled(disks.map(async ({ node, storage }) => await members.of(node).delete({ copy, storage })));
 }
 
-/** A node whose disk has refused is not down. */
-function tooFew(copy: string, count: string, failed: readonly unknown[]): StorageError {
+/** Reports a disk error in preference to NODE_DOWN: a node whose disk rejected the copy is not down. */
+function tooFewReplicas(copy: string, count: string, failed: readonly unknown[]): StorageError {
   const where = `copy ${copy}`;
   const cause = failed.find((error) => isStorageError(error, 'DISK_FULL', 'IO_ERROR', 'WRITER_FAILED'));
   if (isStorageError(cause))
-    return new StorageError(cause.code, `${count} disks that a new segment needs have taken it`, {
+    return new StorageError(cause.code, `Only ${count} required disks accepted the new segment`, {
       where,
       outcome: 'none',
       hint: 'Check the disks of the nodes that have the role journal',
       cause,
     });
-  return new StorageError('NODE_DOWN', `${count} nodes that a new segment needs answer`, {
+  return new StorageError('NODE_DOWN', `Only ${count} nodes required for a new segment responded`, {
     where,
     hint: 'Start the nodes that have the role journal, or check the network between them',
     cause: failed[0],
   });
 }
 
-/** What is configured, as far as there are nodes for it: a majority of what there is counts as one of what there should be. */
+/**
+ * The configured replication, limited by the number of nodes. With too few nodes, a majority of the existing ones
+ * counts as a quorum.
+ */
 async function replicationFor(
-  { members, settings }: PlacingOptions,
+  { members, settings }: PlacementOptions,
   topic: Partial<ReplicationSettings>,
 ): Promise<ReplicationSettings> {
   const wanted = replicationOf(settings, topic);
   if ((await members.all()).filter(({ isJournal }) => isJournal).length >= wanted.replicas) return wanted;
-  // fewer copies are made, and less is promised, only by what is known now: a node may just have joined
+  // reduce replicas and quorum only based on a fresh member list: a node may just have joined
   const nodes = (await members.refresh()).filter(({ isJournal }) => isJournal).length;
   const quorum = writeQuorumOf(settings, topic, nodes);
   if (nodes >= quorum || (topic.quorum ?? settings.quorum) === undefined) return { ...wanted, quorum };
-  throw new StorageError('NOT_SUPPORTED', `An append is to be on ${quorum} disks, and there are ${nodes} nodes`, {
-    hint: 'Let more nodes with the role journal join the cluster, or set a lower quorum',
+  throw new StorageError('NOT_SUPPORTED', `The write quorum is ${quorum} disks, but there are only ${nodes} nodes`, {
+    hint: 'Add nodes with the role journal to the cluster, or set a lower quorum',
   });
 }

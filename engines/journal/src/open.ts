@@ -20,14 +20,14 @@ import { SegmentRows } from './segment-rows.ts';
 import { DEFAULT_SETTINGS, type JournalSettings } from './settings.ts';
 import { Upkeep } from './upkeep/upkeep.ts';
 
-/** Opens the disk of this node, and lets the others use it. */
+/** Opens this node's disk and serves it to the other nodes. */
 export async function openJournal(ctx: EngineContext<Partial<JournalSettings>>): Promise<StorageEngine> {
   const store = await openSegmentStore(ctx, { name: 'journal', onGroup: () => {} }).catch((cause: unknown) => {
     if (ctx.nodes === undefined || !isStorageError(cause, 'CORRUPT')) throw cause;
-    // the store's own advice is for an only copy: it gives records up
+    // the store's own hint assumes that there is no other replica, and following it loses records
     throw new StorageError('CORRUPT', cause.message, {
       ...{ cause, outcome: 'none' },
-      hint: `Move ${ctx.config.dir ?? ctx.dir} away, and start the node: it gets its copies again from the other nodes`,
+      hint: `Move ${ctx.config.dir ?? ctx.dir} away, and start the node: it restores its copies from the other nodes`,
     });
   });
   const dir = resolve(ctx.config.dir ?? ctx.dir);
@@ -70,7 +70,7 @@ type JournalContext = Pick<
   | 'registeredNodes'
 >;
 
-/** The engine on a disk that is open. */
+/** Creates the engine on an already open disk. */
 export async function openOn(
   ctx: JournalContext,
   { store, marker, probe, close }: JournalDisk,
@@ -97,7 +97,7 @@ export async function openOn(
   const incarnation = await ensembleId(meta, ctx);
   await members.join({ isUnverified: restored !== undefined });
   if (nodes === undefined)
-    logger.warn({}, 'there is one node: what is on this engine has one copy until the node is in a cluster');
+    logger.warn({}, 'there is one node: data on this engine is not replicated until the node joins a cluster');
   const upkeep = new Upkeep({ settings, rows, members, replica, store, restored, clock, random, logger });
   const labels = { instance };
   metrics.gauge('robust_journal_lacking_segments', HELP.lacking, () => upkeep.lacking, labels);
@@ -128,8 +128,8 @@ async function ensembleId(meta: RetryingMeta, { random }: Pick<JournalContext, '
 }
 
 const HELP = {
-  lacking: 'Sealed segments with fewer copies than they should have, when this node looked last',
-  misplaced: 'Segments with a copy that has still to be made, moved or dropped, when this node looked last',
-  leftOut: 'Replicas that segments written here have gone on without, since they were silent',
+  lacking: "Under-replicated sealed segments, as of this node's last check",
+  misplaced: "Segments with a copy that still has to be created, moved or deleted, as of this node's last check",
+  leftOut: 'Unresponsive replicas that were dropped from segments written by this node',
   takeovers: 'Segments that this node has recovered',
 } as const;

@@ -7,7 +7,7 @@ import {
   type SegmentState,
   StorageError,
 } from '@robustmq/core';
-import { askAny, type Question, readChecked } from './any-copy.ts';
+import { callAnyReplica, type ReplicaCall, readChecked } from './any-copy.ts';
 import type { Members } from './members.ts';
 import type { Disk, SegmentRow } from './rows.ts';
 
@@ -15,13 +15,16 @@ export interface ReaderOptions {
   readonly id: SegmentId;
   readonly row: SegmentRow;
   readonly members: Members;
-  /** The row as it is now: copies may have moved. @throws SEGMENT_UNKNOWN */
+  /** Reloads the row, since copies may have moved. @throws SEGMENT_UNKNOWN */
   reload(): Promise<SegmentRow>;
-  /** A copy can't be read. */
+  /** Called when a copy cannot be read. */
   damaged(id: SegmentId, copy: string, disk: Disk, error: StorageError): void;
 }
 
-/** Reads a sealed segment: from the disk of this node if it has all of it, else from another; and from another one when that fails. */
+/**
+ * Reads a sealed segment from the local disk if it has a complete copy, otherwise from another node. Fails over to the
+ * next replica on error.
+ */
 export class JournalReader implements SegmentReader {
   readonly #options: ReaderOptions;
   #row: SegmentRow;
@@ -37,7 +40,7 @@ export class JournalReader implements SegmentReader {
   }
 
   state(): Promise<SegmentState> {
-    return this.#any((replica, target) => replica.state(target));
+    return this.#callWithReload((replica, target) => replica.state(target));
   }
 
   read(
@@ -45,33 +48,33 @@ export class JournalReader implements SegmentReader {
     { maxBytes, signal }: { readonly maxBytes: number; readonly signal?: AbortSignal },
   ): Promise<SegmentRead> {
     const { end: to } = this.#row;
-    if (signal?.aborted === true) return Promise.reject(new StorageError('ABORTED', 'The read was given up'));
+    if (signal?.aborted === true) return Promise.reject(new StorageError('ABORTED', 'The read was aborted'));
     if (at >= to) return Promise.resolve({ bytes: new Uint8Array(0), next: to });
-    return this.#any((replica, target) => readChecked(replica, target, { at, to, maxBytes }));
+    return this.#callWithReload((replica, target) => readChecked(replica, target, { at, to, maxBytes }));
   }
 
   async offsetForTimestamp(timestamp: number): Promise<number | undefined> {
-    const found = await this.#any((replica, target) => replica.search(target, { timestamp }));
+    const found = await this.#callWithReload((replica, target) => replica.search(target, { timestamp }));
     return found === undefined || found >= this.#row.end ? undefined : found;
   }
 
   async close(): Promise<void> {}
 
-  async #any<T>(ask: Question<T>): Promise<T> {
+  async #callWithReload<T>(call: ReplicaCall<T>): Promise<T> {
     const { members, reload } = this.#options;
     try {
-      return await this.#anyOf(ask);
+      return await this.#callAny(call);
     } catch {
       const row = await reload();
       await members.refresh();
       this.#row = row;
-      return await this.#anyOf(ask).catch((error: unknown) => this.#explain(error));
+      return await this.#callAny(call).catch((error: unknown) => this.#explain(error));
     }
   }
 
   async #explain(cause: unknown): Promise<never> {
     if (!isStorageError(cause, 'SEGMENT_UNKNOWN')) throw cause;
-    // it may just have been deleted
+    // the segment may just have been deleted
     await this.#options.reload();
     throw new StorageError('SEGMENT_LOST', 'No disk that should have the segment has it', {
       where: `segment ${this.#options.id}`,
@@ -80,14 +83,14 @@ export class JournalReader implements SegmentReader {
     });
   }
 
-  #anyOf<T>(ask: Question<T>): Promise<T> {
+  #callAny<T>(call: ReplicaCall<T>): Promise<T> {
     const { members, id } = this.#options;
     const { copy, replicas } = this.#row;
     const damaged = (disk: Disk, error: StorageError): void => {
-      // asked again only when the others fail, too
+      // this replica is tried again only if the others fail too
       this.#row = { ...this.#row, replicas: this.#row.replicas.filter((other) => other !== disk) };
       this.#options.damaged(id, copy, disk, error);
     };
-    return askAny({ members, copy, replicas, damaged }, ask);
+    return callAnyReplica({ members, copy, replicas, damaged }, call);
   }
 }

@@ -5,23 +5,26 @@ import type { Members } from './members.ts';
 import { choose, isAmong, type Member } from './placement.ts';
 import type { Disk } from './rows.ts';
 
-export interface Recruiting {
+export interface RecruitOptions {
   readonly id: SegmentId;
-  /** Disks that count already. */
+  /** Disks that already have the segment. */
   readonly have: readonly Disk[];
   readonly candidates: readonly Member[];
   readonly wanted: number;
   readonly quorum: number;
-  /** Gives a disk its copy. */
+  /** Creates the copy on a disk. */
   make(disk: Disk): Promise<unknown>;
 }
 
-/** Finds disks for a segment: `wanted` if they answer, and draining ones only to reach `quorum`. @returns those that have it, `have` first */
+/**
+ * Finds disks for a segment: `wanted` if that many respond. Draining nodes are used only to reach `quorum`.
+ * @returns the disks that have the segment, starting with `have`
+ */
 export async function recruit(
   { members, clock }: { readonly members: Members; readonly clock: Clock },
-  { id, have, candidates, wanted, quorum, make }: Recruiting,
+  { id, have, candidates, wanted, quorum, make }: RecruitOptions,
 ): Promise<Gathered<Disk>> {
-  const came = [...have];
+  const succeeded = [...have];
   const failed: unknown[] = [];
   const rank = ({ node }: Member): number => Number(members.isAvoided(node));
   const ask = ({ node, storage }: Disk): Promise<Disk> => make({ node, storage }).then(() => ({ node, storage }));
@@ -29,13 +32,13 @@ export async function recruit(
   for (;;) {
     const staying = left.filter(({ isDraining }) => !isDraining);
     const [from, upTo] = staying.length > 0 ? [staying, wanted] : [left, quorum];
-    const beside = members.known.filter((member) => isAmong(member, came));
-    const next = choose(from, { id, count: upTo - came.length, beside, rank });
+    const beside = members.known.filter((member) => isAmong(member, succeeded));
+    const next = choose(from, { id, count: upTo - succeeded.length, alreadyChosen: beside, rank });
     left = left.filter((member) => !next.includes(member));
-    const round = await gather(clock, next.map(ask), { enough: quorum - came.length, graceMs: GRACE_MS });
-    came.push(...round.came);
+    const round = await gather(clock, next.map(ask), { enough: quorum - succeeded.length, graceMs: GRACE_MS });
+    succeeded.push(...round.succeeded);
     failed.push(...round.failed);
-    // who refuses is replaced; who is only slow would cost every new segment another wait
-    if (next.length === 0 || (came.length >= quorum && round.failed.length === 0)) return { came, failed };
+    // a node that refuses is replaced; a slow one is not, since that would add another wait to every new segment
+    if (next.length === 0 || (succeeded.length >= quorum && round.failed.length === 0)) return { succeeded, failed };
   }
 }

@@ -16,7 +16,7 @@ export function describeReplication({ settings, rows, members, probeDisk }: Repl
   return {
     async *segments(configs) {
       for await (const page of rows.pages()) {
-        // after the rows, so that a disk that they name is missing only if it is gone
+        // read after the rows, so that a disk they reference is missing only if it is really gone
         const disks = await members.refresh();
         for (const known of page) {
           const config = configs.of(known.id);
@@ -37,7 +37,7 @@ function replicasIn({ id, row }: KnownSegment, disks: readonly Member[], wanted:
     nodes: holders.map(({ node }) => node),
     unverified: holders.flatMap(({ node, isUnverified }) => (isUnverified === true ? node : [])),
     wanted,
-    // any so many replicas of an open segment include one that has synced the last acknowledged append
+    // any set of `minimum` replicas of an open segment includes one that has synced the last acknowledged append
     ...(row.state === 'SEALED'
       ? { minimum: 1 }
       : { minimum: row.replicas.length - row.quorum + 1, writeQuorum: row.quorum }),

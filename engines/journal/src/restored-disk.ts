@@ -4,12 +4,12 @@ import { allCopies, type CopyStore } from './replica/replica.ts';
 import type { SegmentRow } from './rows.ts';
 
 /**
- * This node's disk when its directory is a copy, which may be older than what Meta's rows say about it. The replicas that it had at the start take no appends,
- * since they may have forgotten a fence, and do not vouch for the end of a segment. Until upkeep has checked every row that names the disk, the cluster knows it
- * as unverified.
+ * This node's disk when its directory is a copy, which may be older than Meta's rows say. The replicas that it had at
+ * startup reject appends, since they may have lost a fence, and are not trusted to determine the end of a segment. The
+ * cluster treats the disk as unverified until upkeep has checked every row that references it.
  */
 export class RestoredDisk {
-  /** The names of the copies that it had at the start. */
+  /** The names of the copies that it had at startup. */
   readonly copies: ReadonlySet<string>;
   readonly #marker: DirectoryMarker;
   readonly #store: CopyStore;
@@ -43,7 +43,7 @@ export class RestoredDisk {
     );
   }
 
-  /** The disk has everything that the rows say it has. */
+  /** Call once the disk has everything that the rows say it has. */
   async verified(members: Members): Promise<void> {
     await members.join({ isUnverified: false });
     await this.#marker.trust();

@@ -1,10 +1,11 @@
 /**
- * What this engine keeps in its part of Meta. Meta is the truth: replicas hold what they are sent, and the row of a segment says which of them count.
+ * The rows that this engine stores in Meta. Meta is the source of truth: replicas store whatever they are sent, and a
+ * segment's row says which replicas count.
  *
- *     ensemble        names all disks of the instance together
- *     node/<node>     the disk that a node has
+ *     ensemble        identifies the instance's set of disks
+ *     node/<node>     a node's disk
  *     segment/<id>    a segment
- *     fold/<copy>     core's newest checkpoint of an open segment; it goes in the commit that seals or deletes the segment
+ *     fold/<copy>     core's latest checkpoint of an open segment; deleted when the segment is sealed or deleted
  */
 import { type NodeTraits, type RowCodec, rowCodec, type SegmentCheckpoint, traitsOf } from '@robustmq/core';
 
@@ -17,44 +18,47 @@ export const NODE_PREFIX = 'node/';
 export const SEGMENT_PREFIX = 'segment/';
 export const CHECKPOINT_PREFIX = 'fold/';
 
-/** The disk of a node: one that was wiped or replaced has another storage id. */
+/** A node's disk. A wiped or replaced disk gets a new storage id. */
 export interface Disk {
   readonly node: number;
   readonly storage: string;
 }
 
 export interface SegmentRow {
-  /** As replicas know it: another name for each segment that is ever made, so that nothing of an earlier one of this id counts. */
+  /**
+   * The segment's name on the replicas. It is unique per creation, so leftovers of an earlier segment with the same id
+   * are ignored.
+   */
   readonly copy: string;
-  /** RECOVERING: its writer is being fenced, whatever that one believes. */
+  /** RECOVERING: the writer is being fenced, and may not know it yet. */
   readonly state: 'OPEN' | 'RECOVERING' | 'SEALED';
   readonly base: number;
   /** -1 until it is sealed. */
   readonly end: number;
-  /** Core's: the highest that has created or recovered it. */
+  /** The highest core epoch that has created or recovered the segment. */
   readonly epoch: number;
   /** Grows with each takeover. Replicas are fenced with it. */
   readonly term: number;
-  /** While it is written, those that have a part in it; once it is sealed, those that have all of it. */
+  /** While open, the disks that take part in writing. Once sealed, the disks that have a complete copy. */
   readonly replicas: readonly Disk[];
-  /** What is acknowledged so many of the replicas have synced. */
+  /** Number of replicas that must sync an append before it is acknowledged. */
   readonly quorum: number;
-  /** How many copies there should be, unless its topic says otherwise by now. */
+  /** Target number of copies, unless the topic's settings have changed since. */
   readonly wanted: number;
-  /** Sealed at what was left when an operator accepted the loss: more may have been acknowledged. */
+  /** Sealed at the end of the surviving data after an operator accepted the loss. More may have been acknowledged. */
   readonly mayBeShort?: boolean;
-  /** Of a segment that came whole. */
+  /** Set for a segment that was ingested whole. */
   readonly ingest?: { readonly uid: string; readonly bytes: number; readonly crc: number };
 }
 
 export const ensembleCodec: RowCodec<EnsembleRow> = rowCodec('E', 1, ({ id }) => {
-  if (typeof id !== 'string') throw new Error('id is not a text');
+  if (typeof id !== 'string') throw new Error('id is not a string');
   return { id };
 });
 
-/** With the traits of its node, which the cluster learns only after the disk is in use. */
+/** Includes the node's traits, because the cluster learns them only after the disk is in use. */
 export interface DiskRow extends Disk, NodeTraits {
-  /** It was restored from a backup, and may lack what the rows of segments say it has. */
+  /** The disk was restored from a backup, and may lack data that segment rows say it has. */
   readonly isUnverified?: boolean;
 }
 
@@ -66,13 +70,13 @@ export const diskCodec: RowCodec<DiskRow> = rowCodec('D', 1, (json) => ({
 
 export const segmentCodec: RowCodec<SegmentRow> = rowCodec('J', 1, (json) => {
   const { copy, state, replicas } = json;
-  if (typeof copy !== 'string') throw new Error('copy is not a text');
+  if (typeof copy !== 'string') throw new Error('copy is not a string');
   if (state !== 'OPEN' && state !== 'RECOVERING' && state !== 'SEALED') throw new Error(`state is ${state}`);
   for (const key of ['base', 'end', 'epoch', 'term', 'quorum', 'wanted'])
-    if (!Number.isSafeInteger(json[key])) throw new Error(`${key} is not a whole number`);
+    if (!Number.isSafeInteger(json[key])) throw new Error(`${key} is not an integer`);
   if (!Array.isArray(replicas) || replicas.length === 0) throw new Error('there are no replicas');
   for (const one of replicas) disk(one as Record<string, unknown>);
-  return json as unknown as SegmentRow; // every field was looked at
+  return json as unknown as SegmentRow; // every field was validated
 });
 
 export const checkpointCodec: RowCodec<SegmentCheckpoint> = {
@@ -84,15 +88,17 @@ export const checkpointCodec: RowCodec<SegmentCheckpoint> = {
 };
 
 const stored: RowCodec<{ readonly at: number; readonly state: string }> = rowCodec('C', 1, ({ at, state }) => {
-  if (typeof at !== 'number' || typeof state !== 'string') throw new Error('a checkpoint has an offset and a state');
+  if (typeof at !== 'number' || typeof state !== 'string')
+    throw new Error('a checkpoint must have an offset and a state');
   return { at, state };
 });
 
 function disk({ node, storage }: Record<string, unknown>): Disk {
-  if (typeof node !== 'number' || typeof storage !== 'string') throw new Error('a disk has a node and a storage id');
+  if (typeof node !== 'number' || typeof storage !== 'string')
+    throw new Error('a disk must have a node and a storage id');
   return { node, storage };
 }
 
-export function isSame(a: Disk, b: Disk): boolean {
+export function isSameDisk(a: Disk, b: Disk): boolean {
   return a.node === b.node && a.storage === b.storage;
 }

@@ -1,4 +1,6 @@
-/** What is left of an open segment that has lost too many copies to tell its end, once an operator has accepted that. */
+/**
+ * Salvages an open segment that has lost too many copies to determine its end, once an operator has accepted the loss.
+ */
 import { isStorageError, type SegmentId, StorageError } from '@robustmq/core';
 import { isDamage } from './any-copy.ts';
 import type { Members } from './members.ts';
@@ -6,8 +8,8 @@ import { isAmong } from './placement.ts';
 import type { Disk, SegmentRow } from './rows.ts';
 
 /**
- * @returns the row, sealed at the end of the longest copy; `undefined` when there is none
- * @throws FENCED; TIMEOUT while a disk is silent that the cluster still has: it may hold more
+ * @returns the row, sealed at the end of the longest copy; `undefined` if there is no copy
+ * @throws FENCED; TIMEOUT while a disk that is still in the cluster is unresponsive, since it may hold more
  */
 export async function salvage(members: Members, id: SegmentId, row: SegmentRow): Promise<SegmentRow | undefined> {
   const disks = await members.refresh();
@@ -18,9 +20,9 @@ export async function salvage(members: Members, id: SegmentId, row: SegmentRow):
   return { ...row, state: 'SEALED', end, replicas: left.filter((_, at) => ends[at] === end), mayBeShort: true };
 }
 
-/** For who has not accepted the loss, and would give out the offsets behind the end again. */
+/** The error for a caller that has not accepted the loss and would otherwise reuse the offsets past the end. */
 export function tailLost(id: SegmentId, { end }: SegmentRow): StorageError {
-  return new StorageError('SEGMENT_LOST', `What the segment had from offset ${end} on is lost`, {
+  return new StorageError('SEGMENT_LOST', `The segment's records from offset ${end} on are lost`, {
     where: `segment ${id}`,
     hint: 'Run `topic recover --accept-loss` again: it did not finish',
   });
@@ -38,9 +40,9 @@ async function endOn(
   } catch (cause) {
     if (isDamage(cause)) return -1;
     if (isStorageError(cause, 'FENCED')) throw cause;
-    throw new StorageError('TIMEOUT', `Node ${node} may have what is left of the segment, and does not answer`, {
+    throw new StorageError('TIMEOUT', `Node ${node} may have the remaining data of the segment, but does not answer`, {
       where: `segment ${id}`,
-      hint: `Start it again, or give it up with \`cluster remove ${node}\``,
+      hint: `Restart it, or remove it with \`cluster remove ${node}\``,
       cause,
     });
   }

@@ -9,7 +9,7 @@ export interface KnownSegment {
   readonly revision: number;
 }
 
-/** The rows of segments. Each change is guarded by the revision that it was made from. */
+/** Access to segment rows. Each change is guarded by the revision that it was based on. */
 export class SegmentRows {
   readonly #meta: RetryingMeta;
   readonly #random: Random;
@@ -24,7 +24,10 @@ export class SegmentRows {
     return found && { id, row: segmentCodec.decode(found.value, found.key), revision: found.revision };
   }
 
-  /** `revision` 0: there is none yet. @returns the new revision; `undefined`: somebody else has changed the row meanwhile */
+  /**
+   * Pass `revision` 0 to create the row.
+   * @returns the new revision, or `undefined` if the row was changed concurrently
+   */
   put(id: SegmentId, row: SegmentRow, revision: number): Promise<number | undefined> {
     const key = SEGMENT_PREFIX + id;
     return this.#commit({
@@ -34,7 +37,7 @@ export class SegmentRows {
     });
   }
 
-  /** @returns whether it was as it is known, and is gone */
+  /** @returns whether the row was unchanged and has been deleted */
   async remove({ id, row, revision }: KnownSegment): Promise<boolean> {
     const key = SEGMENT_PREFIX + id;
     const deletes = [key, CHECKPOINT_PREFIX + row.copy];
@@ -46,7 +49,11 @@ export class SegmentRows {
     return found && checkpointCodec.decode(found.value, found.key);
   }
 
-  /** Of an open segment whose row is as it is known. @returns false when it is not; @throws META_LIMIT when it is too large for a row */
+  /**
+   * Stores the checkpoint of an open segment.
+   * @returns false if the segment's row has changed
+   * @throws META_LIMIT if the checkpoint is too large for a row
+   */
   async putCheckpoint({ id, row, revision }: KnownSegment, value: Uint8Array): Promise<boolean> {
     const guards = [{ key: SEGMENT_PREFIX + id, revision }];
     return (await this.#commit({ guards, puts: [{ key: CHECKPOINT_PREFIX + row.copy, value }] })) !== undefined;
@@ -81,7 +88,7 @@ export class SegmentRows {
     }
   }
 
-  /** @returns its revision; `undefined`: a guard did not hold */
+  /** @returns the commit's revision, or `undefined` if a guard failed */
   async #commit(mutation: Omit<MetaMutation, 'id'>): Promise<number | undefined> {
     const result = await this.#meta.commit({ ...mutation, id: this.#random.uuid() });
     return result.ok ? result.revision : undefined;

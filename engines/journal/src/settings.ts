@@ -8,7 +8,7 @@ import {
 
 const MAX_REPLICAS = 7;
 
-/** What a topic may want otherwise. */
+/** Settings that a topic can override. */
 export interface ReplicationSettings {
   readonly replicas: number;
   readonly quorum: number;
@@ -16,7 +16,7 @@ export interface ReplicationSettings {
 
 export interface JournalSettings extends SegmentStoreSettings {
   readonly replicas: number;
-  /** A majority of the replicas unless it is said. */
+  /** Defaults to a majority of the replicas. */
   readonly quorum?: number;
   readonly backfillBytesPerSecond: number;
   readonly slowAppendMs: number;
@@ -38,13 +38,13 @@ const REPLICAS: JsonSchema = {
   type: 'integer',
   minimum: 1,
   maximum: MAX_REPLICAS,
-  description: 'Copies of each segment, on the disks of as many nodes',
+  description: 'Number of copies of each segment, each on a different node',
 };
 const QUORUM: JsonSchema = {
   type: 'integer',
   minimum: 1,
   maximum: MAX_REPLICAS,
-  description: 'Disks that have synced an append before it is acknowledged; by default a majority of the replicas',
+  description: 'Disks that must sync an append before it is acknowledged; by default a majority of the replicas',
 };
 
 export const SEGMENT_SCHEMA: JsonSchema = {
@@ -65,7 +65,7 @@ export const SETTINGS_SCHEMA: JsonSchema = {
       minimum: 1024,
       default: DEFAULT_SETTINGS.backfillBytesPerSecond,
       description:
-        'The most that a node copies from others in a second, to make copies that are missing or have to move',
+        'Maximum bytes per second that a node copies from other nodes to restore missing copies or move copies',
     },
     slowAppendMs: {
       type: 'integer',
@@ -78,7 +78,7 @@ export const SETTINGS_SCHEMA: JsonSchema = {
       type: 'integer',
       minimum: 1000,
       default: DEFAULT_SETTINGS.replaceAfterMs,
-      description: 'Make the copies of a node again on others once it has been silent this long',
+      description: "Re-replicate a node's copies to other nodes once it has been unresponsive for this long",
     },
     ...STORE_PROPERTIES,
     prices: {
@@ -91,14 +91,14 @@ export const SETTINGS_SCHEMA: JsonSchema = {
           type: 'number',
           minimum: 0,
           default: DEFAULT_SETTINGS.prices.perGbMonth,
-          description: 'Price of 1 GB for a month; by default of an SSD volume of AWS (gp3, us-east-1), in US dollars',
+          description: 'Price per GB-month; defaults to that of an AWS SSD volume (gp3, us-east-1), in US dollars',
         },
       },
     },
   },
 };
 
-/** What the schema can't say. @throws INVALID_ARGUMENT */
+/** Checks the constraints that the schema cannot express. @throws INVALID_ARGUMENT */
 export function checkJournal(config: Partial<JournalSettings>): void {
   const settings = { ...DEFAULT_SETTINGS, ...config };
   checkSettings(settings);
@@ -116,7 +116,10 @@ export function replicationOf(
   return { replicas, quorum };
 }
 
-/** The quorum of a new segment. Unless one is configured, a cluster with too few journal `nodes` for it takes a majority of those. */
+/**
+ * The quorum of a new segment. If none is configured and the cluster has too few journal `nodes` for the default, a
+ * majority of those nodes is used.
+ */
 export function writeQuorumOf(
   settings: Pick<JournalSettings, 'replicas' | 'quorum'>,
   topic: Partial<ReplicationSettings>,
@@ -126,7 +129,7 @@ export function writeQuorumOf(
   return nodes >= quorum || (topic.quorum ?? settings.quorum) !== undefined ? quorum : majorityOf(nodes);
 }
 
-/** A topic that names only a quorum gets as many replicas as that takes. */
+/** A topic that sets only a quorum gets at least that many replicas. */
 export function replicasOf(settings: Pick<JournalSettings, 'replicas'>, topic: Partial<ReplicationSettings>): number {
   return topic.replicas ?? Math.max(settings.replicas, topic.quorum ?? 0);
 }

@@ -23,35 +23,40 @@ export interface TakeoverOptions {
   readonly rows: SegmentRows;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Where the end can never be known, the longest copy that is left is sealed. */
+  /** If the true end can never be determined, seal at the end of the longest remaining copy. */
   readonly acceptLoss?: boolean;
-  /** The row says so: a writer on this node need not be told by its replicas. */
+  /**
+   * Called once the row records the takeover, so that a writer on this node fails without waiting for its replicas to
+   * reject it.
+   */
   fenced(id: SegmentId): void;
 }
 
-export interface TakenOver {
+export interface TakeoverResult {
   readonly row: SegmentRow;
   readonly checkpoint?: SegmentCheckpoint;
 }
 
-interface Settling {
+interface SealPlan {
   readonly id: SegmentId;
   readonly row: SegmentRow;
   readonly goal: RaiseOptions;
-  /** How many replicas have said that their own copy is damaged. */
+  /** Number of replicas that reported their own copy as damaged. */
   readonly damaged: number;
 }
 
-interface Answer extends FencedCopy {
+interface FenceResponse extends FencedCopy {
   readonly disk: Disk;
 }
 
 /**
- * Ends a segment that somebody may still be writing: whoever it is gets nothing acknowledged any more, and all that was acknowledged is below the end.
- * @returns its row, sealed, and core's newest checkpoint, if it was still open
- * @throws FENCED when a higher epoch has it, SEGMENT_UNKNOWN, SEGMENT_LOST, CORRUPT; TIMEOUT while too few replicas answer
+ * Fences and seals a segment that may still have a writer. That writer gets no further acknowledgements, and every
+ * acknowledged append is below the end offset.
+ * @returns the sealed row and, if the segment was still open, core's latest checkpoint
+ * @throws FENCED if a higher epoch owns it, SEGMENT_UNKNOWN, SEGMENT_LOST, CORRUPT; TIMEOUT while too few replicas
+ * respond
  */
-export async function takeOver(options: TakeoverOptions, id: SegmentId, epoch: number): Promise<TakenOver> {
+export async function takeOver(options: TakeoverOptions, id: SegmentId, epoch: number): Promise<TakeoverResult> {
   const { rows } = options;
   for (;;) {
     const known = await rows.get(id);
@@ -75,7 +80,7 @@ export async function takeOver(options: TakeoverOptions, id: SegmentId, epoch: n
     const checkpoint = await rows.checkpoint(row);
     if (sealed !== undefined && (await rows.put(id, sealed, taken)) !== undefined)
       return { row: sealed, ...(checkpoint !== undefined && checkpoint.at <= sealed.end && { checkpoint }) };
-    // somebody has taken it over meanwhile, or deleted it
+    // the segment was taken over or deleted concurrently
   }
 }
 
@@ -83,17 +88,17 @@ export async function takeOver(options: TakeoverOptions, id: SegmentId, epoch: n
 async function findEnd(options: TakeoverOptions, id: SegmentId, row: SegmentRow): Promise<SegmentRow | undefined> {
   const { members, clock } = options;
   const { copy, term, replicas, quorum } = row;
-  // any so many of the replicas have one among them that has synced what was acknowledged
+  // any set of this many replicas includes one that has synced every acknowledged append
   const enough = replicas.length - quorum + 1;
-  const asked = replicas.map(async (disk): Promise<Answer> => {
+  const asked = replicas.map(async (disk): Promise<FenceResponse> => {
     const answer = await members.of(disk.node).fence({ copy, storage: disk.storage }, { term });
     return { ...answer, disk };
   });
-  // the more answer, the more disks are known to have it all
+  // the more replicas respond, the more disks are known to have a complete copy
   const answers = await gather(clock, asked, { enough: Math.max(enough, quorum), graceMs: GRACE_MS });
   if (answers.failed.some((error) => isStorageError(error, 'FENCED'))) return undefined;
   try {
-    return await settleEnd(options, id, row, answers);
+    return await resolveEnd(options, id, row, answers);
   } catch (error) {
     if (options.acceptLoss !== true || !isStorageError(error, 'SEGMENT_LOST', 'CORRUPT')) throw error;
     const left = await salvage(members, id, row);
@@ -102,47 +107,54 @@ async function findEnd(options: TakeoverOptions, id: SegmentId, row: SegmentRow)
   }
 }
 
-/** Takes the end from the answers, and brings `quorum` disks up to it. @returns as {@link findEnd} */
-async function settleEnd(
+/**
+ * Determines the end offset from the fence responses and catches `quorum` disks up to it.
+ * @returns the same as {@link findEnd}
+ */
+async function resolveEnd(
   options: TakeoverOptions,
   id: SegmentId,
   row: SegmentRow,
-  { came, failed }: Gathered<Answer>,
+  { succeeded: came, failed }: Gathered<FenceResponse>,
 ): Promise<SegmentRow | undefined> {
   const { members, clock, logger } = options;
   const { copy, term, replicas, quorum } = row;
-  // one that was cut vouches for no end, as long as another may yet say more
+  // a truncated replica is not trusted for the end offset while another replica may still report a higher one
   const isFinal = came.length + failed.filter(isDamage).length === replicas.length;
-  // a restored one vouches for none until it was compared with all others, and a wiped disk can never be compared with
+  // a restored replica is not trusted until it has been compared with all others, which is impossible if a disk was
+  // wiped
   const isCompared =
     came.length + failed.filter((error) => isStorageError(error, 'SEGMENT_UNKNOWN')).length === replicas.length;
   const certain = came.filter(({ mayBeShort, isRestored }) =>
     isRestored === true ? isCompared : isFinal || mayBeShort !== true,
   );
-  // whoever does not answer may have it all: so many of the answers have what was acknowledged
+  // replicas that do not respond may be part of the write quorum, so only this many responses are sure to cover all
+  // acknowledged appends
   const counted = quorum - (replicas.length - certain.length);
-  // the longest, though no other may reach it: a log that was cut short looks like one that lagged
+  // take the longest even if no other replica reaches it: a truncated log looks the same as a lagging one
   const last = counted > 0 ? came.toSorted((a, b) => b.end - a.end)[0] : undefined;
-  if (last === undefined) throw tooFew(id, row, { came, failed, disks: await members.refresh() });
+  if (last === undefined) throw tooFewReplicas(id, row, { succeeded: came, failed, disks: await members.refresh() });
   const { end, bytes, disk: from } = last;
   const committed = Math.max(...came.map((answer) => answer.committed));
   if (end < committed)
-    throw new StorageError('CORRUPT', `The replicas end at ${end}, and ${committed} was acknowledged`, {
+    throw new StorageError('CORRUPT', `The replicas end at ${end}, but ${committed} was acknowledged`, {
       where: `segment ${id}`,
-      hint: 'A disk has lost what it had synced. Start the other replicas, or keep what is left with `topic recover --accept-loss`',
+      hint: 'A disk has lost data that it had synced. Start the other replicas, or keep what is left with `topic recover --accept-loss`',
     });
   const raised = came.map(async ({ disk, end: own }): Promise<Disk> => {
     if (own < end) await members.of(disk.node).raise({ copy, storage: disk.storage }, { term, end, bytes, from });
     return disk;
   });
-  // only who has said to have it all counts as a whole copy
+  // only a replica that confirms having everything counts as a complete copy
   const whole = await gather(clock, raised, { enough: quorum, graceMs: GRACE_MS });
   if (whole.failed.some((error) => isStorageError(error, 'FENCED'))) return undefined;
-  // a tail that is damaged or finds no room must not keep the segment shut, when the others can tell the end without it
+  // a tail that is damaged or does not fit on disk must not block recovery if the other replicas can determine the end
+  // without it
   const isStuck =
-    whole.came.length < quorum && whole.failed.every((error) => isStorageError(error, 'DISK_FULL') || isDamage(error));
+    whole.succeeded.length < quorum &&
+    whole.failed.every((error) => isStorageError(error, 'DISK_FULL') || isDamage(error));
   if (isStuck && whole.failed.length > 0 && counted > 1)
-    return await settleEnd(options, id, row, { came: came.filter((answer) => answer !== last), failed });
+    return await resolveEnd(options, id, row, { succeeded: came.filter((answer) => answer !== last), failed });
   const damaged = failed.filter(isUnusable).length;
   const holders = await reachQuorum(options, { id, row, damaged, goal: { term, end, bytes, from } }, whole);
   if (holders === undefined) return undefined;
@@ -151,23 +163,23 @@ async function settleEnd(
 }
 
 /**
- * Fewer than `quorum` answers can tell the end, but it may lie behind what the silent replicas have. Sealed like that, the segment would be lost with fewer disks
- * than were promised: so other nodes get a copy first.
- * @returns the disks that have all of it; `undefined` when a higher term has fenced one
+ * Fewer than `quorum` responses can determine the end, but it may be beyond what the unresponsive replicas have. Sealed
+ * in that state, the segment would tolerate fewer disk failures than promised, so it is copied to other nodes first.
+ * @returns the disks that have a complete copy; `undefined` if a higher term has fenced one
  */
 async function reachQuorum(
   options: TakeoverOptions,
-  { id, row, goal, damaged }: Settling,
+  { id, row, goal, damaged }: SealPlan,
   whole: Gathered<Disk>,
 ): Promise<readonly Disk[] | undefined> {
   const { members } = options;
   const { copy, base, quorum, replicas } = row;
-  if (whole.came.length >= quorum) return whole.came;
+  if (whole.succeeded.length >= quorum) return whole.succeeded;
   const all = await members.refresh();
   const candidates = all.filter((member) => member.isJournal && !isAmong(member, replicas));
   const make = async ({ node, storage }: Disk): Promise<void> => {
     const state = await members.of(goal.from.node).state({ copy, storage: goal.from.storage });
-    // one that was left out has a part of it
+    // a replica that was left out earlier already has a partial copy
     await members
       .of(node)
       .create({ copy, storage }, { base, state })
@@ -176,15 +188,22 @@ async function reachQuorum(
       });
     await members.of(node).raise({ copy, storage }, goal);
   };
-  const { came, failed } = await recruit(options, { id, have: whole.came, candidates, wanted: quorum, quorum, make });
+  const { succeeded: came, failed } = await recruit(options, {
+    id,
+    have: whole.succeeded,
+    candidates,
+    wanted: quorum,
+    quorum,
+    make,
+  });
   if (failed.some((error) => isStorageError(error, 'FENCED'))) return undefined;
-  // nobody waits for disks that the cluster does not have any more, or whose copy is damaged
+  // do not wait for disks that are no longer in the cluster or whose copy is damaged
   const possible = candidates.length + replicas.filter((disk) => isAmong(disk, all)).length - damaged;
   if (came.length >= Math.min(quorum, possible)) return came;
   const silent = [...replicas, ...candidates].filter((disk) => isAmong(disk, all) && !isAmong(disk, came));
   throw new StorageError(
     'TIMEOUT',
-    `The segment is sealed once ${quorum} disks have all of it, and ${came.length} have`,
+    `Sealing the segment requires a complete copy on ${quorum} disks, but only ${came.length} have one`,
     {
       where: `segment ${id}`,
       hint: `Start nodes ${silent.map(({ node }) => node).join(', ')} again, or check their disks and the network`,
@@ -193,16 +212,16 @@ async function reachQuorum(
   );
 }
 
-/** The disk is the one that the row names, and its copy is damaged, or missing after a restore. */
+/** Whether the disk is the one in the row, but its copy is damaged or missing after a restore. */
 function isUnusable(error: unknown): boolean {
   return isStorageError(error, 'CORRUPT', 'SEGMENT_UNKNOWN');
 }
 
-/** `disks`: those that there are. */
-function tooFew(
+/** `disks`: the disks currently in the cluster. */
+function tooFewReplicas(
   id: SegmentId,
   { replicas, quorum }: SegmentRow,
-  { came, failed, disks }: Gathered<Answer> & { readonly disks: readonly Disk[] },
+  { succeeded: came, failed, disks }: Gathered<FenceResponse> & { readonly disks: readonly Disk[] },
 ): StorageError {
   const enough = replicas.length - quorum + 1;
   const gone = failed.filter(isUnusable).length + replicas.filter((disk) => !isAmong(disk, disks)).length;
@@ -215,7 +234,7 @@ function tooFew(
       cause,
     });
   const restored = came.flatMap(({ disk, isRestored }) => (isRestored === true ? disk.node : [])).join(', ');
-  // a disk may have answered and been wiped since: it counts once
+  // a disk that responded and was wiped afterwards counts only once
   const answered = came.filter(({ disk }) => isAmong(disk, disks)).length;
   if (restored !== '' && answered + gone >= replicas.length)
     return new StorageError(
@@ -237,9 +256,13 @@ function tooFew(
         cause,
       },
     );
-  return new StorageError('TIMEOUT', `Where the segment ends is known once ${enough} of nodes ${nodes} answer`, {
-    where: `segment ${id}`,
-    hint: 'Start these nodes again, or check the network between them',
-    cause,
-  });
+  return new StorageError(
+    'TIMEOUT',
+    `The end of the segment cannot be determined until ${enough} of nodes ${nodes} answer`,
+    {
+      where: `segment ${id}`,
+      hint: 'Start these nodes again, or check the network between them',
+      cause,
+    },
+  );
 }

@@ -73,7 +73,7 @@ test('a wiped disk gets its copies again, and a damaged copy is read elsewhere a
   await append(writer, 0, 40);
   await writer.seal();
   await all.wipe(2);
-  expect(all.logged).toContain('the disk was wiped or replaced: it gets its copies again from other nodes');
+  expect(all.logged).toContain('the disk was wiped or replaced: its copies will be restored from other nodes');
   const before = await all.row('s');
   await until(async () => {
     await all.maintain();
@@ -95,7 +95,9 @@ test('a wiped disk gets its copies again, and a damaged copy is read elsewhere a
 test('a single node keeps one copy, says so, and refuses topics that want more; in a cluster the copies follow', async () => {
   const all = await Nodes.start();
   const alone = await all.start(1, { isAlone: true });
-  expect(all.logged).toEqual(['there is one node: what is on this engine has one copy until the node is in a cluster']);
+  expect(all.logged).toEqual([
+    'there is one node: data on this engine is not replicated until the node joins a cluster',
+  ]);
   const writer = await begin(alone, 's');
   await append(writer, 0, 5);
   await writer.seal();
@@ -121,10 +123,10 @@ test('a segment on two disks does not wait long for a dead one when a third is t
   await append(writer, 0, 5);
   await all.start(3);
   await all.stop(2);
-  await expect(append(writer, 5, 6)).rejects.toThrow(/node 2 has been silent for 1000 ms/);
+  await expect(append(writer, 5, 6)).rejects.toThrow(/node 2 has not responded for 1000 ms/);
   // the next segment does not wait for the same node again
   const tries = vi.spyOn(RemoteReplica.prototype, 'append');
-  await expect(append(other, 0, 1)).rejects.toThrow(/node 2 has been silent/);
+  await expect(append(other, 0, 1)).rejects.toThrow(/node 2 has not responded/);
   expect(tries.mock.calls.length).toBeLessThan(5);
   tries.mockRestore();
   // and new ones share one look at who is there

@@ -1,4 +1,4 @@
-/** Segments on a disk of this node, in a segment store of their own. */
+/** Stores segments on a local disk of this node, in a dedicated segment store. */
 import { defineEngine, ENGINE_API_VERSION, type EngineDefinition, keptBytes, roomForecast } from '@robustmq/core';
 import { checkSettings, MAX_BATCH_BYTES } from '@robustmq/engine-segment-store';
 import { openLocalFile } from './open.ts';

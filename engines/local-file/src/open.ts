@@ -2,7 +2,7 @@ import type { EngineContext } from '@robustmq/core';
 import { openSegmentStore, type SegmentStore } from '@robustmq/engine-segment-store';
 import type { LocalFileSettings } from './settings.ts';
 
-/** A segment store, and what it tells of itself in metrics. */
+/** Opens a segment store and registers its metrics. */
 export async function openLocalFile(ctx: EngineContext<Partial<LocalFileSettings>>): Promise<SegmentStore> {
   const { metrics } = ctx;
   const labels = { instance: ctx.instance };
@@ -18,7 +18,7 @@ export async function openLocalFile(ctx: EngineContext<Partial<LocalFileSettings
 const HELP = {
   wal: 'Bytes of the write-ahead log that are not yet in synced segment files',
   groups: 'Groups written to the write-ahead log since the start',
-  tail: 'Bytes of committed data in memory, on their way to segment files',
-  segments: 'Segments that are open, or sealed and not yet out of the write-ahead log',
+  tail: 'Bytes of committed data in memory that are not yet written to segment files',
+  segments: 'Segments that are open, or sealed but still in the write-ahead log',
   files: 'Segment files that are open',
 } as const;

@@ -2,7 +2,7 @@ import type { JsonSchema } from '@robustmq/core';
 import { type SegmentStoreSettings, STORE_DEFAULTS, STORE_PROPERTIES } from '@robustmq/engine-segment-store';
 
 export interface LocalFileSettings extends SegmentStoreSettings {
-  /** For forecasts. */
+  /** Used for cost forecasts. */
   readonly prices: { readonly perGbMonth: number };
 }
 
@@ -17,13 +17,14 @@ export const SETTINGS_SCHEMA: JsonSchema = {
       type: 'object',
       additionalProperties: false,
       default: {},
-      description: 'What the disk costs, in any currency, for `robust-server cost`',
+      description: 'Price of the disk, in any currency, for `robust-server cost`',
       properties: {
         perGbMonth: {
           type: 'number',
           minimum: 0,
           default: DEFAULT_SETTINGS.prices.perGbMonth,
-          description: 'Price of 1 GB for a month; by default of an SSD volume of AWS (gp3, us-east-1), in US dollars',
+          description:
+            'Price of 1 GB for a month; the default is for an AWS SSD volume (gp3, us-east-1), in US dollars',
         },
       },
     },

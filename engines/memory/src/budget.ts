@@ -1,6 +1,6 @@
 import { type EngineHealth, type Metrics, StorageError } from '@robustmq/core';
 
-/** Above this share of the limit core is asked to drop old segments; below the other one, all is well again. */
+/** Above this fraction of the limit, core is asked to drop old segments. The pressure ends below `PRESSURE_UNTIL`. */
 const PRESSURE_FROM = 0.85;
 const PRESSURE_UNTIL = 0.75;
 
@@ -11,16 +11,20 @@ interface Waiter {
   readonly reject: (error: StorageError) => void;
 }
 
-/** The bytes of one instance: who takes them, who waits for them, and when core hears of it. */
+/**
+ * The memory budget of one instance. Tracks usage, queues writers that wait for capacity, and reports pressure to core.
+ */
 export class Budget {
   readonly limit: number;
   readonly #headroom: number;
   readonly #health: (report: EngineHealth) => void;
   #used = 0;
-  #pressed = false;
+  #underPressure = false;
   #waiting: Waiter[] = [];
 
-  /** `headroom`: the most that is taken beyond what was asked for, since memory comes in slabs. */
+  /**
+   * `headroom` is the most that an allocation can exceed the requested size by, because memory is allocated in slabs.
+   */
   constructor(
     limit: number,
     headroom: number,
@@ -31,17 +35,19 @@ export class Budget {
     this.limit = limit;
     this.#headroom = headroom;
     this.#health = health;
-    metrics.gauge('robust_memory_engine_used_bytes', 'Bytes of slabs that segments hold', () => this.#used, {
+    metrics.gauge('robust_memory_engine_used_bytes', 'Bytes of slabs allocated to segments', () => this.#used, {
       instance,
     });
-    metrics.gauge('robust_memory_engine_limit_bytes', 'Bytes that segments may hold', () => this.limit, { instance });
+    metrics.gauge('robust_memory_engine_limit_bytes', 'Maximum bytes that segments may use', () => this.limit, {
+      instance,
+    });
   }
 
   get used(): number {
     return this.#used;
   }
 
-  hasRoom(bytes: number): boolean {
+  hasCapacity(bytes: number): boolean {
     return this.#used + bytes + this.#headroom <= this.limit;
   }
 
@@ -55,7 +61,7 @@ export class Budget {
     this.#wake();
   }
 
-  /** Those who wait are served in the order of asking. */
+  /** Waiters are served in FIFO order. */
   waitFor(bytes: number, owner: object): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ bytes, owner, resolve, reject });
@@ -63,13 +69,13 @@ export class Budget {
     });
   }
 
-  /** Ends the waits of one owner, or of all. */
-  refuseWaiters(error: StorageError, owner?: object): void {
+  /** Rejects the waiters of one owner, or all waiters. */
+  rejectWaiters(error: StorageError, owner?: object): void {
     const waiting = this.#waiting;
     if (waiting.length === 0) return;
     this.#waiting = owner === undefined ? [] : waiting.filter((waiter) => waiter.owner !== owner);
     for (const waiter of waiting) if (owner === undefined || waiter.owner === owner) waiter.reject(error);
-    // a large wait that is gone no longer holds back the small ones behind it
+    // removing a large waiter may unblock the small ones behind it
     this.#wake();
   }
 
@@ -81,19 +87,22 @@ export class Budget {
   }
 
   #wake(): void {
-    while (this.#waiting[0] !== undefined && this.hasRoom(this.#waiting[0].bytes)) this.#waiting.shift()?.resolve();
+    while (this.#waiting[0] !== undefined && this.hasCapacity(this.#waiting[0].bytes)) this.#waiting.shift()?.resolve();
     this.#report();
   }
 
   #report(): void {
-    // a large append may find no room long before the limit is near
+    // a large append may have to wait long before usage nears the limit
     const pressed =
-      this.#waiting.length > 0 || this.#used > this.limit * (this.#pressed ? PRESSURE_UNTIL : PRESSURE_FROM);
-    if (pressed === this.#pressed) return;
-    this.#pressed = pressed;
+      this.#waiting.length > 0 || this.#used > this.limit * (this.#underPressure ? PRESSURE_UNTIL : PRESSURE_FROM);
+    if (pressed === this.#underPressure) return;
+    this.#underPressure = pressed;
     this.#health(
       pressed
-        ? { status: 'pressure', detail: `${this.#used} of ${this.limit} bytes are used: the oldest segments go` }
+        ? {
+            status: 'pressure',
+            detail: `${this.#used} of ${this.limit} bytes are used: the oldest segments are being deleted`,
+          }
         : { status: 'ok', detail: '' },
     );
   }

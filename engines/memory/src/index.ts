@@ -1,6 +1,4 @@
-/**
- * Segments in the memory of the process: for what may be lost with it. See README.md.
- */
+/** Stores segments in process memory, for data that may be lost when the process ends. See README.md. */
 import { defineEngine, ENGINE_API_VERSION, type EngineDefinition, keptBytes, roomForecast } from '@robustmq/core';
 import { MemoryEngine } from './memory-engine.ts';
 
@@ -9,9 +7,9 @@ const MAX_BATCH_BYTES = 16 * MiB;
 const PER_GB_MONTH = 4.9;
 
 export interface MemoryConfig {
-  /** Bytes that all segments of the instance may hold together. */
+  /** Limit for the total bytes of all segments of the instance. */
   readonly limitBytes: number;
-  /** For forecasts. */
+  /** Used for cost forecasts. */
   readonly prices?: { readonly perGbMonth?: number };
 }
 
@@ -28,20 +26,20 @@ const engine: EngineDefinition<MemoryConfig> = defineEngine<MemoryConfig>({
         unit: 'bytes',
         minimum: 32 * MiB,
         default: 256 * MiB,
-        description: 'Limit for all segments of this instance; near it the oldest are deleted',
+        description: 'Limit for all segments of this instance; the oldest are deleted when usage nears it',
       },
       prices: {
         type: 'object',
         additionalProperties: false,
         default: {},
-        description: 'What memory costs, in any currency, for `robust-server cost`',
+        description: 'Price of memory, in any currency, for `robust-server cost`',
         properties: {
           perGbMonth: {
             type: 'number',
             minimum: 0,
             default: PER_GB_MONTH,
             description:
-              'Price of 1 GB for a month; by default of a machine of AWS (r7g.large, us-east-1), in US dollars',
+              'Price of 1 GB for a month; the default is for an AWS machine (r7g.large, us-east-1), in US dollars',
           },
         },
       },
@@ -49,7 +47,7 @@ const engine: EngineDefinition<MemoryConfig> = defineEngine<MemoryConfig>({
   },
   capabilities: { durability: 'none', placement: 'node', append: true, maxBatchBytes: MAX_BATCH_BYTES },
   open: async (ctx) => new MemoryEngine(ctx),
-  // what does not fit is not kept
+  // data beyond the limit is not retained
   forecast: ({ limitBytes, prices }, load) =>
     roomForecast(Math.min(keptBytes(load), load.nodes * limitBytes), prices?.perGbMonth ?? PER_GB_MONTH),
 });

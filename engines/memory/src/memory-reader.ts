@@ -13,7 +13,7 @@ export class MemoryReader implements SegmentReader {
   }
 
   async state(): Promise<SegmentState> {
-    this.#segment.refuseDropped();
+    this.#segment.throwIfDropped();
     return this.#segment.state;
   }
 

@@ -10,12 +10,12 @@ import type { Budget } from './budget.ts';
 import { MemoryReader } from './memory-reader.ts';
 import type { Segment } from './segment.ts';
 
-/** An append is applied in the call itself: nothing is ever in flight. */
+/** Applies each append synchronously, so no append is ever in flight. */
 export class MemoryWriter implements SegmentWriter {
   readonly #id: string;
   readonly #segment: Segment;
   readonly #budget: Budget;
-  readonly #shareBytes: number;
+  readonly #maxSegmentBytes: number;
   readonly #reader: MemoryReader;
   #fenced: StorageError | undefined;
 
@@ -23,14 +23,14 @@ export class MemoryWriter implements SegmentWriter {
     this.#id = id;
     this.#segment = segment;
     this.#budget = budget;
-    this.#shareBytes = shareBytes;
+    this.#maxSegmentBytes = shareBytes;
     this.#reader = new MemoryReader(segment);
   }
 
-  /** Ends this writer: another epoch has taken the segment over, or it is gone. */
+  /** Stops this writer because another epoch has taken over the segment or the segment was deleted. */
   fence(error: StorageError): void {
     this.#fenced ??= error;
-    this.#budget.refuseWaiters(error, this);
+    this.#budget.rejectWaiters(error, this);
   }
 
   async append(batches: readonly Uint8Array[], options: { readonly base: number }): Promise<{ readonly next: number }> {
@@ -38,21 +38,25 @@ export class MemoryWriter implements SegmentWriter {
     if (this.#fenced !== undefined) throw this.#fenced;
     if (segment.sealed) throw new StorageError('SEGMENT_SEALED', 'The segment is sealed', { where: this.#id });
     if (options.base !== segment.end)
-      throw new StorageError('OFFSET_MISMATCH', `${segment.end} is next`, { where: this.#id });
+      throw new StorageError('OFFSET_MISMATCH', `Expected offset ${segment.end}`, { where: this.#id });
     const bytes = sizeOf(batches);
-    // an empty segment takes anything, or a large append would roll for ever
-    if (segment.bytes > 0 && segment.bytes + bytes > this.#shareBytes)
-      throw new StorageError('SEGMENT_MUST_ROLL', `The segment has its share of ${this.#shareBytes} bytes`, {
-        where: this.#id,
-      });
-    if (!this.#budget.hasRoom(bytes)) throw this.#budget.full(this.#id);
+    // an empty segment accepts any size, or a large append would roll segments forever
+    if (segment.bytes > 0 && segment.bytes + bytes > this.#maxSegmentBytes)
+      throw new StorageError(
+        'SEGMENT_MUST_ROLL',
+        `The segment has reached its limit of ${this.#maxSegmentBytes} bytes`,
+        {
+          where: this.#id,
+        },
+      );
+    if (!this.#budget.hasCapacity(bytes)) throw this.#budget.full(this.#id);
     for (const batch of batches) segment.put(batch);
     return { next: segment.end };
   }
 
   ready(bytes: number): Promise<void> | undefined {
     if (this.#fenced !== undefined) return Promise.reject(this.#fenced);
-    return this.#budget.hasRoom(bytes) ? undefined : this.#budget.waitFor(bytes, this);
+    return this.#budget.hasCapacity(bytes) ? undefined : this.#budget.waitFor(bytes, this);
   }
 
   async flush(): Promise<void> {}
@@ -60,15 +64,15 @@ export class MemoryWriter implements SegmentWriter {
   async checkpoint(checkpoint: SegmentCheckpoint): Promise<void> {
     if (this.#fenced !== undefined) throw this.#fenced;
     const { length } = checkpoint.state;
-    if (!this.#budget.hasRoom(length)) throw this.#budget.full(this.#id);
-    this.#segment.keep(checkpoint);
+    if (!this.#budget.hasCapacity(length)) throw this.#budget.full(this.#id);
+    this.#segment.setCheckpoint(checkpoint);
   }
 
   async seal(): Promise<{ readonly end: number }> {
     if (this.#fenced !== undefined) throw this.#fenced;
     this.#segment.sealed = true;
-    this.#segment.keep(undefined);
-    this.#budget.refuseWaiters(new StorageError('SEGMENT_SEALED', 'The segment is sealed', { where: this.#id }), this);
+    this.#segment.setCheckpoint(undefined);
+    this.#budget.rejectWaiters(new StorageError('SEGMENT_SEALED', 'The segment is sealed', { where: this.#id }), this);
     return { end: this.#segment.end };
   }
 
@@ -89,7 +93,7 @@ export class MemoryWriter implements SegmentWriter {
   }
 
   async close(): Promise<void> {
-    this.#budget.refuseWaiters(new StorageError('CLOSED', 'The writer is closed', { where: this.#id }), this);
+    this.#budget.rejectWaiters(new StorageError('CLOSED', 'The writer is closed', { where: this.#id }), this);
   }
 }
 

@@ -9,13 +9,15 @@ import {
 import type { Budget } from './budget.ts';
 import { lastBelow, Slab } from './slab.ts';
 
-/** Slabs double from the first, so that a segment with one small record is small and a busy one has few of them. */
+/**
+ * Slab sizes start here and double, so a segment with one small record stays small and a busy segment needs few slabs.
+ */
 export const FIRST_SLAB_BYTES = 4096;
 export const SLAB_BYTES: number = 1024 * 1024;
-/** A batch from this size on has a slab of its own, so that no slab is left with a large unused end. */
+/** A batch of at least this size gets its own slab, so that no slab is left with much unused space. */
 const LARGE_BATCH_BYTES = SLAB_BYTES / 4;
 
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 
 /** The batches of one segment. Knows nothing of ids, epochs or writers. */
 export class Segment {
@@ -25,7 +27,7 @@ export class Segment {
   #slabs: Slab[] = [];
   /** The largest timestamp up to and including each slab. */
   #maxTimestamps: number[] = [];
-  /** Of the batches. */
+  /** Total size of the batches. */
   bytes = 0;
   /** CRC32C over the headers. */
   digest = 0;
@@ -37,12 +39,12 @@ export class Segment {
   constructor(base: number, state: Uint8Array, budget: Budget) {
     this.base = base;
     this.end = base;
-    this.state = state.length === 0 ? NOTHING : new Uint8Array(state);
+    this.state = state.length === 0 ? EMPTY : new Uint8Array(state);
     this.#budget = budget;
     budget.take(this.state.length);
   }
 
-  /** Takes one whole batch; the caller has seen to it that there is room. */
+  /** Adds one whole batch. The caller has already checked the budget. */
   put(batch: Uint8Array): void {
     const header = readHeader(batch);
     const slab = this.#slabFor(batch.length, header.baseOffset);
@@ -53,7 +55,7 @@ export class Segment {
     this.#maxTimestamps[last] = Math.max(this.#maxTimestamps[last - 1] ?? slab.maxTimestamp, slab.maxTimestamp);
   }
 
-  /** For a segment that comes in whole, whose result this is. */
+  /** Adds a batch and updates the digest, which an ingest returns as its result. */
   putAndDigest(batch: Uint8Array): void {
     this.digest = headerDigest(this.digest, batch);
     this.put(batch);
@@ -64,19 +66,19 @@ export class Segment {
   }
 
   read(from: number, maxBytes: number): SegmentRead {
-    this.refuseDropped();
+    this.throwIfDropped();
     const slab = this.#slabs[lastBelow(this.#slabs, ({ next }) => next <= from) + 1];
-    return slab === undefined ? { bytes: NOTHING, next: this.end } : slab.read(from, maxBytes);
+    return slab === undefined ? { bytes: EMPTY, next: this.end } : slab.read(from, maxBytes);
   }
 
   offsetForTimestamp(timestamp: number): number | undefined {
-    this.refuseDropped();
+    this.throwIfDropped();
     const index = lastBelow(this.#maxTimestamps, (max) => max < timestamp);
     return this.#slabs[index + 1]?.offsetForTimestamp(timestamp);
   }
 
-  /** A copy of `checkpoint`, or none, in place of the one before. */
-  keep(checkpoint: SegmentCheckpoint | undefined): void {
+  /** Replaces the stored checkpoint with a copy of `checkpoint`, or clears it. */
+  setCheckpoint(checkpoint: SegmentCheckpoint | undefined): void {
     const before = this.checkpoint?.state.length ?? 0;
     this.checkpoint = checkpoint && { at: checkpoint.at, state: new Uint8Array(checkpoint.state) };
     this.#budget.take(checkpoint?.state.length ?? 0);
@@ -86,13 +88,13 @@ export class Segment {
   drop(): void {
     if (this.dropped) return;
     this.dropped = true;
-    this.keep(undefined);
+    this.setCheckpoint(undefined);
     this.#budget.give(this.state.length + this.#slabs.reduce((sum, slab) => sum + slab.bytes.length, 0));
     this.#slabs = [];
     this.#maxTimestamps = [];
   }
 
-  refuseDropped(): void {
+  throwIfDropped(): void {
     if (this.dropped) throw new StorageError('SEGMENT_UNKNOWN', 'The segment has been deleted');
   }
 

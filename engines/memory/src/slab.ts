@@ -1,11 +1,11 @@
 import { type BatchHeader, countWhile, nextOffset, readHeader } from '@robustmq/core';
 
-/** One batch in so many bytes is in the index; the ones between are found by walking their headers. */
+/** The index has one entry per this many bytes. Batches in between are found by walking their headers. */
 const INDEX_EVERY_BYTES = 4096;
 
 /**
- * A run of batches in one piece of memory, written once from front to back: what has been written is never moved or changed, so
- * readers get views of it.
+ * Consecutive batches in one append-only buffer. Written bytes are never moved or changed, so readers get views instead
+ * of copies.
  */
 export class Slab {
   readonly bytes: Uint8Array;
@@ -14,14 +14,14 @@ export class Slab {
   next: number;
   used = 0;
   maxTimestamp: number = Number.NEGATIVE_INFINITY;
-  /** Offsets and positions of some batches, ascending; the first batch is among them. */
+  /** A sparse, ascending index of batch offsets and positions. It always includes the first batch. */
   readonly #offsets: number[] = [];
   readonly #positions: number[] = [];
-  /** The largest timestamp before each of them. */
+  /** The largest timestamp before each index entry. */
   readonly #maxBefore: number[] = [];
 
   constructor(size: number, base: number) {
-    // every byte a reader can see has been written, so there is no need to clear it first
+    // readers only see bytes that have been written, so the buffer does not need to be zeroed
     this.bytes = Buffer.allocUnsafeSlow(size);
     this.base = base;
     this.next = base;
@@ -31,7 +31,7 @@ export class Slab {
     return this.bytes.length - this.used;
   }
 
-  /** The only copy of a batch on its way in. */
+  /** Copies a batch into the slab. This is the only copy on the write path. */
   put(batch: Uint8Array, header: BatchHeader): void {
     const last = this.#positions.at(-1);
     if (last === undefined || this.used - last >= INDEX_EVERY_BYTES) {
@@ -45,7 +45,10 @@ export class Slab {
     if (header.maxTimestamp > this.maxTimestamp) this.maxTimestamp = header.maxTimestamp;
   }
 
-  /** Whole batches from the one that holds `from`, or the next one: at least one, then as many as fit in `maxBytes`. */
+  /**
+   * Returns whole batches, starting with the one that contains or follows `from`: at least one, then as many as fit in
+   * `maxBytes`.
+   */
   read(from: number, maxBytes: number): { bytes: Uint8Array; next: number } {
     const start = this.#walk(
       this.#positions[lastBelow(this.#offsets, (offset) => offset <= from)] ?? 0,
@@ -62,7 +65,7 @@ export class Slab {
     return { bytes: this.bytes.subarray(start, end), next };
   }
 
-  /** The base offset of the first batch with a timestamp at or above. */
+  /** Returns the base offset of the first batch whose maximum timestamp is at least `timestamp`. */
   offsetForTimestamp(timestamp: number): number | undefined {
     const index = lastBelow(this.#maxBefore, (max) => max < timestamp);
     const at = this.#walk(this.#positions[index] ?? 0, (header) => header.maxTimestamp >= timestamp);
@@ -80,7 +83,7 @@ export class Slab {
   }
 }
 
-/** The index of the last value for which `below` holds, in values where it holds for the first ones; -1 when for none. */
+/** Returns the index of the last value that satisfies `below`, or -1. The values that satisfy it must come first. */
 export function lastBelow<T>(values: readonly T[], below: (value: T) => boolean): number {
   return countWhile(values.length, (index) => below(values[index] as T)) - 1; // index < length
 }

@@ -1,5 +1,6 @@
 /**
- * The store without Meta: manifests, images of segments at the places that they name, and what else lies there. The only part of this engine that lists.
+ * Reads the store without Meta: the manifests, the segment images that they point to, and any other objects. Apart from
+ * snapshots, this is the only part of the engine that lists objects.
  */
 import {
   type ArchiveContext,
@@ -18,7 +19,7 @@ import {
 import type { ObjectBackend } from './backend.ts';
 import { openImage } from './image/image-reader.ts';
 import { IndexCache } from './image/index-cache.ts';
-import { MANIFEST_PREFIX, MARK_OBJECT, manifestObject, ObjectNames } from './keys.ts';
+import { MANIFEST_PREFIX, MARKER_OBJECT, manifestObject, ObjectNames } from './keys.ts';
 import {
   MEDIUM_KEY,
   mediumCodec,
@@ -30,32 +31,33 @@ import {
   segmentKey,
 } from './meta/rows.ts';
 import { appendedKey, readsOf } from './read/appended.ts';
-import { Pieces } from './read/pieces.ts';
+import { PieceCache } from './read/piece-cache.ts';
 import type { ObjectSettings } from './settings.ts';
 import { RequestBudget } from './store/budget.ts';
 import { Meter } from './store/meter.ts';
 import type { ListedObject, ObjectInfo } from './store/port.ts';
 import { retryingStore } from './store/retrying.ts';
 import type { RetryingStore } from './store/retrying-store.ts';
-import { markOfRestore, uidOfMark } from './store-ownership.ts';
+import { markerAfterRestore, uidOfMarker } from './store-ownership.ts';
 
 const INDEX_SHARE = 1 / 8;
 const LIST_PAGE = 1000;
-/** Of names beside the clusters', where a store is shared: so many pages are looked at for them. */
+/** Maximum number of listing pages searched for clusters. A shared store may contain many unrelated names. */
 const CLUSTER_PAGES = 50;
 const CLUSTER = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/;
-/** What segments lie in: images, and what was appended and has no image yet. */
+/** Matches objects that hold segment data: images, and appended data that has no image yet. */
 const HOLDS_SEGMENTS = /^[0-9a-f]{4}\/(seg|log)\//;
-/** Lives are counted from 1, so this one is over. */
+/** Sessions are numbered from 1, so this session counts as ended. */
 const LIFE_OF_ADOPTED = '0-0';
 /**
- * A LIST may lag, and a manifest that it does not show yet is the one that counts. So above the highest one each number is asked for, until so many in a row are
- * not there: those of writes that failed are never used again, and old manifests are deleted.
+ * A LIST may lag, and a manifest that it does not show yet would be the latest one. So each number above the highest
+ * listed one is probed until this many in a row are missing. Gaps occur because the numbers of failed writes are never
+ * reused and old manifests are deleted.
  */
-const LOOKED_AHEAD = 256;
-const LOOKED_AT_ONCE = 32;
-/** Rows in one round trip to Meta. */
-const ADOPTED_AT_ONCE = 50;
+const MAX_MANIFEST_GAP = 256;
+const PROBE_CONCURRENCY = 32;
+/** Segments adopted per round trip to Meta. */
+const ADOPT_BATCH_SIZE = 50;
 
 /** Opens the archive in a store. */
 export async function openObjectArchive(
@@ -73,7 +75,7 @@ export async function openObjectArchive(
   }
 }
 
-/** The budget of requests is an instance's: what an operator asks for has none. */
+/** Creates a store for operator commands. It has no request budget, which only applies to a running instance. */
 export function operatorStore(ctx: ArchiveContext<ObjectSettings>, backend: ObjectBackend): RetryingStore {
   const { config: settings, clock, random } = ctx;
   return retryingStore({
@@ -85,7 +87,7 @@ export function operatorStore(ctx: ArchiveContext<ObjectSettings>, backend: Obje
     clock,
     random,
     isConditional: () => false,
-    checkKey: () => `${settings.prefix}${MARK_OBJECT}`,
+    checkKey: () => `${settings.prefix}${MARKER_OBJECT}`,
     health: () => {},
   });
 }
@@ -97,7 +99,7 @@ async function onlyCluster(store: RetryingStore, prefix: string, place: ObjectBa
   if (!isWhole)
     throw new StorageError(
       'INVALID_ARGUMENT',
-      `The ${place.noun} has more names under this prefix than are looked at for clusters (${CLUSTER_PAGES * LIST_PAGE})`,
+      `The ${place.noun} has more names under this prefix than the search for clusters covers (${CLUSTER_PAGES * LIST_PAGE})`,
       {
         where: `${store.where}/${prefix}`,
         hint: `Name the cluster with --cluster${only === undefined ? '' : `, such as ${clusters.slice(0, 10).join(', ')}`}`,
@@ -118,7 +120,7 @@ async function onlyCluster(store: RetryingStore, prefix: string, place: ObjectBa
   );
 }
 
-/** `isWhole`: there are no others. */
+/** Lists the clusters in a store. `isWhole` is true if the list is complete. */
 async function clustersIn(
   store: RetryingStore,
   prefix: string,
@@ -133,16 +135,19 @@ async function clustersIn(
       ...(after === undefined ? {} : { after }),
     });
     clusters.push(...page.prefixes.map((found) => found.slice(prefix.length, -1)).filter((name) => CLUSTER.test(name)));
-    // behind all that lies in the last folder: stores name it again when they are to begin at its name
-    const last = [...page.prefixes.slice(-1).map(behind), ...page.objects.slice(-1).map(({ key }) => key)];
+    // continue after the whole last folder: stores return the folder again if the listing starts at its name
+    const last = [...page.prefixes.slice(-1).map(keyAfterFolder), ...page.objects.slice(-1).map(({ key }) => key)];
     after = last.toSorted((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b))).at(-1);
     if (!page.more || after === undefined) return { clusters, isWhole: true };
   }
   return { clusters, isWhole: false };
 }
 
-/** `0` is the letter after `/`. No cluster is passed over: none has the name that this leaves out, an object's. */
-function behind(folder: string): string {
+/**
+ * Returns a key that sorts after everything in `folder` (`0` follows `/` in ASCII). The listing skips only that key
+ * itself, which would be an object and never a cluster.
+ */
+function keyAfterFolder(folder: string): string {
   return `${folder.slice(0, -1)}0`;
 }
 
@@ -152,7 +157,7 @@ class ObjectArchive implements ArchiveReader {
   readonly #settings: ObjectSettings;
   readonly #names: ObjectNames;
   readonly #world: { readonly clock: Clock; readonly random: Random };
-  readonly #pieces: Pieces;
+  readonly #pieces: PieceCache;
   readonly #indexes: IndexCache;
 
   constructor(
@@ -168,7 +173,7 @@ class ObjectArchive implements ArchiveReader {
     this.#world = { clock, random };
     const { pieceBytes, cacheBytes } = settings;
     const reads = readsOf(store);
-    this.#pieces = new Pieces(reads, { clock, pieceBytes, cacheBytes: Math.floor(cacheBytes * (1 - INDEX_SHARE)) });
+    this.#pieces = new PieceCache(reads, { clock, pieceBytes, cacheBytes: Math.floor(cacheBytes * (1 - INDEX_SHARE)) });
     this.#indexes = new IndexCache(reads, this.#pieces, { limitBytes: Math.floor(cacheBytes * INDEX_SHARE) });
   }
 
@@ -193,7 +198,7 @@ class ObjectArchive implements ArchiveReader {
     if (found === undefined)
       throw new StorageError('IO_ERROR', 'There is no such manifest', {
         where: `${this.#store.where}, ${key}`,
-        hint: 'archive ls --manifests shows which there are, and --manifest names another one',
+        hint: 'List the manifests with archive ls --manifests, and select another one with --manifest',
       });
     return found.bytes === 0 ? new Uint8Array(0) : this.#store.getRange(key, 0, found.bytes);
   }
@@ -225,9 +230,9 @@ class ObjectArchive implements ArchiveReader {
   }
 
   async adopt(meta: Meta, segments: readonly ShelvedSegment[]): Promise<{ readonly incarnation: string }> {
-    await this.#takeMedium(meta);
-    for (let at = 0; at < segments.length; at += ADOPTED_AT_ONCE)
-      await meta.commitEach(segments.slice(at, at + ADOPTED_AT_ONCE).map((segment) => this.#rowsOf(segment)));
+    await this.#takeOwnership(meta);
+    for (let at = 0; at < segments.length; at += ADOPT_BATCH_SIZE)
+      await meta.commitEach(segments.slice(at, at + ADOPT_BATCH_SIZE).map((segment) => this.#rowsOf(segment)));
     return { incarnation: this.cluster };
   }
 
@@ -235,8 +240,11 @@ class ObjectArchive implements ArchiveReader {
     return this.#store.close();
   }
 
-  /** Takes the store over before anything in it is relied upon: the cluster that wrote it deletes nothing there once it has read the mark. */
-  async #takeMedium(meta: Meta): Promise<void> {
+  /**
+   * Takes ownership of the store before relying on its content. The cluster that wrote the store deletes nothing there
+   * once it has read the new marker.
+   */
+  async #takeOwnership(meta: Meta): Promise<void> {
     const found = await meta.get(MEDIUM_KEY);
     const known = found === undefined ? undefined : mediumCodec.decode(found.value, found.key);
     if (known !== undefined && known.cluster !== this.cluster)
@@ -248,21 +256,21 @@ class ObjectArchive implements ArchiveReader {
         },
       );
     if (known?.marked === true) return;
-    const mark = known?.mark ?? markOfRestore(this.cluster, this.#world);
+    const mark = known?.mark ?? markerAfterRestore(this.cluster, this.#world);
     const put = async (marked: boolean): Promise<void> => {
       const value = mediumCodec.encode({ cluster: this.cluster, marked, mark });
       await meta.commit({ id: this.#world.random.uuid(), puts: [{ key: MEDIUM_KEY, value }] });
     };
-    // known here first: a restore that is cut off and made again puts the same
+    // record the marker in Meta first, so that an interrupted restore writes the same marker when it is repeated
     await put(false);
-    await this.#store.put(this.#names.keyOf(MARK_OBJECT), [Buffer.from(mark)], uidOfMark(mark));
+    await this.#store.put(this.#names.keyOf(MARKER_OBJECT), [Buffer.from(mark)], uidOfMarker(mark));
     await put(true);
   }
 
-  /** One that is there already stays as it is. */
+  /** Builds the commit that adopts a segment. An existing segment is left unchanged. */
   #rowsOf({ id, base, end, epoch, place }: ShelvedSegment): MetaMutation {
     const { uid, ...found } = shelvedAt(place);
-    // the image says whose it is, and is held against the row
+    // the image records its segment's uid, which is checked against the row
     const row: SegmentRow = { uid, life: LIFE_OF_ADOPTED, base, epoch, end, place: found };
     const key = segmentKey(id);
     return {
@@ -279,9 +287,9 @@ class ObjectArchive implements ArchiveReader {
   }
 
   async *#manifestsAbove(from: number): AsyncGenerator<number> {
-    if (!(await this.#tellsWhatIsMissing(from + 1))) return;
-    for (let next = from + 1, highest = from; next <= highest + LOOKED_AHEAD; next += LOOKED_AT_ONCE) {
-      const numbers = Array.from({ length: LOOKED_AT_ONCE }, (_, i) => next + i);
+    if (!(await this.#reportsMissingObjects(from + 1))) return;
+    for (let next = from + 1, highest = from; next <= highest + MAX_MANIFEST_GAP; next += PROBE_CONCURRENCY) {
+      const numbers = Array.from({ length: PROBE_CONCURRENCY }, (_, i) => next + i);
       const found = await Promise.all(numbers.map((number) => this.#headManifest(number)));
       for (const number of numbers.filter((_, i) => found[i] !== undefined)) {
         yield number;
@@ -290,8 +298,11 @@ class ObjectArchive implements ArchiveReader {
     }
   }
 
-  /** S3 refuses who may list only a part of a bucket: it will not even say that something is not there. What LIST shows has to do then. */
-  async #tellsWhatIsMissing(number: number): Promise<boolean> {
+  /**
+   * If a user may list only part of a bucket, S3 denies access instead of reporting that an object is missing. The LIST
+   * result has to suffice in that case.
+   */
+  async #reportsMissingObjects(number: number): Promise<boolean> {
     try {
       await this.#headManifest(number);
       return true;
@@ -319,7 +330,7 @@ function shelvedAt(place: ArchivePlace): Place & { readonly uid: string } {
   const { uid, object, from, at, bytes, objectBytes } = place;
   const isNamed = typeof uid === 'string' && typeof object === 'string';
   if (isNamed && [at, bytes, objectBytes, from ?? 0].every(Number.isSafeInteger))
-    // every field was looked at
+    // every field was validated above
     return {
       uid,
       object,
@@ -328,5 +339,5 @@ function shelvedAt(place: ArchivePlace): Place & { readonly uid: string } {
       objectBytes,
       ...(from === undefined ? {} : { from }),
     } as Place & { readonly uid: string };
-  throw new StorageError('CORRUPT', `${JSON.stringify(place)} is no place in a store`);
+  throw new StorageError('CORRUPT', `${JSON.stringify(place)} is not a valid location in a store`);
 }

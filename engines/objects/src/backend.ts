@@ -1,22 +1,28 @@
 import type { ObjectStore, StoreTrouble } from './store/port.ts';
 
-/** A store, and what is particular to its kind. */
+/** A store and the properties specific to its kind. */
 export interface ObjectBackend {
   readonly store: ObjectStore;
   /**
-   * Whether it creates an object only where there is none, also in a race: `atomic` where that is how it works, `probed` where it may only
-   * pretend to, so that a race at the start has to tell.
+   * Whether create-if-absent is safe under races: `atomic` if the store guarantees it, `probed` if the store may only
+   * appear to support it, so that a race at startup has to test it.
    */
   readonly creates: 'atomic' | 'probed';
-  /** Of a store of files: everything is appended to a file until it has so many bytes. Elsewhere each put is an object of its own. */
+  /**
+   * For a file store: data is appended to a file until it reaches this size. In other stores each put creates its own
+   * object.
+   */
   readonly fileBytes?: number;
-  /** What it is called, and which settings name it: `bucket`, `endpoint, bucket and prefix`. */
+  /**
+   * For messages: the store's term for its container, and the settings that identify it, such as `bucket` and
+   * `endpoint, bucket and prefix`.
+   */
   readonly place: { readonly noun: string; readonly settings: string };
-  /** Makes the place that holds everything (a bucket), where the settings allow it; one that is there already does as well. */
+  /** Creates the container (a bucket), if the settings allow it. Succeeds if the container already exists. */
   readonly createPlace?: () => Promise<void>;
-  /** What an operator should know of the place, asked once it has answered. It does not fail. */
+  /** Returns a warning about the container for the operator. Called once the store has responded. Never throws. */
   readonly warning?: () => Promise<string | undefined>;
-  /** What an operator does about a trouble, where the general advice is not enough. */
+  /** Advice for the operator by kind of error, where the general advice is not enough. */
   readonly hints: Hints;
 }
 

@@ -1,23 +1,24 @@
 /**
- * How a storage class is billed, held against the standard one, whose prices stand in the settings: so it follows them, in any currency and also when they are 0.
+ * The prices of a storage class as multiples of the standard class's prices in the settings. They therefore follow the
+ * settings in any currency, including prices of 0.
  */
 export interface ClassBill {
-  /** A PUT and a GET, and 1 GB kept for a month. */
+  /** Factors for a PUT, a GET, and storing 1 GB for a month. */
   readonly put: number;
   readonly get: number;
   readonly month: number;
-  /** 1 GB read, against 1 GB kept for a month in the standard class. */
+  /** The price of reading 1 GB, relative to storing 1 GB for a month in the standard class. */
   readonly read: number;
-  /** Smaller objects, and those deleted earlier, are billed like this. */
+  /** The minimum billed object size and storage duration. */
   readonly minBytes: number;
   readonly minMs: number;
 }
 
-/** What is particular to a store's bill. */
+/** Billing rules specific to a store. */
 export interface Billing {
-  /** Of sealed segments. */
+  /** The storage class of sealed segments. */
   readonly lasting: ClassBill;
-  /** What each PUT and GET costs besides, for its key, against a PUT. */
+  /** The extra cost of the encryption key for each PUT and GET, relative to the price of a PUT. */
   readonly key: number;
 }
 

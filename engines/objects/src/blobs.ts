@@ -1,4 +1,7 @@
-/** The store by itself as whole objects by name, below `<prefix>snapshots/`: beside the folders of clusters, where no engine looks. */
+/**
+ * Uses the store directly for whole named objects under `<prefix>snapshots/`. That folder is next to the cluster
+ * folders, and no engine reads it.
+ */
 import { type ArchiveContext, type BlobStore, isStorageError } from '@robustmq/core';
 import { operatorStore } from './archive.ts';
 import type { ObjectBackend } from './backend.ts';
@@ -28,12 +31,12 @@ export function openObjectBlobs(ctx: ArchiveContext<ObjectSettings>, backend: Ob
         const page = await store.list({ prefix, delimiter: '/', limit: LIST_PAGE, signal, ...(after && { after }) });
         const keys = [...page.objects.map(({ key }) => key), ...page.prefixes].sort();
         for (const key of keys) names.add(key.slice(prefix.length).replace(/\/$/, ''));
-        // behind all that lies in a last folder: stores name it again when they are to begin at its name
+        // continue after the whole last folder: stores return the folder again if the listing starts at its name
         after = keys.at(-1)?.replace(/\/$/, '0');
         if (!page.more || after === undefined) return [...names];
       }
     },
-    // also after the signal: locks are given back
+    // ignores the signal, so that locks can still be released after an abort
     delete: (name) => store.delete(root + name),
     close: () => store.close(),
   };

@@ -1,7 +1,7 @@
 /**
- * Makes one image of a sealed segment's runs, so that it can be read in large pieces, and the write-ahead objects can go. Each byte is written once
- * more, and never again. The steps, any of which may be the last before a crash: image -> its row, in place of the one that says
- * "runs" -> the rows of the runs go -> objects that nothing leads to any more are deleted.
+ * Rewrites a sealed segment's runs as one image, so that the segment can be read in large pieces and the write-ahead
+ * objects can be deleted. Each byte is rewritten exactly once. A crash is safe after any of the steps: write the image,
+ * point the segment's row at it instead of the runs, delete the rows of the runs, delete unreferenced objects.
  */
 import { isStorageError } from '@robustmq/core';
 import type { Environment } from './environment.ts';
@@ -9,12 +9,12 @@ import { type Images, SMALL_IMAGE_BYTES } from './images.ts';
 import { pointerKey, type SegmentRow } from './meta/rows.ts';
 import type { Segments } from './segment/segments.ts';
 
-/** Small segments wait until so many bytes of them can share an object, */
+/** Small segments wait until this many bytes of them can share an object. */
 export const SHARE_BYTES: number = 4 * 1024 * 1024;
-/** or until the oldest has waited for so long: until then it keeps write-ahead objects alive. */
+/** Small segments wait at most this long, because they keep write-ahead objects alive in the meantime. */
 export const SHARE_AFTER_MS: number = 10 * 60 * 1000;
-/** Rows of one commit. */
-const ROWS = 100;
+/** Maximum rows per commit. */
+const ROWS_PER_COMMIT = 100;
 
 interface Candidate {
   /** Monotonic ms. */
@@ -27,7 +27,7 @@ export class Compaction {
   readonly #segments: Segments;
   readonly #images: Images;
   readonly #candidates = new Map<string, Candidate>();
-  /** What is compacted at the moment: by housekeeping, or because somebody asks for its place. */
+  /** Compactions in progress, started by housekeeping or by a request for a segment's location. */
   readonly #running = new Map<string, Promise<void>>();
 
   constructor(environment: Environment, segments: Segments, images: Images) {
@@ -40,9 +40,9 @@ export class Compaction {
     return this.#candidates.size;
   }
 
-  /** A segment was sealed, with so many bytes in runs. */
+  /** Registers a sealed segment that has `bytes` bytes in runs. */
   add(id: string, bytes: number): void {
-    // an empty one has nothing to move
+    // an empty segment has nothing to move
     if (bytes > 0) this.#candidates.set(id, { since: this.#environment.clock.monotonic(), bytes });
   }
 
@@ -50,11 +50,14 @@ export class Compaction {
     this.#candidates.delete(id);
   }
 
-  /** Compacts what is worth it now, until `requests` are used up or `signal` aborts. @returns requests made, about */
+  /**
+   * Compacts the segments that are due, until `requests` are used up or `signal` aborts.
+   * @returns the approximate number of requests made
+   */
   async run(requests: number, signal: AbortSignal): Promise<number> {
     let used = 0;
     for (const id of this.#due()) {
-      // a read and a put, at the least
+      // each segment needs at least one read and one put
       if (used + 2 > requests || signal.aborted) break;
       const bytes = this.#candidates.get(id)?.bytes ?? 0;
       used += 2 + 2 * Math.ceil(bytes / this.#environment.partBytes);
@@ -68,14 +71,17 @@ export class Compaction {
     return used;
   }
 
-  /** @throws SEGMENT_LOST, CORRUPT, IO_ERROR ...: the runs stay as they are */
+  /** @throws SEGMENT_LOST, CORRUPT, IO_ERROR and others, in which case the runs are left unchanged */
   compact(id: string): Promise<void> {
     const running = this.#running.get(id) ?? this.#compact(id).finally(() => this.#running.delete(id));
     this.#running.set(id, running);
     return running;
   }
 
-  /** Large ones at once; small ones together, or when they have waited long enough. */
+  /**
+   * Large segments are due immediately. Small ones are due together, once they are large enough in total or have waited
+   * long enough.
+   */
   #due(): string[] {
     const now = this.#environment.clock.monotonic();
     const entries = [...this.#candidates];
@@ -94,7 +100,7 @@ export class Compaction {
     }
     const { row, revision } = found;
     const pointers = await this.#segments.pointers(id, found);
-    // somebody else was first: the next round sees what became of it
+    // the row was changed concurrently; the next round sees its new state
     if (pointers === undefined) return;
     const log = this.#segments.log(id, row.base, pointers);
     const content = this.#segments.content(row, log);
@@ -111,17 +117,20 @@ export class Compaction {
       row: (place): SegmentRow => ({ uid, life, base, end, epoch, place, ...(ingest === undefined ? {} : { ingest }) }),
     });
     this.#candidates.delete(id);
-    // it was deleted, or fenced by a later epoch: whoever did that goes on with it
+    // the segment was deleted or fenced by a later epoch, and whoever did that is now responsible for it
     if (!committed) return;
     if (row.stateObject !== undefined) this.#environment.objects.released(row.stateObject.object, uid);
     await this.dropRuns(uid, pointers);
   }
 
-  /** The rows of runs that nothing needs any more, and then, when they were the last, their objects. */
+  /**
+   * Deletes the rows of runs that are no longer needed, then releases their objects, which are deleted once
+   * unreferenced.
+   */
   async dropRuns(uid: string, pointers: readonly { readonly object: string; readonly base: number }[]): Promise<void> {
     const { meta, random, objects } = this.#environment;
-    for (let at = 0; at < pointers.length; at += ROWS) {
-      const some = pointers.slice(at, at + ROWS);
+    for (let at = 0; at < pointers.length; at += ROWS_PER_COMMIT) {
+      const some = pointers.slice(at, at + ROWS_PER_COMMIT);
       await meta.commit({ id: random.uuid(), deletes: some.map(({ base }) => pointerKey(uid, base)) });
     }
     for (const { object } of pointers) objects.released(object, uid);

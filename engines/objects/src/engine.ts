@@ -1,7 +1,7 @@
 /**
- * Segments in an object store. An open segment is a row in Meta and runs of its batches in write-ahead objects that all segments of the node share;
- * a sealed one becomes one image. Whoever rewrites the segment's row has fenced its writer, without a word to it: every run is committed
- * under that row as it was.
+ * Stores segments in an object store. An open segment is a row in Meta plus runs of batches in write-ahead objects that
+ * all segments of the node share. A sealed segment becomes one image. Rewriting a segment's row fences its writer
+ * without contacting it, because the commit of every run is guarded by that row's revision.
  */
 import { createHash } from 'node:crypto';
 import {
@@ -51,8 +51,8 @@ export class ObjectEngine implements StorageEngine {
   readonly #segments: Segments;
   readonly #writers = new Map<string, ObjectWriter>();
   #closed = false;
-  /** What had been written when the store was last asked whose it is. */
-  #looked = 0;
+  /** The sum of the writers' committed offsets at the last ownership check. */
+  #writtenAtLastCheck = 0;
 
   constructor(parts: EngineParts) {
     this.incarnation = parts.incarnation;
@@ -82,7 +82,7 @@ export class ObjectEngine implements StorageEngine {
       ...(await this.#segments.putState(id, state)),
     };
     const revision = await this.#segments.replace(id, row, 0);
-    if (revision === undefined) throw await this.#refusal(id);
+    if (revision === undefined) throw await this.#createError(id);
     const log = this.#segments.log(id, base, []);
     const writer = new ObjectWriter({
       id,
@@ -97,7 +97,7 @@ export class ObjectEngine implements StorageEngine {
       commitSeal: async (end) => {
         const sealed = await this.#segments.replace(id, { ...row, end }, revision);
         if (sealed === undefined)
-          throw new StorageError('FENCED', 'Another owner has the segment, or it is gone', { where: id });
+          throw new StorageError('FENCED', 'The segment has another owner or was deleted', { where: id });
         this.#parts.compaction.add(id, log.bytes);
         this.#writers.delete(id);
       },
@@ -111,9 +111,9 @@ export class ObjectEngine implements StorageEngine {
     for (;;) {
       const { row, revision } = await this.#segments.get(id);
       if (epoch < row.epoch)
-        throw new StorageError('FENCED', `Epoch ${row.epoch} has the segment`, { where: id, outcome: 'none' });
+        throw new StorageError('FENCED', `The segment is owned by epoch ${row.epoch}`, { where: id, outcome: 'none' });
       if (row.end >= 0 && row.epoch === epoch) return { end: row.end };
-      // from this commit on no run of a former writer is committed
+      // after this commit, a former writer can no longer commit a run
       const fenced: SegmentRow = { ...row, epoch };
       const fence = await this.#segments.replace(id, fenced, revision);
       if (fence === undefined) continue;
@@ -151,7 +151,7 @@ export class ObjectEngine implements StorageEngine {
   }
 
   async delete(id: string): Promise<void> {
-    this.#parts.ownership.refuseLost();
+    this.#parts.ownership.throwIfLost();
     const { meta, random, objects } = this.#environment;
     for (let found = await this.#segments.find(id); found !== undefined; found = await this.#segments.find(id)) {
       const { row, revision } = found;
@@ -167,7 +167,7 @@ export class ObjectEngine implements StorageEngine {
       this.#parts.compaction.forget(id);
       if (row.place !== undefined) objects.released(row.place.object, row.uid);
       if (row.stateObject !== undefined) objects.released(row.stateObject.object, row.uid);
-      // a run that was on its way failed with the row: these are all
+      // a run in flight fails now that the row is deleted, so this list is complete
       await this.#parts.compaction.dropRuns(row.uid, await this.#segments.runs(row.uid));
     }
   }
@@ -191,17 +191,17 @@ export class ObjectEngine implements StorageEngine {
   async #maintain(requests: number, signal: AbortSignal): Promise<void> {
     const { ownership } = this.#parts;
     await ownership.confirmed();
-    // one that nobody writes to costs nothing; before something is deleted it is asked anyway
+    // an idle instance makes no requests; ownership is checked before every deletion anyway
     let written = 0;
     for (const writer of this.#writers.values()) written += writer.offsets().committed;
-    if (written !== this.#looked) await ownership.look();
-    this.#looked = written;
-    ownership.refuseLost();
+    if (written !== this.#writtenAtLastCheck) await ownership.poll();
+    this.#writtenAtLastCheck = written;
+    ownership.throwIfLost();
     const used = await this.#parts.compaction.run(requests, signal);
     if (!signal.aborted) await this.#parts.sweeper.run(requests - used, signal);
   }
 
-  /** The store is another cluster's: what is being written ends, and is not acknowledged. */
+  /** Called when another cluster has taken over the store. Writes in progress fail and are not acknowledged. */
   lost(error: StorageError): void {
     for (const writer of [...this.#writers.values()]) writer.fail(error);
   }
@@ -212,14 +212,14 @@ export class ObjectEngine implements StorageEngine {
     const { store, meta } = this.#environment;
     const error = new StorageError('CLOSED', 'The engine is closed', { outcome: 'unknown' });
     for (const writer of this.#writers.values()) writer.fail(error);
-    this.#parts.window.refuse(error);
+    this.#parts.window.rejectWaiters(error);
     this.#parts.ownership.close();
     meta.close();
     const growing = this.#parts.growing.map((file) => file.close());
     await Promise.all([this.#parts.log.close(), this.#parts.images.close(), store.close(), ...growing]);
   }
 
-  /** Where the image of a sealed segment lies; one that has none yet gets one. */
+  /** Returns the location of a sealed segment's image, compacting the segment first if it has none. */
   async #place(id: string): Promise<ArchivePlace> {
     for (;;) {
       const { row } = await this.#segments.get(id);
@@ -230,9 +230,9 @@ export class ObjectEngine implements StorageEngine {
   }
 
   async #putManifest(number: number, bytes: Uint8Array): Promise<void> {
-    await this.#parts.ownership.deletable(); // it may stand in for one of the same number
+    await this.#parts.ownership.deletable(); // the put may overwrite a manifest with the same number
     const { names, store } = this.#environment;
-    // one that lies there with the same bytes is taken for this one, whoever has put it
+    // derive the uid from the content, so that an existing identical manifest counts as this one, whoever wrote it
     const uid = createHash('sha256').update(bytes).digest('hex').slice(0, 32);
     await store.put(names.keyOf(manifestObject(number)), [bytes], uid);
   }
@@ -243,14 +243,16 @@ export class ObjectEngine implements StorageEngine {
     await store.delete(names.keyOf(manifestObject(number)));
   }
 
-  async #refusal(id: string): Promise<StorageError> {
+  async #createError(id: string): Promise<StorageError> {
     if ((await this.#segments.find(id)) !== undefined)
-      return new StorageError('SEGMENT_EXISTS', 'There is such a segment', { where: id });
-    return new StorageError('FENCED', 'Another process writes for this node', { where: id, outcome: 'none' });
+      return new StorageError('SEGMENT_EXISTS', 'The segment already exists', { where: id });
+    return new StorageError('FENCED', 'Another process is writing as this node', { where: id, outcome: 'none' });
   }
 }
 
-/** Whoever waits need not wait any longer: the work stops at its next step, or when the engine is closed. */
+/**
+ * Waits for `work`, but returns early on abort. The work itself stops at its next step, or when the engine is closed.
+ */
 async function untilAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
   let leave = (): void => {};
   const aborted = new Promise<void>((resolve) => {
@@ -262,6 +264,6 @@ async function untilAborted(work: Promise<void>, signal: AbortSignal): Promise<v
     await Promise.race([work, aborted]);
   } finally {
     signal.removeEventListener('abort', leave);
-    work.catch(() => {}); // nobody waits for it any more
+    work.catch(() => {}); // avoid an unhandled rejection after an abort
   }
 }

@@ -7,13 +7,16 @@ import type { ObjectTable } from './objects.ts';
 import type { ReadObject } from './segment/pointers.ts';
 import type { RetryingStore } from './store/retrying-store.ts';
 
-/** Files are few and large: what is smaller than `fileBytes` is appended to one, until that has them. */
+/**
+ * A file store keeps few, large files: data smaller than `fileBytes` is appended to a shared file until that file
+ * reaches this size.
+ */
 export interface Files {
   readonly fileBytes: number;
   readonly pack: GrowingFile;
 }
 
-/** What the parts of one open instance share. */
+/** Dependencies shared by the components of one open instance. */
 export interface Environment {
   readonly names: ObjectNames;
   readonly store: RetryingStore;
@@ -25,20 +28,29 @@ export interface Environment {
   readonly logger: Logger;
   readonly blockBytes: number;
   readonly partBytes: number;
-  /** Of a store of files. */
+  /** Set only for a file store. */
   readonly files: Files | undefined;
-  /** Reads of a segment's runs, through the cache. */
+  /** Returns a function that reads a segment's runs through the cache. */
   readRuns(segment: string): ReadObject;
   /** @throws SEGMENT_LOST, CORRUPT, FORMAT_TOO_NEW */
   openImage(segment: string, row: Pick<SegmentRow, 'uid' | 'base' | 'end'>, place: Place): Promise<SegmentReader>;
-  /** An object could not be put, as far as anybody knows: nothing leads to it and nothing will, and it is deleted once it cannot arrive any more. */
+  /**
+   * Reports a put that failed with an unknown outcome. Nothing references the object or ever will, and it is deleted
+   * once the put can no longer arrive.
+   */
   doubt(object: string): void;
-  /** A try to put an object ended without a word, and another one put it: the first may still arrive. */
+  /**
+   * Reports that one attempt to put an object got no response and a retry succeeded. The first attempt may still
+   * arrive.
+   */
   mayArriveLate(object: string): void;
-  /** To be asked before anything is deleted in the store. @throws INSTANCE_CHANGED when it is another cluster's */
+  /**
+   * Must be called before anything is deleted in the store.
+   * @throws INSTANCE_CHANGED if the store belongs to another cluster
+   */
   deletable(): Promise<void>;
-  /** As the engine's context has it. */
+  /** Passed through from the engine context. */
   readonly isGone: ((node: number) => Promise<boolean>) | undefined;
-  /** What is cached of an object goes. */
+  /** Evicts an object from the cache. */
   forget(object: string): void;
 }

@@ -1,6 +1,7 @@
 /**
- * What a load will cost, before it is there: the requests of one hour, made by the same rules that the engine follows. Write-ahead objects by `pace.ts` and the budget, in a
- * made-up hour; images by the sizes of `images.ts` and `compaction.ts`; prices by `meter.ts`. A forecast, not a promise: retries, failovers and readers come on top.
+ * Estimates the cost of a load in advance by counting one hour of requests under the rules that the engine follows.
+ * Write-ahead objects are simulated with `pace.ts` and the request budget, images use the sizes in `images.ts` and
+ * `compaction.ts`, and prices come from `meter.ts`. Retries, failovers and readers are not included.
  */
 import { type Clock, type EngineForecast, type ForecastLoad, keptBytes, roomForecast } from '@robustmq/core';
 import { type Billing, type ClassBill, PLAIN_BILL } from './bill.ts';
@@ -14,25 +15,25 @@ import { priceOf } from './store/meter.ts';
 
 const HOUR_MS = 3_600_000;
 const MONTH_HOURS = 730;
-/** What a PUT of a write-ahead object takes: enough for a forecast, since eight are on their way at once. */
+/** Assumed duration of a PUT of a write-ahead object. A rough value is enough, because eight are in flight at once. */
 const UPLOAD_MS = 100;
-/** Of what is archived core reads the end and the state before it lets go of its own copy. */
+/** Core reads back the end and the state of an archived segment before it deletes its own copy. */
 const READ_BACK = 2;
-/** Core joins small neighbours when there are four, one of which is what it joined before. */
-const MERGED_AT_ONCE = 3;
-/** Smaller than this share of the topic's segment size a segment is joined with its neighbours. */
+/** Core merges small adjacent segments four at a time, and one of the four is the result of the previous merge. */
+const SEGMENTS_PER_MERGE = 3;
+/** A segment smaller than this fraction of the topic's segment size is merged with its neighbours. */
 const MERGE_BELOW = 1 / 4;
 
 export function forecast(settings: ObjectSettings, load: ForecastLoad, billing: Billing = PLAIN_BILL): EngineForecast {
-  const log = load.archived ? NO_LOG : logOfAnHour(settings, load);
-  const images = imagesOfAnHour(settings, load, log.intervalMs);
-  const { putsPerHour: mostPuts = Number.POSITIVE_INFINITY, getsPerHour: mostGets = Number.POSITIVE_INFINITY } =
+  const log = load.archived ? NO_LOG : hourlyLog(settings, load);
+  const images = hourlyImages(settings, load, log.intervalMs);
+  const { putsPerHour: maxPuts = Number.POSITIVE_INFINITY, getsPerHour: maxGets = Number.POSITIVE_INFINITY } =
     settings.requestBudget;
   const others = log.puts + (load.archived ? manifestsPerHour(load) / load.nodes : 0);
-  // the budget is each node's own, and never exceeded: what it does not allow waits
+  // each node has its own budget and never exceeds it: requests over the budget wait
   const putsPerNode = others + images.puts;
-  const putsPerHour = Math.min(putsPerNode, mostPuts) * load.nodes;
-  const getsPerHour = Math.min(images.gets, mostGets) * load.nodes;
+  const putsPerHour = Math.min(putsPerNode, maxPuts) * load.nodes;
+  const getsPerHour = Math.min(images.gets, maxGets) * load.nodes;
   const { prices } = settings;
   const { lasting, key } = billing;
   const [put, get] = [priceOf('PUT', prices), priceOf('GET', prices)];
@@ -48,12 +49,12 @@ export function forecast(settings: ObjectSettings, load: ForecastLoad, billing: 
     requestsPerMonth: (putsPerHour * perPut + getsPerHour * perGet + readGb * perGbRead) * MONTH_HOURS,
     perGbRead,
     leastMs: lasting.minMs,
-    isThrottled: log.isThrottled || putsPerNode > mostPuts || images.gets > mostGets,
+    isThrottled: log.isThrottled || putsPerNode > maxPuts || images.gets > maxGets,
   };
 }
 
-/** Small objects count as larger ones, and what is deleted early as if it had stayed. */
-function billedBytes(load: ForecastLoad, images: HourOfImages, { minBytes, minMs }: ClassBill): number {
+/** Applies the storage class's minimum billed object size and minimum storage duration. */
+function billedBytes(load: ForecastLoad, images: HourlyImages, { minBytes, minMs }: ClassBill): number {
   const kept = keptBytes({ ...load, retentionMs: Math.max(load.retentionMs, minMs) });
   const replaced = (images.replacedBytes * load.nodes * minMs) / HOUR_MS;
   return (kept + replaced) * Math.max(1, minBytes / images.objectBytes);
@@ -62,12 +63,12 @@ function billedBytes(load: ForecastLoad, images: HourOfImages, { minBytes, minMs
 const NO_LOG = { puts: 0, intervalMs: 0, isThrottled: false };
 
 /** One node's write-ahead objects in an hour of virtual time. */
-function logOfAnHour(settings: ObjectSettings, load: ForecastLoad): typeof NO_LOG {
+function hourlyLog(settings: ObjectSettings, load: ForecastLoad): typeof NO_LOG {
   const bytesPerMs = load.bytesPerSecond / load.nodes / 1000;
   if (bytesPerMs === 0) return NO_LOG;
-  const clock = new StandingClock();
+  const clock = new ManualClock();
   const budget = new RequestBudget(settings.requestBudget, clock);
-  // records arrive evenly, one by one or, when there are many, a few milliseconds' worth at once
+  // records arrive evenly: one at a time, or several per step at high rates
   const stepMs = Math.max(1, load.recordBytes / bytesPerMs);
   const uploads: { readonly until: number; readonly bytes: number }[] = [];
   let [puts, bufferedBytes, bufferedSince, isThrottled] = [0, 0, 0, false];
@@ -92,9 +93,9 @@ function logOfAnHour(settings: ObjectSettings, load: ForecastLoad): typeof NO_LO
     flushIfDue(at);
     clock.now = at;
     const arriving = bytesPerMs * stepMs;
-    const onTheWay = uploads.reduce((sum, { bytes }) => sum + bytes, 0);
-    if (bufferedBytes + onTheWay + arriving > settings.windowBytes) {
-      // they wait, and what does not arrive is not put
+    const inFlight = uploads.reduce((sum, { bytes }) => sum + bytes, 0);
+    if (bufferedBytes + inFlight + arriving > settings.windowBytes) {
+      // the writers have to wait, so these bytes are never put
       isThrottled = true;
       continue;
     }
@@ -104,18 +105,18 @@ function logOfAnHour(settings: ObjectSettings, load: ForecastLoad): typeof NO_LO
   return { puts, intervalMs: puts === 0 ? HOUR_MS : HOUR_MS / puts, isThrottled };
 }
 
-interface HourOfImages {
+interface HourlyImages {
   readonly puts: number;
   readonly gets: number;
-  /** Of images that are read again here. */
+  /** Bytes of images that are read back. */
   readonly readBytes: number;
-  /** Of images that are soon joined with their neighbours. */
+  /** Bytes of images that are soon replaced by a merge. */
   readonly replacedBytes: number;
-  /** Of one object. */
+  /** The size of one object. */
   readonly objectBytes: number;
 }
 
-const NO_IMAGES: HourOfImages = {
+const NO_IMAGES: HourlyImages = {
   puts: 0,
   gets: 0,
   readBytes: 0,
@@ -123,20 +124,20 @@ const NO_IMAGES: HourOfImages = {
   objectBytes: Number.POSITIVE_INFINITY,
 };
 
-/** One node's images in an hour: of what was written here, or of what comes from another engine. */
-function imagesOfAnHour(settings: ObjectSettings, load: ForecastLoad, flushMs: number): HourOfImages {
+/** One node's images in an hour, either compacted from this engine's own log or archived from another engine. */
+function hourlyImages(settings: ObjectSettings, load: ForecastLoad, flushMs: number): HourlyImages {
   const bytesPerHour = (load.bytesPerSecond / load.nodes) * 3600;
   const shards = load.topics / load.nodes;
   if (bytesPerHour === 0 || shards === 0) return NO_IMAGES;
   const perShard = bytesPerHour / shards;
-  // a segment ends by size, by age, or when it has its share of runs
+  // a segment rolls by size, by age, or when it reaches the maximum number of runs
   const byAge = (perShard * load.segmentMs) / HOUR_MS;
   const byRuns = load.archived
     ? Number.POSITIVE_INFINITY
     : (perShard * MAX_RUNS * Math.max(flushMs, recordMs(load))) / HOUR_MS;
   const segment = Math.min(load.segmentBytes, byAge, byRuns);
   const segments = bytesPerHour / segment;
-  const readAgain = (isJoined: boolean): Pick<HourOfImages, 'readBytes' | 'replacedBytes'> => ({
+  const readAgain = (isJoined: boolean): Pick<HourlyImages, 'readBytes' | 'replacedBytes'> => ({
     readBytes: load.archived
       ? segments * READ_BACK * Math.min(segment, settings.pieceBytes)
       : isJoined
@@ -146,7 +147,7 @@ function imagesOfAnHour(settings: ObjectSettings, load: ForecastLoad, flushMs: n
   });
   if (segment >= SMALL_IMAGE_BYTES) {
     const reads = load.archived ? segments * READ_BACK : readsOf(settings, bytesPerHour, segment);
-    const merges = load.archived || segment >= load.segmentBytes * MERGE_BELOW ? 0 : segments / MERGED_AT_ONCE;
+    const merges = load.archived || segment >= load.segmentBytes * MERGE_BELOW ? 0 : segments / SEGMENTS_PER_MERGE;
     return {
       puts: segments * putsOf(segment, settings) + merges,
       gets: reads + merges,
@@ -154,11 +155,12 @@ function imagesOfAnHour(settings: ObjectSettings, load: ForecastLoad, flushMs: n
       objectBytes: segment,
     };
   }
-  // what is archived at the same moment may share an object, which is cheaper; what is compacted waits for company
+  // segments archived at the same moment may share an object, which would be cheaper; compacted segments wait to share
+  // one
   const together = load.archived
     ? segment
     : Math.max(segment, Math.min(SHARE_BYTES, (bytesPerHour * SHARE_AFTER_MS) / HOUR_MS));
-  const merges = load.archived ? 0 : segments / MERGED_AT_ONCE;
+  const merges = load.archived ? 0 : segments / SEGMENTS_PER_MERGE;
   return {
     puts: bytesPerHour / together + merges,
     gets: load.archived ? segments * READ_BACK : merges,
@@ -167,12 +169,12 @@ function imagesOfAnHour(settings: ObjectSettings, load: ForecastLoad, flushMs: n
   };
 }
 
-/** Puts of one image: alone, or in parts with a beginning and an end. */
+/** The PUTs for one image: a single one, or one per part plus two to begin and complete the upload. */
 function putsOf(bytes: number, { partBytes }: ObjectSettings): number {
   return bytes <= partBytes ? 1 : Math.ceil(bytes / partBytes) + 2;
 }
 
-/** What is compacted soon after it was written is still in memory. */
+/** A segment that is compacted soon after it was written is still cached and needs no reads. */
 function readsOf({ cacheBytes, pieceBytes }: ObjectSettings, bytesPerHour: number, segment: number): number {
   return segment <= cacheBytes / 2 ? 0 : bytesPerHour / pieceBytes;
 }
@@ -185,8 +187,8 @@ function manifestsPerHour({ manifestIntervalMs }: ForecastLoad): number {
   return HOUR_MS / manifestIntervalMs;
 }
 
-/** Time that goes on when it is told to; nothing here waits. */
-class StandingClock implements Clock {
+/** A clock that is advanced manually. Its timers never fire. */
+class ManualClock implements Clock {
   now = 0;
 
   monotonic(): number {

@@ -1,6 +1,7 @@
 /**
- * What engines on stores of whole objects share: segments in write-ahead objects and images, rows in Meta that lead to them, pace, budget, cache, archive. An
- * engine brings an {@link ObjectStore} and its settings. See README.md.
+ * Shared code for engines on object stores: write-ahead objects and segment images, the rows in Meta that point to
+ * them, flush pacing, request budget, cache and archive. An engine provides an {@link ObjectStore} and its settings.
+ * See README.md.
  */
 export { openObjectArchive } from './archive.ts';
 export type { Hints, ObjectBackend } from './backend.ts';

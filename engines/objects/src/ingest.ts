@@ -4,7 +4,7 @@ import type { Images } from './images.ts';
 import type { SegmentRow } from './meta/rows.ts';
 import type { Segments } from './segment/segments.ts';
 
-/** Takes a whole sealed segment: its image is put, then one row makes it a segment. */
+/** Ingests a whole sealed segment: uploads its image, then publishes it by committing one row. */
 export async function ingest(
   parts: { readonly environment: Environment; readonly segments: Segments; readonly images: Images },
   id: string,
@@ -13,7 +13,7 @@ export async function ingest(
 ): Promise<IngestResult> {
   const { environment, segments, images } = parts;
   const { base, end, epoch, state, uid: attempt, bytes } = options;
-  const before = await earlier(segments, id, attempt);
+  const before = await earlierResult(segments, id, attempt);
   if (before !== undefined) return before;
   const uid = environment.random.uuid();
   const digest = new Digest();
@@ -37,18 +37,21 @@ export async function ingest(
     }),
   });
   if (committed) return digest.result;
-  // another attempt was faster, and this image is garbage
-  const meanwhile = await earlier(segments, id, attempt);
+  // another attempt may have finished first; either way this image is garbage
+  const meanwhile = await earlierResult(segments, id, attempt);
   if (meanwhile !== undefined) return meanwhile;
-  throw new StorageError('FENCED', 'Another process writes for this node', { where: id, outcome: 'none' });
+  throw new StorageError('FENCED', 'Another process is writing as this node', { where: id, outcome: 'none' });
 }
 
-/** What the same attempt has stored before. @throws SEGMENT_EXISTS when it was another one */
-async function earlier(segments: Segments, id: string, attempt: string): Promise<IngestResult | undefined> {
+/**
+ * Returns the result if the same attempt has already stored the segment.
+ * @throws SEGMENT_EXISTS if a different attempt stored it
+ */
+async function earlierResult(segments: Segments, id: string, attempt: string): Promise<IngestResult | undefined> {
   const found = await segments.find(id);
   if (found === undefined) return undefined;
   const { ingest: known } = found.row;
-  if (known?.attempt !== attempt) throw new StorageError('SEGMENT_EXISTS', 'There is such a segment', { where: id });
+  if (known?.attempt !== attempt) throw new StorageError('SEGMENT_EXISTS', 'The segment already exists', { where: id });
   return { bytes: known.bytes, crc: known.crc };
 }
 

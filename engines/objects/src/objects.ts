@@ -1,46 +1,49 @@
 /**
- * Which objects segments still need, as far as this process may delete them: its own, and those of lives that are over. An object
- * that nobody needs is garbage; nothing needs it ever again, since references are only added when an object is new.
+ * Tracks which segments reference the objects that this process may delete: its own objects and those of ended
+ * sessions. An unreferenced object is garbage for good, because references are only added while an object is new.
  */
 export class ObjectTable {
-  readonly #users = new Map<string, Set<string>>();
-  /** Files that may be appended to: needed, whoever needs what is in them. */
+  readonly #references = new Map<string, Set<string>>();
+  /** Files that are open for appends. They are kept even if nothing references them. */
   readonly #growing = new Set<string>();
-  /** How often something was appended to a file that no row leads to yet, or ever will. */
+  /** Per file, the number of appends whose rows have neither been committed nor given up yet. */
   readonly #pins = new Map<string, number>();
   readonly #garbage = new Set<string>();
-  /** Put requests that failed may still arrive: until then, in monotonic ms. */
-  readonly #doubtful = new Map<string, number>();
-  /** The same of objects that are there, and may come again when they are deleted too soon. */
+  /** Objects whose failed put may still arrive, with the deadline for that in monotonic ms. */
+  readonly #outcomeUnknown = new Map<string, number>();
+  /** The same deadline for stored objects, which a late put would recreate if they were deleted too early. */
   readonly #late = new Map<string, number>();
 
   get garbage(): number {
-    return this.#garbage.size + this.#doubtful.size;
+    return this.#garbage.size + this.#outcomeUnknown.size;
   }
 
-  /** Rows lead to it from the segments with these uids, and from no other. */
+  /** Records that exactly the segments with these uids reference the object. */
   stored(object: string, uids: Iterable<string>): void {
-    if (this.#garbage.has(object) || this.#doubtful.has(object)) return;
-    const users = new Set([...(this.#isHeld(object) ? (this.#users.get(object) ?? []) : []), ...uids]);
+    if (this.#garbage.has(object) || this.#outcomeUnknown.has(object)) return;
+    const users = new Set([...(this.#isHeld(object) ? (this.#references.get(object) ?? []) : []), ...uids]);
     if (users.size > 0) {
-      this.#users.set(object, users);
+      this.#references.set(object, users);
     } else {
-      this.#users.delete(object);
+      this.#references.delete(object);
       this.#drop(object);
     }
   }
 
-  /** A file is there, and will be appended to: it is kept until `closed`, and its users are added up. */
+  /** Marks a file as open for appends. Until `closed`, it is kept and its references accumulate. */
   opened(object: string): void {
     this.#growing.add(object);
   }
 
-  /** Nothing is appended any more. */
+  /** Marks a file as closed for appends. */
   closed(object: string): void {
     if (this.#growing.delete(object)) this.#settled(object);
   }
 
-  /** Something was appended to a file, and rows may soon lead to it. @returns to be called once they do, or never will */
+  /**
+   * Pins a file after an append that rows may soon point to.
+   * @returns a function to call once they do, or never will
+   */
   pin(object: string): () => void {
     this.#pins.set(object, (this.#pins.get(object) ?? 0) + 1);
     return () => {
@@ -54,33 +57,38 @@ export class ObjectTable {
     };
   }
 
-  /** From now on users only go, also by what other nodes do: rows say who is left. */
+  /** From now on references are only removed, also by other nodes, so the rows show which ones remain. */
   #settled(object: string): void {
-    if (!this.#users.has(object)) this.#drop(object);
+    if (!this.#references.has(object)) this.#drop(object);
   }
 
-  /** Users of it come while rows are read: who reads them learns nothing that is not known here. */
+  /**
+   * Whether this process may still add references to the file. If so, reading the rows reveals nothing that this table
+   * does not know.
+   */
   isOwnFile(object: string): boolean {
     return this.#isHeld(object);
   }
 
-  /** A put of it that nobody waits for may arrive until then. */
+  /** Records that an abandoned put of the object may arrive until `until`. */
   mayArriveLate(object: string, until: number): void {
     this.#late.set(object, until);
   }
 
-  /** No row of the segment leads to it any more. */
+  /** Records that the segment no longer references the object. */
   released(object: string, uid: string): void {
-    const users = this.#users.get(object);
-    // somebody else's, or of a former session that was not looked through yet
+    const users = this.#references.get(object);
+    // the object belongs to another process, or to a former session that has not been scanned yet
     if (users === undefined) return;
     users.delete(uid);
     if (users.size > 0) return;
-    this.#users.delete(object);
+    this.#references.delete(object);
     this.#drop(object);
   }
 
-  /** This process appends to the file, or has appended what rows may soon lead to: what is known of it here is all there is to know. */
+  /**
+   * Whether the file is open for appends or pinned. In both cases this table has complete knowledge of its references.
+   */
   #isHeld(object: string): boolean {
     return this.#growing.has(object) || this.#pins.has(object);
   }
@@ -89,24 +97,29 @@ export class ObjectTable {
     if (this.#isHeld(object)) return;
     const until = this.#late.get(object);
     if (until === undefined) this.#garbage.add(object);
-    else this.#doubtful.set(object, until);
+    else this.#outcomeUnknown.set(object, until);
     this.#late.delete(object);
   }
 
-  /** No row leads to it or ever will, but it may still be put, until `until` (monotonic ms). */
-  doubtful(object: string, until: number): void {
-    this.#doubtful.set(object, until);
+  /** Records an object that no row will ever point to, but whose put may still arrive until `until` (monotonic ms). */
+  markOutcomeUnknown(object: string, until: number): void {
+    this.#outcomeUnknown.set(object, until);
   }
 
   isKnown(object: string): boolean {
-    return this.#isHeld(object) || this.#users.has(object) || this.#garbage.has(object) || this.#doubtful.has(object);
+    return (
+      this.#isHeld(object) ||
+      this.#references.has(object) ||
+      this.#garbage.has(object) ||
+      this.#outcomeUnknown.has(object)
+    );
   }
 
-  /** What may be deleted now; each is given once. */
+  /** Yields the objects that may be deleted now, each one once. */
   *takeGarbage(now: number): Generator<string> {
-    for (const [object, until] of this.#doubtful) {
+    for (const [object, until] of this.#outcomeUnknown) {
       if (until > now) continue;
-      this.#doubtful.delete(object);
+      this.#outcomeUnknown.delete(object);
       this.#garbage.add(object);
     }
     for (const object of [...this.#garbage]) {
@@ -115,7 +128,7 @@ export class ObjectTable {
     }
   }
 
-  /** It could not be deleted yet. */
+  /** Returns an object to the garbage because it could not be deleted yet. */
   giveBack(object: string): void {
     this.#garbage.add(object);
   }

@@ -3,11 +3,11 @@ import type { ObjectBackend } from './backend.ts';
 import { Compaction } from './compaction.ts';
 import { ObjectEngine } from './engine.ts';
 import type { Environment } from './environment.ts';
-import { HealthBoard } from './health-board.ts';
+import { HealthAggregator } from './health-aggregator.ts';
 import { openImage } from './image/image-reader.ts';
 import { IndexCache } from './image/index-cache.ts';
 import { Images } from './images.ts';
-import { logObject, MARK_OBJECT, ObjectNames, probeObjects, sharedObject, workFolder } from './keys.ts';
+import { logObject, MARKER_OBJECT, ObjectNames, probeObjects, sharedObject, workFolder } from './keys.ts';
 import { GrowingFile } from './log/growing-file.ts';
 import { LogFile, LogObjects } from './log/log-target.ts';
 import { LogWriter } from './log/log-writer.ts';
@@ -16,7 +16,7 @@ import { beginSession, type WriterSession } from './meta/writer-session.ts';
 import { ObjectTable } from './objects.ts';
 import { planObject } from './put-object.ts';
 import { appendedKey, readsOf } from './read/appended.ts';
-import { Pieces } from './read/pieces.ts';
+import { PieceCache } from './read/piece-cache.ts';
 import { joinViews } from './read/run.ts';
 import { Segments } from './segment/segments.ts';
 import type { ObjectSettings } from './settings.ts';
@@ -29,7 +29,7 @@ import { retryingStore } from './store/retrying.ts';
 import { clusterOf, StoreOwnership } from './store-ownership.ts';
 import { Sweeper } from './sweeper.ts';
 
-/** A part of the cache's memory is for indexes of images. */
+/** The fraction of the cache's memory that is used for image indexes. */
 const INDEX_SHARE = 1 / 8;
 
 /** Opens an instance on a store. */
@@ -37,9 +37,9 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
   const { config: settings, clock, random, logger, metrics, instance } = ctx;
   const budget = new RequestBudget(settings.requestBudget, clock);
   const meter = new Meter(instance, metrics, settings.prices, (report) => ctx.usage(report));
-  const health = new HealthBoard((report) => ctx.health(report));
+  const health = new HealthAggregator((report) => ctx.health(report));
   let isConditional = backend.creates === 'atomic';
-  /** Known once a session has begun: nothing is put before. */
+  /** Set once a session has begun. Nothing is put before that. */
   let probes: readonly string[] = [];
   let checks = 0;
   let doubt = (_object: string): void => {};
@@ -53,14 +53,14 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
     clock,
     random,
     isConditional: () => isConditional,
-    // the only object that is always there: a store may say of one that is not that we may not see it
+    // the marker is the only object that always exists, and a store may deny access to a missing object
     checkKey: (access) => {
-      if (access === 'read') return keyOf(MARK_OBJECT);
+      if (access === 'read') return keyOf(MARKER_OBJECT);
       const object = probes[checks++ % probes.length] ?? '';
       doubt(object);
       return keyOf(object);
     },
-    health: (report) => health.tell('store', report),
+    health: (report) => health.update('store', report),
   });
   const meta = new RetryingMeta(ctx.meta, clock);
   const giveUp = (): void => {
@@ -76,7 +76,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
     const session = await beginSession({ meta, node: ctx.node, random, clock });
     const objects = new ObjectTable();
     probes = probeObjects(session.name, session.uid);
-    doubt = (object) => objects.doubtful(object, clock.monotonic() + settings.orphanGraceMs);
+    doubt = (object) => objects.markOutcomeUnknown(object, clock.monotonic() + settings.orphanGraceMs);
     if (isFileStore(backend.store)) backend.store.workIn(names.keyOf(workFolder(session.name, session.uid)));
     const growing = (limitBytes: number, next: () => Promise<{ object: string; number: number }>): GrowingFile =>
       new GrowingFile({
@@ -100,12 +100,12 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       random,
       place: backend.place,
       patienceMs: settings.patienceMs,
-      troubled: (error) => {
-        health.tell('ownership', error);
+      onError: (error) => {
+        health.update('ownership', error);
         if (error?.code === 'INSTANCE_CHANGED') lost(error);
       },
-      ...(backend.createPlace === undefined ? {} : { createPlace: typed(backend.createPlace, backend) }),
-      // once the store is there, and before anything is put
+      ...(backend.createPlace === undefined ? {} : { createPlace: withStorageErrors(backend.createPlace, backend) }),
+      // runs once the store is reachable, before any data is put
       prepare: async () => {
         for (const object of probes) doubt(object);
         if (backend.creates === 'probed')
@@ -117,7 +117,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
     });
     await ownership.open();
     const reads = readsOf(store);
-    const pieces = new Pieces(reads, {
+    const pieces = new PieceCache(reads, {
       clock,
       pieceBytes: settings.pieceBytes,
       cacheBytes: Math.floor(settings.cacheBytes * (1 - INDEX_SHARE)),
@@ -162,7 +162,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
           },
           {
             indexes,
-            // an object of another segment in this one's place is not taken for it
+            // reject another segment's object at this location
             expect: { uid: uid.replaceAll('-', ''), base, end },
             readAheadPieces: settings.readAheadPieces,
             for: [{ segment, share: 1 }],
@@ -206,11 +206,11 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
         pace: settings,
         budgetDelayMs: () => budget.delayMs('put'),
         stored: (object, uids) => objects.stored(object, uids),
-        fenced: (error) => health.tell('session', error),
+        fenced: (error) => health.update('session', error),
       }),
     });
     lost = (error) => engine.lost(error);
-    watch(ctx, { window, objects, compaction, budget, pieces, isConditional: () => isConditional });
+    registerMetrics(ctx, { window, objects, compaction, budget, pieces, isConditional: () => isConditional });
     return engine;
   } catch (error) {
     meta.close();
@@ -219,7 +219,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
   }
 }
 
-function typed(createPlace: () => Promise<void>, { store, hints }: ObjectBackend): () => Promise<void> {
+function withStorageErrors(createPlace: () => Promise<void>, { store, hints }: ObjectBackend): () => Promise<void> {
   return async () => {
     try {
       await createPlace();
@@ -252,7 +252,7 @@ async function probe(
   },
 ): Promise<boolean> {
   const { budget, meter, keys } = options;
-  // a tight budget is better spent on data, and a start waits for none: tries that failed may have spent what it has
+  // a tight budget is better spent on data, and startup must not wait for a budget that failed attempts have used up
   if (budget.burst('put') < 4 * PROBE_REQUESTS || budget.left('put') < PROBE_REQUESTS) return false;
   for (let request = 0; request < PROBE_REQUESTS; request++) {
     await budget.take('put', 'hot');
@@ -261,20 +261,20 @@ async function probe(
   try {
     return await probeConditionalCreates(store, keys);
   } catch (error) {
-    // nothing is known: what needs the store for good finds that out by itself
+    // the probe is inconclusive; later requests will find out themselves whether the store works
     if (error instanceof StoreError) return false;
     throw error;
   }
 }
 
-function watch(
+function registerMetrics(
   { metrics, instance }: EngineContext,
   parts: {
     readonly window: Window;
     readonly objects: ObjectTable;
     readonly compaction: Compaction;
     readonly budget: RequestBudget;
-    readonly pieces: Pieces;
+    readonly pieces: PieceCache;
     readonly isConditional: () => boolean;
   },
 ): void {
@@ -283,33 +283,28 @@ function watch(
   const finite = (value: number): number => (Number.isFinite(value) ? value : -1);
   metrics.gauge(
     'robust_objects_conditional_creates',
-    '1 when the probe at the start found that the store creates an object only where there is none, also in a race',
+    '1 if the startup probe found that the store supports atomic create-if-absent',
     () => (isConditional() ? 1 : 0),
     labels,
   );
   metrics.gauge('robust_objects_window_bytes', 'Bytes of appends that are not durable yet', () => window.used, labels);
-  metrics.gauge('robust_objects_garbage_objects', 'Objects that wait to be deleted', () => objects.garbage, labels);
+  metrics.gauge('robust_objects_garbage_objects', 'Objects waiting to be deleted', () => objects.garbage, labels);
   metrics.gauge(
     'robust_objects_uncompacted_segments',
-    'Sealed segments that still lie in write-ahead objects',
+    'Sealed segments that are still stored in write-ahead objects',
     () => compaction.waiting,
     labels,
   );
-  metrics.gauge(
-    'robust_objects_cache_bytes',
-    'Bytes of objects that are kept in memory',
-    () => pieces.stats().bytes,
-    labels,
-  );
+  metrics.gauge('robust_objects_cache_bytes', 'Bytes of objects cached in memory', () => pieces.stats().bytes, labels);
   metrics.gauge(
     'robust_objects_budget_puts_left',
-    'PUT, POST and LIST requests that the budget allows at once; -1: no budget',
+    'PUT, POST and LIST requests that the budget allows right now; -1 if there is no budget',
     () => finite(budget.left('put')),
     labels,
   );
   metrics.gauge(
     'robust_objects_budget_gets_left',
-    'GET and HEAD requests that the budget allows at once; -1: no budget',
+    'GET and HEAD requests that the budget allows right now; -1 if there is no budget',
     () => finite(budget.left('get')),
     labels,
   );

@@ -3,7 +3,7 @@ import type { Environment } from './environment.ts';
 import { type ObjectRow, objectCodec, objectKey } from './meta/rows.ts';
 import type { RetryingOptions } from './store/retrying-store.ts';
 
-/** Meta knows that the object may be there from now on. @throws FENCED */
+/** Records in Meta that the object may exist from now on. @throws FENCED */
 export async function planObject(
   { meta, session, random }: Pick<Environment, 'meta' | 'session' | 'random'>,
   object: string,
@@ -15,10 +15,13 @@ export async function planObject(
     guards: [session.guard],
     puts: [{ key: objectKey(object), value }],
   });
-  if (!result.ok) throw new StorageError('FENCED', 'Another process writes for this node', { outcome: 'none' });
+  if (!result.ok) throw new StorageError('FENCED', 'Another process is writing as this node', { outcome: 'none' });
 }
 
-/** One that fails may be there all the same, and is deleted later. @returns whether an earlier try to put it may still arrive */
+/**
+ * Puts an object. After a failure the object may exist anyway, so it is scheduled for deletion.
+ * @returns whether an earlier attempt may still reach the store
+ */
 export async function putObject(
   { names, store, doubt, mayArriveLate }: Pick<Environment, 'names' | 'store' | 'doubt' | 'mayArriveLate'>,
   object: string,

@@ -1,6 +1,6 @@
 import type { JsonSchema } from '@robustmq/core';
 
-/** What every engine on a store of objects can be told. What each is for, and its default, stands in the schema below. */
+/** The settings common to all object-store engines. The schema below has their descriptions and defaults. */
 export interface ObjectSettings {
   readonly prefix: string;
   readonly requestTimeoutMs: number;
@@ -34,7 +34,6 @@ export interface Prices {
 const KiB = 1024;
 const MiB = 1024 * KiB;
 
-/** The largest batch. */
 export const MAX_BATCH_BYTES: number = 16 * MiB;
 
 export const text = (description: string): JsonSchema => ({ type: 'string', minLength: 1, description });
@@ -71,25 +70,25 @@ export const OBJECT_PROPERTIES: Readonly<Record<string, JsonSchema>> = {
     type: 'string',
     default: '',
     maxLength: 200,
-    description: 'Prefix of every key, such as robust/; each cluster has a folder of its own below it',
+    description: 'Prefix of every key, such as robust/; each cluster has its own folder below it',
   },
   requestTimeoutMs: duration('How long one request may take', 20_000, 100),
-  patienceMs: duration('How long a failed request is tried again before the operation fails', 30_000, 0),
+  patienceMs: duration('How long a failed request is retried before the operation fails', 30_000, 0),
   flushBytes: size('Put a write-ahead object at this size', 8 * MiB, 64 * KiB),
   flushIntervalMs: duration('Time between two write-ahead objects of a busy node', 250, 1),
   idleFlushMs: duration('How long the first append after a pause waits for others', 10, 0),
-  uploads: whole('Write-ahead objects uploaded at once', 8, 1, 64),
+  uploads: whole('Maximum concurrent uploads of write-ahead objects', 8, 1, 64),
   windowBytes: size('Memory for appends that are not durable yet; when it is full, writers wait', 64 * MiB, 16 * MiB),
   cacheBytes: size('Cache for pieces of objects that were written or read recently', 128 * MiB, 8 * MiB),
   pieceBytes: size('Size of the aligned pieces that objects are read in', 4 * MiB, 64 * KiB),
   readAheadPieces: whole('Largest read-ahead, in pieces', 8, 0, 64),
-  blockBytes: size('Batches of a sealed segment that share an entry of its index', 256 * KiB, 4 * KiB),
+  blockBytes: size('Bytes of batches per index entry of a sealed segment', 256 * KiB, 4 * KiB),
   partBytes: size('Size of the parts that large objects are uploaded in', 16 * MiB, 5 * MiB),
-  partsAtOnce: whole('Parts of one object uploaded at once', 3, 1, 16),
-  hotRequests: whole('Requests for live data at once', 32, 1, 512),
-  coldRequests: whole('Reads of sealed segments at once', 16, 1, 512),
+  partsAtOnce: whole('Maximum concurrent part uploads of one object', 3, 1, 16),
+  hotRequests: whole('Maximum concurrent requests for live data', 32, 1, 512),
+  coldRequests: whole('Maximum concurrent reads of sealed segments', 16, 1, 512),
   coldGetsPerSecond: whole('Limit for reads of sealed segments per second', 200, 1, 100_000),
-  orphanGraceMs: duration('Delete orphans of a crash after this long', 86_400_000, 1000),
+  orphanGraceMs: duration('Delete the orphan objects left by a crash after this long', 86_400_000, 1000),
   requestBudget: {
     type: 'object',
     additionalProperties: false,
@@ -99,9 +98,9 @@ export const OBJECT_PROPERTIES: Readonly<Record<string, JsonSchema>> = {
       putsPerHour: {
         type: 'integer',
         minimum: 60,
-        description: 'PUT, POST and LIST, parts of uploads too; without one: no limit',
+        description: 'PUT, POST and LIST requests, including part uploads; unlimited if not set',
       },
-      getsPerHour: { type: 'integer', minimum: 60, description: 'GET and HEAD; without one: no limit' },
+      getsPerHour: { type: 'integer', minimum: 60, description: 'GET and HEAD requests; unlimited if not set' },
     },
   },
   prices: {
@@ -109,7 +108,7 @@ export const OBJECT_PROPERTIES: Readonly<Record<string, JsonSchema>> = {
     additionalProperties: false,
     default: {},
     description:
-      'What the store costs, in any currency; the defaults are those of S3 Standard in us-east-1, in US dollars',
+      'Prices of the store, in any currency; the defaults are those of S3 Standard in us-east-1, in US dollars',
     properties: {
       per1000Puts: price('1,000 PUT, POST or LIST', 0.005),
       per1000Gets: price('1,000 GET or HEAD', 0.0004),

@@ -1,34 +1,45 @@
 import { createHash } from 'node:crypto';
 import { type Clock, isStorageError, type Random, type RetryingMeta, StorageError, type Timer } from '@robustmq/core';
 import type { ObjectBackend } from './backend.ts';
-import { MARK_OBJECT, type ObjectNames } from './keys.ts';
+import { MARKER_OBJECT, type ObjectNames } from './keys.ts';
 import { MEDIUM_KEY, type MediumRow, mediumCodec } from './meta/rows.ts';
-import { troubleOf } from './store/advice.ts';
+import { storeErrorKindOf } from './store/advice.ts';
 import type { RetryingOptions, RetryingStore } from './store/retrying-store.ts';
 
-const MARK_BYTES = 256;
-/** So old may the store's word be that it is still ours, when something is deleted there. */
-const FRESH_MS = 10_000;
-/** It is asked so often while nothing is deleted. */
-const ASK_EVERY_MS = 5 * 60_000;
+const MARKER_BYTES = 256;
+/** Maximum age of the last ownership check when something is deleted. */
+const MAX_CHECK_AGE_MS = 10_000;
+/** The interval between ownership checks while nothing is being deleted. */
+const CHECK_INTERVAL_MS = 5 * 60_000;
 const FIRST_RETRY_MS = 200;
 const MAX_RETRY_MS = 5000;
-/** Who needs the store is refused once it has been away for so long. */
+/** Callers that need the store get an error once it has been unavailable for this long. */
 const WAIT_MS = 5000;
-/** How long a request of the first try is tried again: a node starts without its store, and what lies elsewhere need not wait for it. */
-const FIRST_PATIENCE_MS = 2000;
+/**
+ * The retry timeout for requests of the first check. It is short because a node can start without its store, and data
+ * on other engines should not wait for it.
+ */
+const FIRST_TIMEOUT_MS = 2000;
 
-/** Names the mark by what it says, for where it can't be read any more. */
-export function uidOfMark(mark: string): string {
+/**
+ * Derives the marker's uid from its content, so that the marker can be identified when its body is no longer readable.
+ */
+export function uidOfMarker(mark: string): string {
   return createHash('sha256').update(mark).digest('hex').slice(0, 32);
 }
 
-/** What the mark says once an archive was restored: the cluster that wrote it finds that it is somebody else's. */
-export function markOfRestore(cluster: string, { clock, random }: Pick<OwnershipOptions, 'clock' | 'random'>): string {
+/**
+ * Returns the marker's content after a restore. It tells the cluster that wrote the archive that it is no longer the
+ * owner.
+ */
+export function markerAfterRestore(
+  cluster: string,
+  { clock, random }: Pick<OwnershipOptions, 'clock' | 'random'>,
+): string {
   return `${cluster} restored ${new Date(clock.wall()).toISOString()} ${random.uuid()}`;
 }
 
-/** The cluster that this instance's objects belong to, made up once. */
+/** Returns the id of the cluster that owns this instance's objects, generating it on first use. */
 export async function clusterOf(meta: RetryingMeta, random: Random): Promise<string> {
   for (;;) {
     const found = await meta.get(MEDIUM_KEY);
@@ -51,54 +62,61 @@ export interface OwnershipOptions {
   readonly patienceMs: number;
   /** Called when the store has answered for the first time. */
   prepare(): Promise<void>;
-  /** Told when the store can't be confirmed, and why; `undefined` once it is. */
-  troubled(error: StorageError | undefined): void;
-  /** Makes the place that holds everything, where the settings ask for it. */
+  /** Called with the error when ownership cannot be confirmed, and with `undefined` once it is confirmed. */
+  onError(error: StorageError | undefined): void;
+  /** Creates the container (a bucket), if the settings ask for it. */
   readonly createPlace?: () => Promise<void>;
 }
 
 /**
- * Makes sure that the store is the one that holds what Meta says it does, and is still ours: by a mark that names the cluster, and changes when the archive is
- * restored into another one. Whatever else a store says, or doesn't, does not keep a node from starting: whoever needs the instance waits, and is told.
+ * Verifies that this is the store that Meta describes and that this cluster still owns it. It uses a marker object that
+ * names the cluster and changes when the archive is restored into another cluster. No other store error keeps a node
+ * from starting: callers that need the instance wait and then get the error.
  */
 export class StoreOwnership {
   readonly #options: OwnershipOptions;
   #confirmed: Promise<void> | undefined;
-  /** What keeps the store from being confirmed, and since when by the monotonic clock. */
-  #trouble: { readonly error: StorageError; readonly since: number } | undefined;
+  /** The error that prevents confirmation, and since when, in monotonic ms. */
+  #failure: { readonly error: StorageError; readonly since: number } | undefined;
   #wake: () => void = () => {};
   #closed = false;
-  /** When the store was last asked whose it is; by both clocks, since one of them stands still while a machine sleeps. */
-  #asked = { monotonic: Number.NEGATIVE_INFINITY, wall: 0 };
-  #asking: Promise<void> | undefined;
-  /** It is not ours any more. */
+  /**
+   * When ownership was last checked. Both clocks are recorded, because the monotonic clock stops while a machine
+   * sleeps.
+   */
+  #checkedAt = { monotonic: Number.NEGATIVE_INFINITY, wall: 0 };
+  #rechecking: Promise<void> | undefined;
+  /** Set when this cluster no longer owns the store. */
   #lost: StorageError | undefined;
 
   constructor(options: OwnershipOptions) {
     this.#options = options;
   }
 
-  /** The first try. @throws INSTANCE_CHANGED; nothing else that the store says */
+  /** Makes the first ownership check. @throws INSTANCE_CHANGED, but none of the store's other errors */
   async open(): Promise<void> {
     try {
-      await this.#check({ patienceMs: Math.min(FIRST_PATIENCE_MS, this.#options.patienceMs) });
+      await this.#check({ patienceMs: Math.min(FIRST_TIMEOUT_MS, this.#options.patienceMs) });
       this.#confirmed = Promise.resolve();
     } catch (error) {
       if (!(error instanceof StorageError) || isFinal(error)) throw error;
-      this.#isTroubled(error);
+      this.#recordFailure(error);
       this.#confirmed = this.#keepTrying();
-      this.#confirmed.catch(() => {}); // who waits for it sees it
+      this.#confirmed.catch(() => {}); // callers of `confirmed` get the error
     }
   }
 
-  /** The store has been there, and was ours. @throws STORE_UNAVAILABLE, with what to do, when it has been away for a while */
+  /**
+   * Resolves once ownership has been confirmed at least once.
+   * @throws STORE_UNAVAILABLE, with a hint, if the store has been unavailable for a while
+   */
   async confirmed(): Promise<void> {
-    if (this.#trouble === undefined) return await this.#confirmed;
+    if (this.#failure === undefined) return await this.#confirmed;
     const { clock } = this.#options;
-    const { since } = this.#trouble;
+    const { since } = this.#failure;
     let timer: Timer | undefined;
     const late = new Promise<never>((_, reject) => {
-      timer = clock.timer(Math.max(0, since + WAIT_MS - clock.monotonic()), () => reject(this.#isAway()));
+      timer = clock.timer(Math.max(0, since + WAIT_MS - clock.monotonic()), () => reject(this.#unavailableError()));
     });
     try {
       await Promise.race([this.#confirmed, late]);
@@ -107,25 +125,25 @@ export class StoreOwnership {
     }
   }
 
-  /** Before something is written. It asks the store nothing. @throws INSTANCE_CHANGED */
+  /** Call this before a write. It makes no request to the store. @throws INSTANCE_CHANGED */
   async writable(): Promise<void> {
     await this.confirmed();
-    this.refuseLost();
+    this.throwIfLost();
   }
 
-  /** As far as is known. @throws INSTANCE_CHANGED */
-  refuseLost(): void {
+  /** Uses the result of the last check. @throws INSTANCE_CHANGED */
+  throwIfLost(): void {
     if (this.#lost !== undefined) throw this.#lost;
   }
 
-  /** Before something is deleted. @throws INSTANCE_CHANGED, and what keeps the store from saying that it is ours */
+  /** Call this before a deletion. @throws INSTANCE_CHANGED, or the error that prevents the ownership check */
   async deletable(): Promise<void> {
-    await this.#ours(FRESH_MS);
+    await this.#ensureOwned(MAX_CHECK_AGE_MS);
   }
 
-  /** To be called now and then. @throws INSTANCE_CHANGED */
-  async look(): Promise<void> {
-    await this.#ours(ASK_EVERY_MS);
+  /** Call this periodically. @throws INSTANCE_CHANGED */
+  async poll(): Promise<void> {
+    await this.#ensureOwned(CHECK_INTERVAL_MS);
   }
 
   close(): void {
@@ -133,29 +151,29 @@ export class StoreOwnership {
     this.#wake();
   }
 
-  async #ours(withinMs: number): Promise<void> {
+  async #ensureOwned(withinMs: number): Promise<void> {
     await this.confirmed();
     const { clock } = this.#options;
-    const { monotonic, wall } = this.#asked;
+    const { monotonic, wall } = this.#checkedAt;
     const age = Math.max(clock.monotonic() - monotonic, Math.abs(clock.wall() - wall));
     if (age > withinMs) {
-      this.#asking ??= this.#ask().finally(() => {
-        this.#asking = undefined;
+      this.#rechecking ??= this.#recheck().finally(() => {
+        this.#rechecking = undefined;
       });
-      await this.#asking;
+      await this.#rechecking;
     }
-    this.refuseLost();
+    this.throwIfLost();
   }
 
-  async #ask(): Promise<void> {
-    const { names, clock, troubled } = this.#options;
+  async #recheck(): Promise<void> {
+    const { names, clock, onError } = this.#options;
     const asked = { monotonic: clock.monotonic(), wall: clock.wall() };
     const { row } = await this.#row();
-    const mark = await this.#mark(names.keyOf(MARK_OBJECT), row, { priority: 'upkeep' });
-    this.#asked = asked;
+    const mark = await this.#readMarker(names.keyOf(MARKER_OBJECT), row, { priority: 'upkeep' });
+    this.#checkedAt = asked;
     const before = this.#lost;
     this.#lost = mark === expected(row) ? undefined : this.#changed(mark, row);
-    if (before?.message !== this.#lost?.message) troubled(this.#lost);
+    if (before?.message !== this.#lost?.message) onError(this.#lost);
   }
 
   async #keepTrying(): Promise<void> {
@@ -164,27 +182,27 @@ export class StoreOwnership {
       if (this.#closed) throw new StorageError('CLOSED', 'The engine is closed');
       try {
         await this.#check();
-        this.#trouble = undefined;
-        this.#options.troubled(undefined);
+        this.#failure = undefined;
+        this.#options.onError(undefined);
         return;
       } catch (cause) {
         const error =
           cause instanceof StorageError
             ? cause
-            : new StorageError('IO_ERROR', 'The store could not be asked', { retryable: true, cause });
-        this.#isTroubled(error);
+            : new StorageError('IO_ERROR', 'The request to the store failed', { retryable: true, cause });
+        this.#recordFailure(error);
         if (isFinal(error)) throw error;
       }
     }
   }
 
-  #isTroubled(error: StorageError): void {
-    this.#trouble = { error, since: this.#trouble?.since ?? this.#options.clock.monotonic() };
-    this.#options.troubled(error);
+  #recordFailure(error: StorageError): void {
+    this.#failure = { error, since: this.#failure?.since ?? this.#options.clock.monotonic() };
+    this.#options.onError(error);
   }
 
-  #isAway(): StorageError {
-    const { code = 'STORE_UNAVAILABLE', message = 'The store has not answered yet', hint } = this.#trouble?.error ?? {};
+  #unavailableError(): StorageError {
+    const { code = 'STORE_UNAVAILABLE', message = 'The store has not answered yet', hint } = this.#failure?.error ?? {};
     const why = code === 'STORE_UNAVAILABLE' ? message : `${code}: ${message}`;
     return new StorageError('STORE_UNAVAILABLE', why, {
       outcome: 'none',
@@ -196,22 +214,22 @@ export class StoreOwnership {
     const { meta, store, names, random, place, clock } = this.#options;
     const asked = { monotonic: clock.monotonic(), wall: clock.wall() };
     const { row, revision } = await this.#row();
-    const key = names.keyOf(MARK_OBJECT);
-    const mark = await this.#markOrPlace(key, row, options);
+    const key = names.keyOf(MARKER_OBJECT);
+    const mark = await this.#readMarkerOrCreate(key, row, options);
     if (mark === undefined ? row.marked : mark !== expected(row) && mark.startsWith(row.cluster))
       throw this.#changed(mark, row);
-    if (mark === undefined) await store.put(key, [Buffer.from(expected(row))], uidOfMark(expected(row)), options);
-    // the first thing that is put is read back: what answers may be no store at all
-    if ((mark ?? (await this.#mark(key, row, options))) !== expected(row))
+    if (mark === undefined) await store.put(key, [Buffer.from(expected(row))], uidOfMarker(expected(row)), options);
+    // read the first put back, because the endpoint may not be a store at all
+    if ((mark ?? (await this.#readMarker(key, row, options))) !== expected(row))
       throw new StorageError(
         'STORE_MISCONFIGURED',
-        `What answers gives back something else than was put (${store.where}, ${key})`,
+        `The endpoint returned different data than was written (${store.where}, ${key})`,
         {
           hint: `Check ${place.settings}: it is another kind of store, or another program writes into this ${place.noun} under the same names`,
         },
       );
     await this.#options.prepare();
-    this.#asked = asked;
+    this.#checkedAt = asked;
     if (row.marked) return;
     await meta.commit({
       id: random.uuid(),
@@ -227,53 +245,62 @@ export class StoreOwnership {
     return { row: mediumCodec.decode(found.value, found.key), revision: found.revision };
   }
 
-  /** A place that was there and held something is not made anew: what it held would be taken for deleted. */
-  async #markOrPlace(key: string, row: MediumRow, options: RetryingOptions): Promise<string | undefined> {
+  /**
+   * Reads the marker, creating the container if necessary. A container that once held data is not recreated, because
+   * its data would appear to have been deleted.
+   */
+  async #readMarkerOrCreate(key: string, row: MediumRow, options: RetryingOptions): Promise<string | undefined> {
     const { createPlace } = this.#options;
     try {
-      return await this.#mark(key, row, options);
+      return await this.#readMarker(key, row, options);
     } catch (error) {
-      // S3 says so too of what is not there, to who may not list: a mark of this name can only be ours
-      if (!row.marked && troubleOf(error) === 'denied') return undefined;
-      if (createPlace === undefined || row.marked || troubleOf(error) !== 'no-bucket') throw error;
+      // S3 also denies access to a missing object if the user may not list; a marker with this name can only be ours
+      if (!row.marked && storeErrorKindOf(error) === 'denied') return undefined;
+      if (createPlace === undefined || row.marked || storeErrorKindOf(error) !== 'no-bucket') throw error;
       await createPlace();
-      return await this.#mark(key, row, options);
+      return await this.#readMarker(key, row, options);
     }
   }
 
   #changed(mark: string | undefined, { cluster }: MediumRow): StorageError {
     const { store, names, place } = this.#options;
-    const where = `${store.where}, ${names.keyOf(MARK_OBJECT)}`;
+    const where = `${store.where}, ${names.keyOf(MARKER_OBJECT)}`;
     if (mark?.startsWith(cluster) !== true)
-      return new StorageError('INSTANCE_CHANGED', `The ${place.noun} has no mark of this cluster (${where})`, {
+      return new StorageError('INSTANCE_CHANGED', `The ${place.noun} has no marker of this cluster (${where})`, {
         hint: `It is another ${place.noun}, or it was emptied: correct ${place.settings}; if the data is really gone, configure a new instance name, and give the old one up with \`topic recover --accept-loss\``,
       });
     const [, , at] = mark.split(' ');
     return new StorageError(
       'INSTANCE_CHANGED',
-      `What this cluster archived belongs to another one${at === undefined ? '' : `, which restored it at ${at}`}: nothing is written or deleted there any more (${where})`,
+      `This cluster's archive now belongs to another cluster${at === undefined ? '' : `, which restored it at ${at}`}: nothing is written or deleted there any more (${where})`,
       {
-        hint: 'Leave this node off and use the one that restored it. For what only this machine has, start it without this instance in the configuration. If this is the one that shall have the archive, restore it into a new data directory here: `robust-server archive restore`',
+        hint: 'Leave this node off and use the one that restored the archive. To reach data that only this machine has, start it without this instance in the configuration. If this node should own the archive, restore it into a new data directory here: `robust-server archive restore`',
       },
     );
   }
 
-  /** What the mark says; read, since the answer to a HEAD can't tell a missing object from a missing bucket of S3. */
-  async #mark(key: string, row: MediumRow, options: RetryingOptions): Promise<string | undefined> {
+  /**
+   * Returns the marker's content. Uses GET, because S3's response to a HEAD does not distinguish a missing object from
+   * a missing bucket.
+   */
+  async #readMarker(key: string, row: MediumRow, options: RetryingOptions): Promise<string | undefined> {
     try {
-      return Buffer.from((await this.#options.store.getTail(key, MARK_BYTES, options)).bytes).toString();
+      return Buffer.from((await this.#options.store.getTail(key, MARKER_BYTES, options)).bytes).toString();
     } catch (error) {
       if (isStorageError(error, 'SEGMENT_LOST')) return undefined;
-      if (troubleOf(error) === 'frozen' && (await this.#isOursFrozen(key, row, options))) return expected(row);
+      if (storeErrorKindOf(error) === 'frozen' && (await this.#isOwnFrozenMarker(key, row, options)))
+        return expected(row);
       throw error;
     }
   }
 
-  /** A lifecycle rule may have moved it to where nothing is read; what was put with it is still told. */
-  async #isOursFrozen(key: string, row: MediumRow, options: RetryingOptions): Promise<boolean> {
+  /**
+   * A lifecycle rule may have moved the marker to a storage class that cannot be read. HEAD still returns its metadata.
+   */
+  async #isOwnFrozenMarker(key: string, row: MediumRow, options: RetryingOptions): Promise<boolean> {
     const found = await this.#options.store.head(key, options);
-    if (found?.uid === uidOfMark(expected(row))) return true;
-    // the first releases put it under any uid; that of a restored archive is longer
+    if (found?.uid === uidOfMarker(expected(row))) return true;
+    // the first releases put the marker with an arbitrary uid, so compare sizes: a restored archive's marker is longer
     return row.mark === undefined && found?.bytes === expected(row).length;
   }
 
@@ -288,11 +315,11 @@ export class StoreOwnership {
   }
 }
 
-/** Nothing that the store may say later makes it right. */
+/** Whether retrying is pointless, whatever the store answers later. */
 function isFinal(error: StorageError): boolean {
   if (error.code === 'INSTANCE_CHANGED' || error.code === 'CLOSED') return true;
-  // of Meta, not of the store
-  return (error.code === 'CORRUPT' || error.code === 'FORMAT_TOO_NEW') && troubleOf(error) === undefined;
+  // these errors are final only if they come from Meta, not from the store
+  return (error.code === 'CORRUPT' || error.code === 'FORMAT_TOO_NEW') && storeErrorKindOf(error) === undefined;
 }
 
 function expected({ cluster, mark }: MediumRow): string {

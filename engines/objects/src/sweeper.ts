@@ -1,11 +1,12 @@
 /**
- * Deletes objects that nothing leads to. It never asks the store what is there (a LIST may be stale, and costs): Meta knows every object that a session
- * has put, was about to put, or had numbers for.
+ * Deletes unreferenced objects. It never lists the store, because a LIST may be stale and costs money: Meta knows every
+ * object that a session has put, planned to put, or reserved a number for.
  *
- * Safe because references are only ever added under the guard of a session's row. For a session that is over no reference can come any more, so an
- * object that no row leads to after that is garbage; rows are read in the order objects, runs, segments, so that a reference that was there when the
- * object's row was read is seen, or has gone for good; which sessions go on is asked behind the objects, since a session that ends never comes back. What a session that is over had sent may still arrive: its orphans are deleted
- * only when `orphanGraceMs` have passed since it ended.
+ * This is safe because references are only added under the guard of a session's row. An ended session cannot add
+ * references, so any of its objects that is unreferenced after that is garbage. Rows are read in the order objects,
+ * runs, segments, so a reference that existed when the object's row was read is either seen or permanently gone. The
+ * live sessions are read after the objects, because an ended session never resumes. Requests of an ended session may
+ * still arrive, so its orphans are deleted only `orphanGraceMs` after it ended.
  */
 import { deletionTime, isStorageError } from '@robustmq/core';
 import type { Compaction } from './compaction.ts';
@@ -15,40 +16,40 @@ import {
   DEAD_PREFIX,
   type DeadRow,
   deadCodec,
-  LIFE_PREFIX,
-  lifeCodec,
   OBJECT_PREFIX,
   objectCodec,
   objectKey,
   POINTER_PREFIX,
   pointerCodec,
   SEGMENT_PREFIX,
+  SESSION_PREFIX,
   segmentCodec,
+  sessionCodec,
 } from './meta/rows.ts';
 import { endSession } from './meta/writer-session.ts';
 
 interface References {
-  /** By object: the uids of segments that need it. */
+  /** For each object, the uids of the segments that reference it. */
   readonly users: ReadonlyMap<string, ReadonlySet<string>>;
-  /** By uid: runs of segments that were deleted, or have an image, before the rows of their runs could go. */
+  /** By segment uid: runs whose rows were left behind when the segment was deleted or compacted. */
   readonly leftovers: ReadonlyMap<string, readonly { readonly object: string; readonly base: number }[]>;
-  /** Sealed by a session that is over, and not compacted. */
+  /** Segments that an ended session sealed but did not compact. */
   readonly sealed: readonly { readonly id: string; readonly bytes: number }[];
 }
 
-/** How often other nodes are looked at: one that was removed has left something over. */
-const NODES_EVERY_MS = 60 * 60 * 1000;
-/** Everything is looked through again after so long: what another node has dropped of ours is found so. */
-const LOOK_EVERY_MS = 6 * 60 * 60 * 1000;
+/** How often to check for removed nodes, which leave objects behind. */
+const NODE_CHECK_INTERVAL_MS = 60 * 60 * 1000;
+/** The interval between full scans, which find this node's objects whose references another node has dropped. */
+const SCAN_INTERVAL_MS = 6 * 60 * 60 * 1000;
 
 export class Sweeper {
   readonly #environment: Environment;
   readonly #compaction: Compaction;
   readonly #orphanGraceMs: number;
-  /** Of lives that are over, by their names: what has been deleted in rounds that ended too early. */
+  /** For each ended session, by name: the orphans already deleted in rounds that could not finish. */
   readonly #swept = new Map<string, Set<string>>();
-  #nodesAt = Number.NEGATIVE_INFINITY;
-  #lookedAt = Number.NEGATIVE_INFINITY;
+  #nodesCheckedAt = Number.NEGATIVE_INFINITY;
+  #scannedAt = Number.NEGATIVE_INFINITY;
 
   constructor(environment: Environment, compaction: Compaction, orphanGraceMs: number) {
     this.#environment = environment;
@@ -59,21 +60,21 @@ export class Sweeper {
   /** @returns requests made to the store */
   async run(requests: number, signal: AbortSignal): Promise<number> {
     const now = this.#environment.clock.monotonic();
-    if (now - this.#nodesAt >= NODES_EVERY_MS) {
-      this.#nodesAt = now;
+    if (now - this.#nodesCheckedAt >= NODE_CHECK_INTERVAL_MS) {
+      this.#nodesCheckedAt = now;
       await this.#endLostSessions();
     }
-    if (now - this.#lookedAt >= LOOK_EVERY_MS) {
-      await this.#look();
-      this.#lookedAt = now;
+    if (now - this.#scannedAt >= SCAN_INTERVAL_MS) {
+      await this.#scan();
+      this.#scannedAt = now;
     }
     let used = await this.#deleteGarbage(requests, signal);
-    if (used < requests && (await this.#tidyUp())) used++;
+    if (used < requests && (await this.#cleanUp())) used++;
     return used + (await this.#deleteOrphans(requests - used, signal));
   }
 
-  /** @returns whether it asked the store */
-  async #tidyUp(): Promise<boolean> {
+  /** @returns whether a request was made to the store */
+  async #cleanUp(): Promise<boolean> {
     const { files, store, logger } = this.#environment;
     if (files === undefined) return false;
     try {
@@ -98,14 +99,14 @@ export class Sweeper {
       } catch (error) {
         used++;
         objects.giveBack(object);
-        if (isOver(error)) return used;
+        if (stopsSweep(error)) return used;
         this.#environment.logger.warn({ object, err: error }, 'an object could not be deleted yet');
       }
     }
     return used;
   }
 
-  /** The object first: as long as its row is there it is not forgotten. @returns requests made to the store */
+  /** Deletes the object before its row, so that it cannot be forgotten. @returns requests made to the store */
   async #delete(object: string): Promise<number> {
     const { names, store, meta, random } = this.#environment;
     await this.#environment.deletable();
@@ -125,8 +126,10 @@ export class Sweeper {
     return made;
   }
 
-  /** Reads all rows, and learns what objects of lives that are over are still for, and what was left half done. */
-  async #look(): Promise<void> {
+  /**
+   * Scans all rows to find which objects of ended sessions are still referenced, and which work was left unfinished.
+   */
+  async #scan(): Promise<void> {
     const { meta, objects, session } = this.#environment;
     const stored: { readonly object: string; readonly life: string; readonly mayArriveLate: boolean }[] = [];
     const own = new Set<string>();
@@ -134,11 +137,11 @@ export class Sweeper {
       const row = objectCodec.decode(entry.value, entry.key);
       const object = entry.key.slice(OBJECT_PREFIX.length);
       if (objects.isOwnFile(object)) own.add(object);
-      // of this session: those about which everything has been committed
+      // for this session, include only objects whose rows have all been committed
       if (row.state === 'stored' && (row.life !== session.name || objects.isKnown(object)))
         stored.push({ object, life: row.life, mayArriveLate: row.strayed === true });
     }
-    const alive = await this.#livesGoingOn();
+    const alive = await this.#liveSessions();
     const references = await this.#references(alive);
     for (const { object, life: its, mayArriveLate } of stored) {
       if ((its !== session.name && alive.has(its)) || own.has(object)) continue;
@@ -181,12 +184,12 @@ export class Sweeper {
     return { users, leftovers: runs, sealed };
   }
 
-  /** What lives that are over may have put, without a row that leads to it. */
+  /** Deletes the objects that ended sessions may have put without committing a reference. */
   async #deleteOrphans(requests: number, signal: AbortSignal): Promise<number> {
     const { meta, clock } = this.#environment;
     let used = 0;
-    const dead = await this.#deadLives();
-    // done, here or by another node
+    const dead = await this.#endedSessions();
+    // forget sessions that this or another node has finished sweeping
     for (const name of this.#swept.keys()) if (!dead.has(name)) this.#swept.delete(name);
     for (const [name, row] of dead) {
       if (deletionTime(clock) - row.fencedAt < this.#orphanGraceMs) continue;
@@ -207,15 +210,18 @@ export class Sweeper {
         }
         await meta.commit({ id: this.#environment.random.uuid(), deletes: [`${DEAD_PREFIX}${name}`] });
       } catch (error) {
-        if (isOver(error)) return used;
-        // another session's may be deleted all the same
+        if (stopsSweep(error)) return used;
+        // continue with the orphans of the other sessions
         this.#environment.logger.warn({ life: name, err: error }, 'could not delete orphans of an earlier process yet');
       }
     }
     return used;
   }
 
-  /** Numbers that it had, of which nothing was stored as far as Meta knows, and what it had planned. */
+  /**
+   * Returns a session's possible orphans: its probe objects, its planned objects, and reserved log numbers that Meta
+   * does not record as stored.
+   */
   async #orphansOf(name: string, { uid, settled, reserved }: DeadRow): Promise<string[]> {
     const { meta } = this.#environment;
     const orphans = new Set(probeObjects(name, uid));
@@ -230,37 +236,40 @@ export class Sweeper {
     return [...orphans];
   }
 
-  async #deadLives(): Promise<Map<string, DeadRow>> {
+  async #endedSessions(): Promise<Map<string, DeadRow>> {
     const found = new Map<string, DeadRow>();
     for await (const entry of this.#environment.meta.rows(DEAD_PREFIX))
       found.set(entry.key.slice(DEAD_PREFIX.length), deadCodec.decode(entry.value, entry.key));
     return found;
   }
 
-  async #livesGoingOn(): Promise<Set<string>> {
+  async #liveSessions(): Promise<Set<string>> {
     const alive = new Set<string>();
-    for await (const entry of this.#environment.meta.rows(LIFE_PREFIX)) {
-      const { life, uid } = lifeCodec.decode(entry.value, entry.key);
-      if (uid !== '') alive.add(`${entry.key.slice(LIFE_PREFIX.length)}-${life}`);
+    for await (const entry of this.#environment.meta.rows(SESSION_PREFIX)) {
+      const { life, uid } = sessionCodec.decode(entry.value, entry.key);
+      if (uid !== '') alive.add(`${entry.key.slice(SESSION_PREFIX.length)}-${life}`);
     }
     return alive;
   }
 
-  /** A node that is only away begins a session of its own when it comes back. */
+  /**
+   * Ends the sessions of nodes that are gone. A node that was only temporarily away begins a new session when it
+   * returns.
+   */
   async #endLostSessions(): Promise<void> {
     const { meta, clock, random, session, isGone } = this.#environment;
     if (isGone === undefined) return;
-    for await (const entry of meta.rows(LIFE_PREFIX)) {
-      const node = Number(entry.key.slice(LIFE_PREFIX.length));
+    for await (const entry of meta.rows(SESSION_PREFIX)) {
+      const node = Number(entry.key.slice(SESSION_PREFIX.length));
       if (session.name.startsWith(`${node}-`)) continue;
-      if (lifeCodec.decode(entry.value, entry.key).uid === '') continue;
+      if (sessionCodec.decode(entry.value, entry.key).uid === '') continue;
       if (!(await isGone(node))) continue;
       await endSession({ meta, node, random, clock });
     }
   }
 }
 
-/** For what else there is to delete, too. */
-function isOver(error: unknown): boolean {
+/** Whether the error would also stop all further deletions. */
+function stopsSweep(error: unknown): boolean {
   return isStorageError(error, 'CLOSED') || isStorageError(error, 'INSTANCE_CHANGED');
 }

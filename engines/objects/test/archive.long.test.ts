@@ -271,7 +271,7 @@ describe('In a bucket with many other names', () => {
     };
     await expect(archiveOf(bucket)).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
-      message: expect.stringContaining('more names under this prefix than are looked at'),
+      message: expect.stringContaining('more names under this prefix than the search for clusters covers'),
       hint: expect.stringContaining('--cluster'),
     });
     expect(pages).toBe(50);

@@ -14,7 +14,7 @@ import type { Placement } from '../src/image/format.ts';
 import { openImage } from '../src/image/image-reader.ts';
 import { writeImage } from '../src/image/image-writer.ts';
 import { IndexCache } from '../src/image/index-cache.ts';
-import { Pieces } from '../src/read/pieces.ts';
+import { PieceCache } from '../src/read/piece-cache.ts';
 import { StoredObjects } from './stored-objects.ts';
 
 interface Kept {
@@ -32,7 +32,10 @@ interface Medium {
 /** Media by their name in Meta: they outlive an instance and are shared by nodes, as a bucket is. */
 const media = new Map<string, Medium>();
 
-/** Images and what reads them, as the smallest engine that takes whole segments: small blocks and pieces, so that everything spans several of them. */
+/**
+ * Images and what reads them, as the smallest engine that takes whole segments: small blocks and pieces, so that
+ * everything spans several of them.
+ */
 export const imageEngine: EngineDefinition = defineEngine({
   name: 'images',
   apiVersion: ENGINE_API_VERSION,
@@ -46,7 +49,7 @@ function openImages(ctx: EngineContext, name: string): StorageEngine {
   const medium = media.get(name) ?? { store: new StoredObjects(), segments: new Map() };
   media.set(name, medium);
   const { store, segments } = medium;
-  const pieces = new Pieces(store, { clock: systemClock, pieceBytes: 4096, cacheBytes: 64 * 1024, mergePieces: 2 });
+  const pieces = new PieceCache(store, { clock: systemClock, pieceBytes: 4096, cacheBytes: 64 * 1024, mergePieces: 2 });
   const indexes = new IndexCache(store, pieces, { limitBytes: 16 * 1024 });
 
   const find = (id: string): Kept => {

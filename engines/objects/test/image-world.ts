@@ -4,7 +4,7 @@ import type { Placement } from '../src/image/format.ts';
 import { type ImageReader, type OpenImageOptions, openImage } from '../src/image/image-reader.ts';
 import { encodeImage, type ImageSummary } from '../src/image/image-writer.ts';
 import { IndexCache } from '../src/image/index-cache.ts';
-import { Pieces, type PiecesOptions } from '../src/read/pieces.ts';
+import { PieceCache, type PiecesOptions } from '../src/read/piece-cache.ts';
 import { StoredObjects } from './stored-objects.ts';
 
 export const UID = '00112233445566778899aabbccddeeff';
@@ -26,11 +26,11 @@ export function image(
 export class ImageWorld {
   readonly store: StoredObjects = new StoredObjects();
   readonly clock: VirtualClock = new VirtualClock();
-  readonly pieces: Pieces;
+  readonly pieces: PieceCache;
   readonly indexes: IndexCache;
 
   constructor(options: Partial<PiecesOptions> & { readonly indexBytes?: number } = {}) {
-    this.pieces = new Pieces(this.store, { clock: this.clock, cacheBytes: 1 << 20, ...options });
+    this.pieces = new PieceCache(this.store, { clock: this.clock, cacheBytes: 1 << 20, ...options });
     this.indexes = new IndexCache(this.store, this.pieces, { limitBytes: options.indexBytes ?? 1 << 20 });
   }
 

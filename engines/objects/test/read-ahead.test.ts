@@ -44,7 +44,8 @@ describe('reading ahead', () => {
 
   test('goes on when a batch is read once more that did not fit behind others', async () => {
     const { reader, world } = await reading({ ahead: 4 });
-    // as Kafka's fetch does: two batches fit, the room that is left is tried as well, and what comes is too large for it
+    // as Kafka's fetch does: two batches fit, the room that is left is tried as well, and what comes is too large for
+    // it
     for (let i = 0; i < 100; i += 2) {
       expect((await reader.read(i, { maxBytes: 2.5 * BATCH })).next).toBe(i + 2);
       await reader.read(i + 2, { maxBytes: BATCH / 2 });

@@ -9,7 +9,7 @@ export async function backendOf(settings: S3Settings, clock: Clock): Promise<Obj
   const store = await openStore(settings, clock);
   return {
     store,
-    // some stores check first and create then, some do not look at all
+    // some stores check and then create non-atomically, and some ignore the condition
     creates: 'probed',
     place: { noun: 'bucket', settings: 'endpoint, bucket and prefix' },
     hints: hintsOf(settings),
@@ -18,7 +18,7 @@ export async function backendOf(settings: S3Settings, clock: Clock): Promise<Obj
   };
 }
 
-/** On a bucket that keeps versions a deletion frees nothing. */
+/** Warns about a versioned bucket, where deleting an object frees no space. */
 async function warningOf(store: S3Store, { prefix }: S3Settings): Promise<string | undefined> {
   if (!store.keepsVersions) return undefined;
   const rules = await store.lifecycle().catch((error: unknown) => {
@@ -28,32 +28,32 @@ async function warningOf(store: S3Store, { prefix }: S3Settings): Promise<string
   const keys = prefix === '' ? 'the bucket' : `the prefix ${prefix}`;
   const wanted = `a lifecycle rule for ${keys} with NoncurrentVersionExpiration`;
   if (rules instanceof StoreError && rules.trouble !== 'not-found')
-    return `The bucket keeps old versions: what is deleted stays on the bill without ${wanted}, and whether there is one can't be seen (s3:GetLifecycleConfiguration): ${rules.message}`;
+    return `The bucket keeps old versions: deleted objects are still billed without ${wanted}, and the lifecycle rules cannot be read (s3:GetLifecycleConfiguration): ${rules.message}`;
   if (!(rules instanceof StoreError) && deletesOldVersions(rules, prefix)) return undefined;
-  return `The bucket keeps old versions, so what is deleted stays on the bill: add ${wanted}`;
+  return `The bucket keeps old versions, so deleted objects are still billed: add ${wanted}`;
 }
 
 function hintsOf({ bucket, region, endpoint }: S3Settings): Hints {
   const where = `--region ${region}${endpoint === undefined ? '' : ` --endpoint-url ${endpoint}`}`;
   return {
     ...HINTS,
-    'no-bucket': `Create the bucket (aws s3 mb s3://${bucket} ${where}), set createBucket: true to have it created, or correct the setting bucket; it goes on by itself once the bucket is there`,
+    'no-bucket': `Create the bucket (aws s3 mb s3://${bucket} ${where}), set createBucket: true to have it created, or correct the bucket setting; the engine resumes automatically once the bucket exists`,
   };
 }
 
 const HINTS: Hints = {
-  'not-found': 'The object was deleted from outside: restore it from a version or a copy of the bucket',
-  exists: 'Another writer uses the same names: give each cluster a bucket or a prefix of its own',
-  truncated: 'The object was changed from outside: restore it from a version or a copy of the bucket',
-  unreachable: 'Check the setting endpoint, the network, and that the store runs',
-  // a web server that answers everything with 200 cannot be told from a store that fails after it has sent its status
-  server: "Look into the store's own log. If it never worked, check that the setting endpoint names an S3 store",
+  'not-found': 'The object was deleted externally: restore it from a version or a copy of the bucket',
+  exists: 'Another writer uses the same names: give each cluster its own bucket or prefix',
+  truncated: 'The object was modified externally: restore it from a version or a copy of the bucket',
+  unreachable: 'Check the setting endpoint, the network, and that the store is running',
+  // a web server that answers everything with 200 is indistinguishable from a store that fails after sending its status
+  server: "Check the store's own log. If it never worked, check that the setting endpoint names an S3 store",
   denied:
-    'Allow these credentials s3:GetObject, s3:PutObject, s3:DeleteObject, s3:AbortMultipartUpload and s3:ListBucket on the bucket; without s3:ListBucket an object that is not there is refused like this, too',
+    'Allow these credentials s3:GetObject, s3:PutObject, s3:DeleteObject, s3:AbortMultipartUpload and s3:ListBucket on the bucket; without s3:ListBucket a missing object also causes this error',
   frozen:
-    'It lies in GLACIER or DEEP_ARCHIVE, or an archive tier: restore it (aws s3api restore-object), copy it back to a class that can be read at once, and leave this prefix out of the lifecycle rule that moved it',
+    'The object is in GLACIER, DEEP_ARCHIVE or an archive tier: restore it (aws s3api restore-object), copy it back to a class with immediate access, and exclude this prefix from the lifecycle rule that moved it',
   credentials:
-    'Set accessKeyId and secretAccessKey, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or a profile, to what the store knows',
-  expired: 'Renew the credentials; those of a profile or a role are read again by themselves',
-  'wrong-region': 'The bucket lies in another region: correct the setting region',
+    'Set accessKeyId and secretAccessKey, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or a profile, to credentials that the store accepts',
+  expired: 'Renew the credentials; those of a profile or a role are reloaded automatically',
+  'wrong-region': 'The bucket is in another region: correct the region setting',
 };

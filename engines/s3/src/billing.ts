@@ -3,17 +3,20 @@ import type { S3Settings } from './settings.ts';
 
 const DAY_MS = 86_400_000;
 const MIN_BYTES = 128 * 1024;
-/** List prices of the standard class in us-east-1, US dollars, which those below are held against. */
+/** List prices of the standard class in us-east-1, in US dollars. The classes below are expressed relative to these. */
 const STANDARD = { put: 0.005, get: 0.0004, month: 0.023 };
 
-/** By AWS's list for us-east-1; other regions have about the same proportions. */
+/** From AWS's price list for us-east-1. Other regions have about the same ratios. */
 const CLASSES: Readonly<Record<string, ClassBill>> = {
-  STANDARD_IA: against({ put: 0.01, get: 0.001, month: 0.0125, read: 0.01, minDays: 30 }),
-  ONEZONE_IA: against({ put: 0.01, get: 0.001, month: 0.01, read: 0.01, minDays: 30 }),
-  GLACIER_IR: against({ put: 0.02, get: 0.01, month: 0.004, read: 0.03, minDays: 90 }),
+  STANDARD_IA: relativeToStandard({ put: 0.01, get: 0.001, month: 0.0125, read: 0.01, minDays: 30 }),
+  ONEZONE_IA: relativeToStandard({ put: 0.01, get: 0.001, month: 0.01, read: 0.01, minDays: 30 }),
+  GLACIER_IR: relativeToStandard({ put: 0.02, get: 0.01, month: 0.004, read: 0.03, minDays: 90 }),
 };
 
-/** 1,000 requests to KMS; a bucket key makes them few, and the bucket's owner has to have set one. */
+/**
+ * The price of 1,000 KMS requests. A bucket key greatly reduces their number, but only if the bucket's owner has
+ * configured one.
+ */
 const KMS = 0.003;
 
 export function billingOf({ storageClass = '', serverSideEncryption }: S3Settings): Billing {
@@ -23,7 +26,13 @@ export function billingOf({ storageClass = '', serverSideEncryption }: S3Setting
   };
 }
 
-function against(price: { put: number; get: number; month: number; read: number; minDays: number }): ClassBill {
+function relativeToStandard(price: {
+  put: number;
+  get: number;
+  month: number;
+  read: number;
+  minDays: number;
+}): ClassBill {
   return {
     put: price.put / STANDARD.put,
     get: price.get / STANDARD.get,

@@ -1,6 +1,4 @@
-/**
- * Segments in S3, MinIO or any store that speaks S3, within a budget of requests. See README.md.
- */
+/** Stores segments in S3, MinIO or any S3-compatible store, within a request budget. See README.md. */
 import { defineEngine, ENGINE_API_VERSION, type EngineDefinition } from '@robustmq/core';
 import { forecast, MAX_BATCH_BYTES, openObjectArchive, openObjectBlobs, openObjects } from '@robustmq/engine-objects';
 import { backendOf } from './backend.ts';

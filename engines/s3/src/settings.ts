@@ -1,7 +1,7 @@
 import { type JsonSchema, StorageError } from '@robustmq/core';
 import { OBJECT_PROPERTIES, type ObjectSettings, text } from '@robustmq/engine-objects';
 
-/** What each is for, and its default, stands in the schema below. */
+/** The schema below has the description and the default of each setting. */
 export interface S3Settings extends ObjectSettings {
   readonly bucket: string;
   readonly endpoint?: string;
@@ -31,7 +31,7 @@ export const SETTINGS_SCHEMA: JsonSchema = {
       description: 'The bucket; it can be shared with others',
     },
     endpoint: {
-      ...text('URL of the store, such as http://127.0.0.1:9000 for MinIO; without one: AWS, by region'),
+      ...text('URL of the store, such as http://127.0.0.1:9000 for MinIO; defaults to AWS in the configured region'),
       format: 'http-url',
     },
     region: {
@@ -43,12 +43,12 @@ export const SETTINGS_SCHEMA: JsonSchema = {
     },
     pathStyle: {
       type: 'boolean',
-      description: 'The bucket stands in the path, not in the host name; true by default with an endpoint',
+      description: 'Put the bucket name in the path instead of the host name; defaults to true if endpoint is set',
     },
     createBucket: {
       type: 'boolean',
       default: false,
-      description: 'Create the bucket if there is none; one that has held data is never created anew',
+      description: 'Create the bucket if it does not exist; a bucket that has held data is never recreated',
     },
     client: {
       type: 'string',
@@ -56,7 +56,9 @@ export const SETTINGS_SCHEMA: JsonSchema = {
       default: 'aws',
       description: 'Client library: @aws-sdk/client-s3, or minio',
     },
-    accessKeyId: text('With secretAccessKey; without them: environment, profile, then the role of the machine'),
+    accessKeyId: text(
+      "Requires secretAccessKey; if both are unset, credentials come from the environment, the profile, then the machine's role",
+    ),
     secretAccessKey: { ...text('Secret of accessKeyId; better kept in the environment'), secret: true },
     sessionToken: { ...text('Token of temporary credentials'), secret: true },
     profile: text('Profile of the shared credentials file'),
@@ -64,11 +66,11 @@ export const SETTINGS_SCHEMA: JsonSchema = {
       type: 'string',
       enum: ['none', 'AES256', 'aws:kms'],
       default: 'none',
-      description: 'Encryption that the store is asked for, object by object',
+      description: 'Server-side encryption requested for each object',
     },
-    kmsKeyId: text('Key for aws:kms; without one the default key of the account'),
+    kmsKeyId: text("Key for aws:kms; defaults to the account's default key"),
     storageClass: text(
-      'Storage class of sealed segments, such as STANDARD_IA or GLACIER_IR; all else is in the standard class',
+      'Storage class of sealed segments, such as STANDARD_IA or GLACIER_IR; all other objects use the standard class',
     ),
     tags: {
       type: 'object',
@@ -81,37 +83,43 @@ export const SETTINGS_SCHEMA: JsonSchema = {
   },
 };
 
-/** What the schema can't say. @throws STORE_MISCONFIGURED */
+/** Checks the rules that the schema cannot express. @throws STORE_MISCONFIGURED */
 export function checkSettings({ endpoint, accessKeyId, secretAccessKey, sessionToken, ...rest }: S3Settings): void {
   if (!/^[A-Za-z0-9][A-Za-z0-9._-]*$/.test(rest.bucket))
-    throw wrong(`bucket is ${rest.bucket}`, 'Give its name alone, without s3:// or a folder: for that there is prefix');
+    throw misconfigured(
+      `bucket is ${rest.bucket}`,
+      'Give only the bucket name, without s3:// or a folder; use prefix for a folder',
+    );
   if (endpoint !== undefined) {
     const url = URL.parse(endpoint);
     const isPlain = url?.pathname === '/' && url.search === '' && url.hash === '' && url.username === '';
     if (!isPlain || !/^https?:$/.test(url.protocol))
-      throw wrong(
+      throw misconfigured(
         `endpoint is ${endpoint.replace(/\/\/[^/]*@/, '//...@')}`,
         'Give scheme, host and port only, such as http://127.0.0.1:9000',
       );
   }
   if ((accessKeyId === undefined) !== (secretAccessKey === undefined))
-    throw wrong('of accessKeyId and secretAccessKey one is set', 'Set both, or none');
+    throw misconfigured('only one of accessKeyId and secretAccessKey is set', 'Set both or neither');
   if (sessionToken !== undefined && accessKeyId === undefined)
-    throw wrong('sessionToken is set without accessKeyId', 'Set accessKeyId and secretAccessKey too');
+    throw misconfigured('sessionToken is set without accessKeyId', 'Set accessKeyId and secretAccessKey too');
   if (rest.profile !== undefined && accessKeyId !== undefined)
-    throw wrong('both accessKeyId and profile are set', 'Set one of them');
+    throw misconfigured('both accessKeyId and profile are set', 'Set one of them');
   if (rest.kmsKeyId !== undefined && rest.serverSideEncryption !== 'aws:kms')
-    throw wrong('kmsKeyId is set and nothing is encrypted with it', 'Set serverSideEncryption to aws:kms');
+    throw misconfigured('kmsKeyId is set and nothing is encrypted with it', 'Set serverSideEncryption to aws:kms');
   if (rest.storageClass !== undefined && FROZEN.has(rest.storageClass))
-    throw wrong(
-      `storageClass is ${rest.storageClass}, from which nothing can be read before it has been restored for hours`,
-      'Set GLACIER_IR, which is read at once, or STANDARD_IA',
+    throw misconfigured(
+      `storageClass is ${rest.storageClass}, which can only be read after a restore that takes hours`,
+      'Set GLACIER_IR, which has immediate access, or STANDARD_IA',
     );
 }
 
-/** Nothing is read from there before it was restored, and what is archived is read back before the topic's own copy goes. */
+/**
+ * These classes require a restore before reading, but an archived segment is read back before the topic's own copy is
+ * deleted.
+ */
 const FROZEN: ReadonlySet<string> = new Set(['GLACIER', 'DEEP_ARCHIVE']);
 
-function wrong(message: string, hint: string): StorageError {
+function misconfigured(message: string, hint: string): StorageError {
   return new StorageError('STORE_MISCONFIGURED', message, { hint });
 }

@@ -1,5 +1,5 @@
-// Appends of 1 KB, each its own, so many in flight, spread over so many segments, against a loop that does nothing but group commit on
-// the same disk in the same run: node engines/segment-store/bench/append.mjs [seconds] [directory]
+// Appends of 1 KB, each its own, so many in flight, spread over so many segments, against a loop that does nothing but
+// group commit on the same disk in the same run: node engines/segment-store/bench/append.mjs [seconds] [directory]
 import * as fs from 'node:fs';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,6 +1,6 @@
 /**
- * From where the write-ahead log must be read at the next start, and what was known of open segments then. One file, replaced as a
- * whole: magic "RMQC", version u32, length u32, crc u32 of the rest, all little-endian; then JSON.
+ * Records where WAL replay starts after a restart, and the state of open segments at that point. It is one file,
+ * replaced atomically: magic "RMQC", version u32, length u32, CRC u32 of the rest, all little-endian, followed by JSON.
  */
 import { crc32c } from '@node-rs/crc32';
 import { StorageError } from '@robustmq/core';
@@ -10,18 +10,18 @@ export const CHECKPOINT_MAGIC = 0x43514d52;
 export const CHECKPOINT_VERSION = 1;
 
 export interface Checkpoint {
-  /** Of the last time the directory was opened. */
+  /** The generation of the most recent open of the directory. */
   readonly generation: number;
-  /** File sequences at or above are free to use. */
+  /** File sequence numbers at or above this are unused. */
   readonly nextSequence: number;
   readonly nextNumber: number;
-  /** Everything in front of it is in segment files. */
+  /** Everything before this WAL position is in segment files. */
   readonly place: WalPlace;
-  /** Names of the log's files that were there: each may hold something by now. Missing: not known. */
+  /** Names of the WAL files that existed; any of them may hold data by now. Absent if unknown. */
   readonly logFiles?: readonly string[];
   /** The largest group the log may hold. */
   readonly maxGroupBytes: number;
-  /** Something was lost of which nobody knows what: an id that is not found may have been there. */
+  /** Unidentified data was lost, so a segment id that is not found may have existed. */
   readonly suspect: boolean;
   readonly segments: readonly SegmentRow[];
 }
@@ -34,7 +34,7 @@ export interface SyncedFacts {
   readonly lastIndexed: number;
 }
 
-/** With what its files hold for certain. */
+/** A segment, with the state that is known to be durable in its files. */
 export interface SegmentRow extends SyncedFacts {
   readonly id: string;
   readonly number: number;
@@ -42,10 +42,10 @@ export interface SegmentRow extends SyncedFacts {
   readonly base: number;
   readonly epoch: number;
   readonly fencedEpoch: number;
-  /** Core's state in base64; missing: it has a file. */
+  /** Core's state in base64. Absent if it is stored in its own file. */
   readonly state?: string;
   readonly corrupt?: string;
-  /** An earlier start found the log cut. */
+  /** An earlier startup found the WAL truncated. */
   readonly mayBeShort?: boolean;
   /** Core's checkpoint, its state in base64, unless it has a file or is found in the log. */
   readonly snapshot?: { readonly at: number; readonly state: string };
@@ -62,16 +62,20 @@ export function encodeCheckpoint(checkpoint: Checkpoint): Buffer {
   return bytes;
 }
 
-/** `undefined` when it is damaged. @throws FORMAT_TOO_NEW */
+/** Returns `undefined` if the checkpoint is corrupt. @throws FORMAT_TOO_NEW */
 export function decodeCheckpoint(bytes: Buffer, path: string): Checkpoint | undefined {
   if (bytes.length < 16 || bytes.readUInt32LE(0) !== CHECKPOINT_MAGIC) return undefined;
   const version = bytes.readUInt32LE(4);
   const body = bytes.subarray(16);
   if (bytes.readUInt32LE(8) !== body.length || bytes.readUInt32LE(12) !== crc32c(body)) return undefined;
   if (version > CHECKPOINT_VERSION)
-    throw new StorageError('FORMAT_TOO_NEW', `The checkpoint has version ${version}, this is ${CHECKPOINT_VERSION}`, {
-      where: path,
-      hint: 'A newer release has written it: start that one',
-    });
+    throw new StorageError(
+      'FORMAT_TOO_NEW',
+      `The checkpoint has version ${version}, but this release supports up to ${CHECKPOINT_VERSION}`,
+      {
+        where: path,
+        hint: 'It was written by a newer release: start that release',
+      },
+    );
   return JSON.parse(body.toString());
 }

@@ -34,46 +34,46 @@ export interface CheckpointerOptions {
   readonly maxGroupBytes: number;
   readonly generation: number;
   readonly place: WalPlace;
-  /** Rounds have failed for a while, and why; `undefined`: one has succeeded again. */
+  /** Called with the reason when rounds have been failing for a while, and with `undefined` when one succeeds again. */
   onTrouble(detail: string | undefined): void;
 }
 
 const CONCURRENT = 3;
 const RETRY_MS = 1000;
-/** So long after a start the disk belongs to those who recover their segments. */
-const START_MS = 5000;
+/** Delay of the first round after startup, which leaves the disk to segment recovery. */
+const STARTUP_DELAY_MS = 5000;
 const REWRITE_BYTES = 1024 * 1024;
-/** So long rounds may fail before an operator is told. */
-const TROUBLE_MS = 10_000;
-/** Closing syncs so many segments; with more, the next start reads the log instead. */
+/** How long rounds may fail before the operator is alerted. */
+const ALERT_AFTER_MS = 10_000;
+/** Maximum number of segments to sync on close. With more, the next startup replays the WAL instead. */
 const CLOSE_LIMIT = 1024;
-/** A state of this size stands in the checkpoint; a larger one has a file of its own. */
+/** State up to this size is stored in the checkpoint; larger state gets its own file. */
 const INLINE_STATE_BYTES = 512;
 
 /**
- * Lets the write-ahead log be written again from its beginning: first everything it says is put into segment files and synced,
- * then a checkpoint says so, and only then are its files free.
+ * Frees WAL files for reuse. A round syncs the WAL's contents to segment files, then writes a checkpoint that records
+ * this, and only then releases the files.
  */
 export class Checkpointer {
   readonly #options: CheckpointerOptions;
   #place: WalPlace;
   #running: Promise<void> | undefined;
-  /** The checkpoint is written for the names in it alone. */
+  /** A checkpoint write in progress whose only purpose is to record the WAL file names. */
   #naming: Promise<void> | undefined;
   #retry: Timer | undefined;
   #start: Timer | undefined;
-  /** Has the round that copies what a start has found in the log go as fast as any other. */
+  /** Raises the first round after startup to normal concurrency. */
   #expedite: (() => void) | undefined;
-  /** Of the log's files, those that were there when the checkpoint was written. */
+  /** Number of WAL files that existed when the checkpoint was written. */
   #named = 0;
   /** No round has succeeded yet. */
   #first = true;
   #closed = false;
-  /** When the first of the rounds failed that have failed since. */
+  /** Start of the current run of failed rounds. */
   #failingSince: number | undefined;
-  #troubled = false;
-  /** Files came or went since the directory was synced. */
-  #namesChanged = false;
+  #isAlerted = false;
+  /** Files were created or removed since the directory was last synced. */
+  #directoryChanged = false;
   #footers: OpenSegment[] = [];
   /** Segments whose files are being written. */
   readonly #persisting = new Map<OpenSegment, Promise<void>>();
@@ -87,7 +87,7 @@ export class Checkpointer {
     return this.#place;
   }
 
-  /** How much of the log is not yet in segment files for certain. */
+  /** Bytes of the WAL that are not yet known to be durable in segment files. */
   get distance(): number {
     const { wal, walFileBytes } = this.#options;
     const now = wal.durable;
@@ -95,41 +95,48 @@ export class Checkpointer {
     return Math.max(0, (now.sequence - this.#place.sequence) * walFileBytes + now.offset - this.#place.offset);
   }
 
-  /** Settles when nothing is being written into the files of this segment, which is deleted: from then on nothing will be. */
+  /** Waits for a write in progress to the files of a deleted segment. No further writes will follow. */
   async leaves(segment: OpenSegment): Promise<void> {
     await this.#persisting.get(segment)?.catch(() => {});
   }
 
   removedFiles(): void {
-    this.#namesChanged = true;
+    this.#directoryChanged = true;
   }
 
   /** Called after each group: begins a round when it is time. */
   progress(): void {
     const { files, checkpointBytes } = this.#options;
-    // whoever appends would have to wait for it
+    // appends would otherwise have to wait for the slow round
     if (this.#expedite !== undefined && !files.spare) this.#expedite();
     if (this.#running !== undefined || this.#retry !== undefined || this.#closed) return;
-    if (this.#named !== files.made) this.#nameFiles();
+    if (this.#named !== files.made) this.#recordWalFiles();
     if (files.spare && (this.#start !== undefined || this.distance < checkpointBytes)) return;
     void this.run();
   }
 
-  /** After a start with something in the log: begins a round when those who wait for it have had their turn, or the log runs out of files. */
+  /**
+   * Call after starting with a non-empty WAL. Begins a round once segment recovery has had time to run, or when the WAL
+   * runs out of files.
+   */
   runSoon(): void {
-    // whoever wrote the log may have been killed before it had synced the names of files that it made, replaced or removed
-    this.#namesChanged = true;
-    this.#start = this.#options.clock.timer(START_MS, () => {
+    // the previous process may have been killed before syncing the directory entries of files that it created, replaced
+    // or removed
+    this.#directoryChanged = true;
+    this.#start = this.#options.clock.timer(STARTUP_DELAY_MS, () => {
       this.#start = undefined;
       void this.run();
     });
     this.progress();
   }
 
-  /** A file that no checkpoint names could go missing, with all that is in it, and the next start would not notice. */
-  #nameFiles(): void {
+  /**
+   * Records new WAL files in the checkpoint. Otherwise such a file could go missing with its data, and the next startup
+   * would not notice.
+   */
+  #recordWalFiles(): void {
     this.#naming ??= this.#writeNames()
-      // the next round writes another
+      // the next round writes another checkpoint
       .catch((error: unknown) => this.#options.logger.warn({ error }, 'a new file of the log is not in the checkpoint'))
       .finally(() => {
         this.#naming = undefined;
@@ -138,21 +145,22 @@ export class Checkpointer {
 
   async #writeNames(): Promise<void> {
     this.#named = this.#options.files.made;
-    // its rows say what a round that failed has put into files: until their names are durable, a power cut may take them
-    if (this.#namesChanged) await this.#syncNames();
+    // the checkpoint's rows describe files written by a failed round, which a power failure could lose until the
+    // directory is synced
+    if (this.#directoryChanged) await this.#syncDirectory();
     await this.write(this.#place);
   }
 
-  /** There may be room on the disk again. */
+  /** Retries now, because disk space may be available again. */
   kick(): void {
-    // whoever says so has said, too, that all is well: what is not is told again
-    this.#troubled = false;
+    // the caller has also reported the store as healthy, so a continuing failure must be reported again
+    this.#isAlerted = false;
     this.#retry?.cancel();
     this.#retry = undefined;
     this.progress();
   }
 
-  /** One round. Never rejects: what could not be synced keeps its place in the log, and is tried again. */
+  /** Runs one round. Never rejects: data that could not be synced stays in the WAL and is retried. */
   run(): Promise<void> {
     this.#start?.cancel();
     this.#start = undefined;
@@ -160,7 +168,7 @@ export class Checkpointer {
       .then(() => this.#round())
       .finally(() => {
         this.#running = undefined;
-        // the log may have filled up meanwhile: with no file left to write, no group will ask for the next round
+        // the WAL may have filled up meanwhile, and with no file left to write, no group would trigger the next round
         this.progress();
       });
     return this.#running;
@@ -181,7 +189,7 @@ export class Checkpointer {
 
   async #round(): Promise<void> {
     const { wal, table, files, logger } = this.#options;
-    // nothing written yet since the start: it will be in the first file that is ready for it
+    // nothing has been written since startup: the first write will go to the first granted file
     const place = wal.durable.sequence > 0 ? wal.durable : { ...wal.durable, sequence: files.firstGranted, offset: 0 };
     const failures: unknown[] = [];
     const dirty = table.takeDirty();
@@ -194,23 +202,23 @@ export class Checkpointer {
           await persisting;
         } catch (error) {
           if (!segment.deleted) table.touch(segment);
-          failures.push(namedAfter(segment.log.path, error));
+          failures.push(withPath(segment.log.path, error));
         } finally {
           this.#persisting.delete(segment);
         }
     };
     try {
-      // after a start there may be as much as the whole log: one at a time leaves the disk and the threads to others
-      const turns = [persist()];
+      // after startup the backlog may be the whole WAL; one segment at a time leaves disk and threads for other work
+      const workers = [persist()];
       const expedite = (): void => {
-        while (turns.length < CONCURRENT) turns.push(persist());
+        while (workers.length < CONCURRENT) workers.push(persist());
       };
       if (this.#first && files.spare && !this.#closed) this.#expedite = expedite;
       else expedite();
-      for (let turn = 0; turn < turns.length; turn++) await turns[turn];
+      for (let turn = 0; turn < workers.length; turn++) await workers[turn];
       this.#expedite = undefined;
-      if (dirty.length > 0) this.#namesChanged = true;
-      if (this.#namesChanged) await this.#syncNames();
+      if (dirty.length > 0) this.#directoryChanged = true;
+      if (this.#directoryChanged) await this.#syncDirectory();
       if (failures.length > 0) throw failures[0];
       await this.#dropSealed();
       await this.write(place);
@@ -228,14 +236,14 @@ export class Checkpointer {
     }
   }
 
-  /** When it fails, the next round owes it, though by then no segment may be left to write. */
-  async #syncNames(): Promise<void> {
+  /** Syncs the directory. If this fails, the next round repeats it even if it has no segments to write. */
+  async #syncDirectory(): Promise<void> {
     const { fs, paths } = this.#options;
-    this.#namesChanged = false;
+    this.#directoryChanged = false;
     try {
       await fs.syncDirectory(paths.dir);
     } catch (error) {
-      this.#namesChanged = true;
+      this.#directoryChanged = true;
       throw error;
     }
   }
@@ -243,21 +251,21 @@ export class Checkpointer {
   #succeeded(): void {
     this.#first = false;
     this.#failingSince = undefined;
-    if (!this.#troubled) return;
-    this.#troubled = false;
+    if (!this.#isAlerted) return;
+    this.#isAlerted = false;
     this.#options.onTrouble(undefined);
   }
 
   #failed(error: unknown): void {
     const now = this.#options.clock.monotonic();
     this.#failingSince ??= now;
-    if (this.#troubled || this.#closed || now - this.#failingSince < TROUBLE_MS || isFull(error)) return;
-    this.#troubled = true;
+    if (this.#isAlerted || this.#closed || now - this.#failingSince < ALERT_AFTER_MS || isFull(error)) return;
+    this.#isAlerted = true;
     const { path, message } = error as { path?: string; message: string };
     this.#options.onTrouble(`${path ?? this.#options.dir}: ${message}`);
   }
 
-  /** Before anything is written to the log. */
+  /** Must be called before anything is written to the WAL. */
   async begin(place: WalPlace): Promise<void> {
     await this.#options.files.makeGranted();
     await this.write(place);
@@ -280,7 +288,7 @@ export class Checkpointer {
     this.#place = place;
   }
 
-  /** Everything that is committed of a segment now, into its files, synced. */
+  /** Writes everything that is committed in a segment to its files and syncs them. */
   async #persist(segment: OpenSegment): Promise<void> {
     if (segment.deleted) return;
     const { log } = segment;
@@ -293,12 +301,12 @@ export class Checkpointer {
       await writeBack.drain(segment);
       if (!segment.mustRewrite && bytes > segment.synced.bytes)
         await cache.with(log.path, false, (file) => syncLog(segment, file));
-      // asked afterwards: the sync of a descriptor that the cache was closing may have failed meanwhile
+      // checked afterwards: the sync of a descriptor that the cache was closing may have failed meanwhile
       if (segment.mustRewrite) await this.rewrite(segment);
       await this.#saveIndex(segment, count, sealed);
       segment.synced = { end, bytes, indexCount: count, lastIndexed: lastPosition, maxTimestamp };
     } else if (log.tail.isInLog) {
-      // what there is of it may be worth something to an operator; the log does not wait for it
+      // best effort: the remaining data may be useful to an operator, but must not hold up the WAL
       await writeBack.drain(segment).catch(() => log.tail.dropInLog());
     }
     if (sealed) {
@@ -319,7 +327,10 @@ export class Checkpointer {
     }
   }
 
-  /** Writes again, from the log, what a failed sync may have lost: the page cache may call it clean and hold something else. */
+  /**
+   * Rewrites from the WAL what a failed sync may have lost. The page cache may have marked those pages clean without
+   * writing them.
+   */
   async rewrite(segment: OpenSegment): Promise<void> {
     const { files, wal, logReads, cache, maxGroupBytes } = this.#options;
     const found = new Extents(segment.synced.bytes);
@@ -342,7 +353,7 @@ export class Checkpointer {
         wal.durable.position,
       );
       if (offset < segment.log.end)
-        throw new StorageError('IO_ERROR', `The log has nothing behind offset ${offset}`, {
+        throw new StorageError('IO_ERROR', `The write-ahead log has no data after offset ${offset}`, {
           where: `segment ${segment.id}`,
           retryable: true,
         });
@@ -376,7 +387,7 @@ export class Checkpointer {
     log.indexSaved = count;
   }
 
-  /** Footers are durable now: the log has nothing more to say of these. */
+  /** Drops sealed segments from the table. Their footers are now durable, so the WAL is no longer needed for them. */
   async #dropSealed(): Promise<void> {
     const { table, fs, paths } = this.#options;
     const footers = this.#footers;
@@ -384,7 +395,7 @@ export class Checkpointer {
     const dropped: OpenSegment[] = [];
     for (const segment of footers) {
       if (table.get(segment.id) !== segment || segment.deleted) continue;
-      // whatever fails from here on: as a row of the checkpoint it would be open again
+      // set first, whatever fails later: a row in the checkpoint would reopen the segment
       segment.hasFooter = true;
       // recovered meanwhile: the next round writes a footer with that epoch
       if (segment.dirty) continue;
@@ -398,18 +409,20 @@ export class Checkpointer {
   }
 }
 
-/** The disk is full: that is told elsewhere, and heals by itself. */
+/** Whether the disk is full. That is reported elsewhere and clears on its own. */
 function isFull(error: unknown): boolean {
   const { code, cause } = error as { code?: string; cause?: { code?: string } };
   return [code, cause?.code].some((one) => one === 'ENOSPC' || one === 'EDQUOT' || one === 'DISK_FULL');
 }
 
-/** Errors of open files do not say which file. */
-function namedAfter(path: string, error: unknown): unknown {
+/** Adds the path, which errors from file handles lack. */
+function withPath(path: string, error: unknown): unknown {
   return error instanceof Error && !('path' in error) ? Object.assign(error, { path }) : error;
 }
 
-/** Those whose state is in no file yet are made again from the log; those with a footer have all they need in it. */
+/**
+ * A segment whose large state is not yet in a file is rebuilt from the WAL. A segment with a footer needs nothing else.
+ */
 function belongsInCheckpoint(segment: OpenSegment): boolean {
   return !segment.hasFooter && (segment.state?.length ?? 0) <= INLINE_STATE_BYTES;
 }
@@ -428,7 +441,7 @@ function rowOf(segment: OpenSegment): SegmentRow {
     ...(segment.corrupt === undefined ? {} : { corrupt: segment.corrupt }),
     ...(segment.mayBeShort && { mayBeShort: true }),
     ...(segment.hasSnapshotFile && { hasSnapshotFile: true }),
-    // a larger one is in the log, further on than where this checkpoint begins
+    // a larger snapshot is in the WAL, after this checkpoint's position
     ...(snapshot !== undefined &&
       snapshot.state.length <= INLINE_STATE_BYTES && {
         snapshot: { at: snapshot.at, state: Buffer.from(snapshot.state).toString('base64') },

@@ -5,27 +5,29 @@ export interface DiskSpaceOptions {
   readonly dir: string;
   readonly clock: Clock;
   readonly reserveBytes: number;
-  /** Bytes that were taken and are not in their files yet: the file system counts their room as free. */
+  /** Bytes accepted but not yet written to their files. The file system still counts that space as free. */
   owedBytes?(): number;
   onFull(detail: string): void;
-  /** There is room again after there was none. */
+  /** Called when space is available again after the disk was full. */
   onRoom(): void;
 }
 
 const MiB = 1024 * 1024;
 const CHECK_MS = 1000;
-/** With less than this the disk is asked more often: what was written may have been counted twice. */
+/** Below this much free space the disk is polled more often, because written bytes may have been counted twice. */
 const LOW_BYTES = 2 ** 31;
 const LOW_CHECK_MS = 20;
 const RETRY_MS = 500;
-/** So that one that is just full does not come and go. */
-const HEAL_BYTES = MiB;
+/** Free space needed to leave the full state, so that a nearly full disk does not flap. */
+const RESUME_BYTES = MiB;
 
-/** Knows whether the disk has room for what an append needs, before the append is taken. Looks only while somebody writes. */
+/** Checks that the disk has space for an append before it is accepted. Polls the disk only while there are writes. */
 export class DiskSpace {
   readonly #options: DiskSpaceOptions;
-  /** What may be taken before the disk must be asked again; below 0 by what is missing of the reserve. */
-  #room = 0;
+  /**
+   * Bytes that can be accepted before the disk must be polled again. Negative by the amount missing from the reserve.
+   */
+  #availableBytes = 0;
   #checkedAt = 0;
   #checking: Promise<void> | undefined;
   #timer: Timer | undefined;
@@ -40,29 +42,32 @@ export class DiskSpace {
     return this.#full;
   }
 
-  /** Takes room for an append: once for the log, once for the segment's file. The reserve's second half is for nobody's appends. */
+  /**
+   * Reserves space for an append twice: for the WAL and for the segment file. No append may use the second half of the
+   * reserve.
+   */
   admit(bytes: number, mayUseReserve = false): boolean {
     if (this.#full && !mayUseReserve) return false;
     const needed = 2 * bytes + 8192;
-    if (needed > (mayUseReserve ? this.#room + this.#options.reserveBytes / 2 : this.#room)) {
+    if (needed > (mayUseReserve ? this.#availableBytes + this.#options.reserveBytes / 2 : this.#availableBytes)) {
       this.#becomeFull('no space is left outside the reserve', needed);
       void this.check();
       return false;
     }
-    this.#room -= needed;
+    this.#availableBytes -= needed;
     return true;
   }
 
-  /** To be called now and then while there is writing. */
+  /** Call periodically while writing. */
   tick(): void {
-    const wait = this.#room < LOW_BYTES ? LOW_CHECK_MS : CHECK_MS;
+    const wait = this.#availableBytes < LOW_BYTES ? LOW_CHECK_MS : CHECK_MS;
     if (this.#checking !== undefined || this.#options.clock.monotonic() - this.#checkedAt < wait) return;
     void this.check();
   }
 
-  /** A write found no room, whatever the figures say. */
+  /** Reports that a write ran out of space, regardless of the tracked figures. */
   reportFull(detail: string): void {
-    this.#room = -this.#options.reserveBytes;
+    this.#availableBytes = -this.#options.reserveBytes;
     this.#becomeFull(detail);
   }
 
@@ -80,18 +85,18 @@ export class DiskSpace {
   }
 
   async #check(): Promise<void> {
-    const { fs, dir, reserveBytes, clock, owedBytes } = this.#options;
+    const { fs, dir, reserveBytes, clock, owedBytes: unwrittenBytes } = this.#options;
     let free: number;
     try {
-      free = Math.max(0, (await fs.freeBytes(dir)) - (owedBytes?.() ?? 0));
+      free = Math.max(0, (await fs.freeBytes(dir)) - (unwrittenBytes?.() ?? 0));
     } catch {
-      // a file system that cannot say: its errors will
+      // the file system cannot report free space: rely on write errors
       free = Number.MAX_SAFE_INTEGER;
     }
     this.#checkedAt = clock.monotonic();
-    this.#room = free - reserveBytes;
-    if (!this.#full && this.#room <= 0) this.#becomeFull(`${free} bytes are free`);
-    if (!this.#full || this.#room < HEAL_BYTES) return;
+    this.#availableBytes = free - reserveBytes;
+    if (!this.#full && this.#availableBytes <= 0) this.#becomeFull(`${free} bytes are free`);
+    if (!this.#full || this.#availableBytes < RESUME_BYTES) return;
     this.#full = false;
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -109,9 +114,9 @@ export class DiskSpace {
 
   #advice(neededBytes: number): string {
     const { reserveBytes } = this.#options;
-    const wanted = Math.max(HEAL_BYTES, neededBytes);
+    const wanted = Math.max(RESUME_BYTES, neededBytes);
     const mib = (bytes: number): string => `${Math.ceil(bytes / MiB)} MiB`;
-    return `Free at least ${mib(Math.max(MiB, wanted - this.#room))}: appends resume without a restart once ${mib(reserveBytes + wanted)} are free, of which reserveBytes is ${mib(reserveBytes)}`;
+    return `Free at least ${mib(Math.max(MiB, wanted - this.#availableBytes))}: appends resume without a restart once ${mib(reserveBytes + wanted)} are free, of which reserveBytes is ${mib(reserveBytes)}`;
   }
 
   #retry(): void {

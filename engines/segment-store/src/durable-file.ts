@@ -1,7 +1,10 @@
 import { dirname } from 'node:path';
 import { type FileHandle, type FileSystem, StorageError } from '@robustmq/core';
 
-/** Replaces a small file as a whole: after a crash it is the old one or the new one. The caller syncs the directory. */
+/**
+ * Atomically replaces a small file: after a crash it has either the old or the new content. The caller syncs the
+ * directory.
+ */
 export async function replaceFile(fs: FileSystem, path: string, bytes: Uint8Array): Promise<void> {
   const temporary = `${path}.tmp`;
   const file = await fs.open(temporary, 'w+');
@@ -19,24 +22,24 @@ export async function replaceFileDurably(fs: FileSystem, path: string, bytes: Ui
   await fs.syncDirectory(dirname(path));
 }
 
-/** The first `most` bytes of a file, or `undefined` when there is no such file. */
+/** The first `maxBytes` bytes of a file, or `undefined` if it does not exist. */
 export function readFile(
   fs: FileSystem,
   path: string,
-  most: number = Number.MAX_SAFE_INTEGER,
+  maxBytes: number = Number.MAX_SAFE_INTEGER,
 ): Promise<Buffer | undefined> {
   return whileOpen(fs, path, async (file) => {
-    const bytes = Buffer.allocUnsafe(Math.min(await file.size(), most));
+    const bytes = Buffer.allocUnsafe(Math.min(await file.size(), maxBytes));
     return bytes.subarray(0, await file.read(bytes, 0, bytes.length, 0));
   });
 }
 
-/** Of a file, or `undefined` when there is none. */
+/** The size of a file, or `undefined` if it does not exist. */
 export function sizeOf(fs: FileSystem, path: string): Promise<number | undefined> {
   return whileOpen(fs, path, (file) => file.size());
 }
 
-/** @returns false when it was gone already */
+/** @returns false if the file did not exist */
 export async function removeFile(fs: FileSystem, path: string): Promise<boolean> {
   try {
     await fs.unlink(path);
@@ -51,7 +54,7 @@ export function isMissing(error: unknown): boolean {
   return (error as { code?: unknown } | undefined)?.code === 'ENOENT';
 }
 
-/** Any failure of the file system as an error of the storage layer. */
+/** Converts a file system failure to a `StorageError`. */
 export function ioError(what: string, where: string, cause: unknown): StorageError {
   if (cause instanceof StorageError) return cause;
   const { code } = cause as { code?: unknown };

@@ -4,7 +4,7 @@ import type { OpenSegment } from './segment/open-segment.ts';
 import type { EngineParts } from './store.ts';
 import { encodeBody } from './wal/bodies.ts';
 
-/** Writes down that lower epochs are over. What was on its way before has settled then. */
+/** Writes a fence for lower epochs to the WAL. All earlier writes have settled when this resolves. */
 export async function fenceInLog(
   segment: OpenSegment,
   epoch: number,
@@ -13,13 +13,13 @@ export async function fenceInLog(
   const fields = { number: segment.number, epoch, offset: segment.base };
   await wal.write('fence', fields, encodeBody(segment.nonce, segment.id), () => {
     segment.fencedEpoch = Math.max(segment.fencedEpoch, epoch);
-    // a sealed one was in files alone, or is since a checkpoint: until its footer has the epoch, the table does
+    // a sealed segment may exist only in files; the table holds the new epoch until the footer does
     table.add(segment);
     table.touch(segment);
   });
 }
 
-/** What the checkpoint says is in the file must be there. @throws SEGMENT_LOST, CORRUPT, IO_ERROR */
+/** Verifies that the segment file has the data that the checkpoint records. @throws SEGMENT_LOST, CORRUPT, IO_ERROR */
 export async function checkFiles(
   segment: OpenSegment,
   { ctx, checkpointer }: Pick<EngineParts, 'ctx' | 'checkpointer'>,
@@ -45,14 +45,14 @@ export async function checkFiles(
 export function corrupted(segment: OpenSegment): StorageError {
   return new StorageError('CORRUPT', `Committed data of the segment is damaged: ${segment.corrupt}`, {
     where: `segment ${segment.id}`,
-    hint: 'Restore the directory from a copy, or give the segment up with `topic recover --accept-loss`',
+    hint: 'Restore the directory from a copy, or abandon the segment with `topic recover --accept-loss`',
   });
 }
 
 export function higherEpoch(id: SegmentId, epoch: number, seen: number): StorageError {
-  return new StorageError('FENCED', `Epoch ${epoch} is over: the segment has seen epoch ${seen}`, {
+  return new StorageError('FENCED', `Epoch ${epoch} is stale: the segment has seen epoch ${seen}`, {
     where: `segment ${id}`,
     outcome: 'none',
-    hint: 'Another owner has the shard: ask Meta who it is',
+    hint: 'The shard has another owner: look it up in Meta',
   });
 }

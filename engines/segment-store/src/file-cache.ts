@@ -8,10 +8,10 @@ interface Entry {
   flush: Flush | undefined;
 }
 
-/** Syncs what was written, and deals with a failure itself. */
+/** Syncs what was written, and handles its own errors. */
 type Flush = (file: FileHandle) => Promise<void>;
 
-/** Open files, of which only so many are kept: ten thousand quiet segments hold no descriptor each. */
+/** LRU cache of open files, so that ten thousand idle segments do not each hold a descriptor. */
 export class FileCache {
   readonly #fs: FileSystem;
   readonly #limit: number;
@@ -31,8 +31,9 @@ export class FileCache {
   }
 
   /**
-   * Runs `use` with the file; it stays open at least until then. `create`: makes the file if it does not exist. A writer passes `flush`, which runs before the
-   * cache closes the file on its own: the kernel may not report a write-back error to a descriptor that is opened later.
+   * Runs `use` with the file; it stays open at least until then. `create`: makes the file if it does not exist. A
+   * writer passes `flush`, which runs before the cache closes the file on its own: the kernel may not report a
+   * write-back error to a descriptor that is opened later.
    */
   async with<T>(path: string, create: boolean, use: (file: FileHandle) => Promise<T>, flush?: Flush): Promise<T> {
     let entry = this.#entries.get(path);
@@ -44,7 +45,7 @@ export class FileCache {
     try {
       return await use(await entry.opening);
     } catch (error) {
-      // whatever is wrong with it, the next one opens it anew
+      // whatever the error, the next user reopens the file
       this.#drop(entry);
       throw error;
     } finally {
@@ -56,7 +57,7 @@ export class FileCache {
     }
   }
 
-  /** The file will be replaced or removed: nobody gets the open one any more. */
+  /** Evicts a file that is about to be replaced or removed, so that its handle is not handed out again. */
   forget(path: string): void {
     const entry = this.#entries.get(path);
     if (entry === undefined) return;

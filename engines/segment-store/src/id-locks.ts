@@ -1,7 +1,7 @@
-/** One operation at a time for each id; different ids do not wait for each other. */
+/** Serializes operations per id. Different ids do not block each other. */
 export class IdLocks {
   readonly #last = new Map<string, Promise<unknown>>();
-  /** Whose files are not to be seen yet. */
+  /** Ids being ingested, whose files must not be visible yet. */
   readonly ingesting: Set<string> = new Set();
 
   hide(id: string): () => void {

@@ -1,6 +1,7 @@
 /**
- * What engines on local disks share: one write-ahead log for all segments is where appends become durable, in groups, by a thread of its
- * own; segment files are written behind it, and are what is read. `docs/decisions` has the reasons.
+ * Shared by engines that use local disks. Appends to all segments become durable in one write-ahead log (WAL),
+ * group-committed by a dedicated thread. Segment files are written back later and serve reads. See `docs/decisions` for
+ * the reasons.
  */
 
 export { higherEpoch } from './fence.ts';

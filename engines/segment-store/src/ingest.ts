@@ -17,12 +17,12 @@ import { encodeIndexHeader, SparseIndex } from './segment/sparse-index.ts';
 
 /** Small chunks share a write. */
 const WRITE_BYTES = 256 * 1024;
-/** Little by little: the sync of a whole segment would hold up the write-ahead log on the same disk. */
+/** Sync in small steps: syncing a whole segment at once would stall the write-ahead log on the same disk. */
 const SYNC_BYTES = 1_000_000;
 
 /**
- * Writes one whole sealed segment: log and index under other names, synced; a footer under another name, synced; then log, index and
- * footer get their names, in this order. It exists from the moment its footer has its name: what is found without is swept.
+ * Writes a complete sealed segment. Log, index and footer are written under temporary names and synced, then renamed in
+ * that order. The segment exists once its footer is renamed; files found without a footer are swept.
  */
 export async function ingestSegment(
   fs: FileSystem,
@@ -59,13 +59,13 @@ export async function ingestSegment(
       digest: crc,
     };
     await writeAll(fs, paths.temporary(id, 'footer'), [encodeDescriptor(facts, options.uid, options.state)]);
-    // the footer's other name must be on the disk before the log has its own: a crash in between tells itself by it
+    // the temporary footer must be durable before the log is renamed, because it is how a crash in between is detected
     await fs.syncDirectory(dirname(paths.of(id, 'log')));
     for (const kind of kinds) await fs.rename(paths.temporary(id, kind), paths.of(id, kind));
     await fs.syncDirectory(dirname(paths.of(id, 'log')));
     return { bytes, crc };
   } catch (error) {
-    // the footer's other name goes last: after a crash in between it tells that a log and an index are nobody's
+    // remove the temporary footer last: after a crash it marks the log and index as orphans
     for (const kind of ['footer', 'log', 'index'] as const) await removeFile(fs, paths.of(id, kind)).catch(() => {});
     for (const kind of kinds) await removeFile(fs, paths.temporary(id, kind)).catch(() => {});
     throw ioError('Writing the segment failed', `segment ${id}`, error);
@@ -111,7 +111,7 @@ async function writeLog(
     });
     bytes += chunk.length;
     heldBytes += chunk.length;
-    // the bytes may be changed once the next chunk is asked for
+    // the producer may reuse the bytes once the next chunk is requested
     held.push(chunk.length >= WRITE_BYTES ? chunk : Buffer.from(chunk));
     if (heldBytes >= WRITE_BYTES) await flush();
     if (bytes - synced < SYNC_BYTES) continue;

@@ -5,8 +5,8 @@ import { readFile, replaceFileDurably } from './durable-file.ts';
 export const FORMAT_VERSION = 1;
 
 /**
- * What names this directory, and the version of everything in it: `INSTANCE`, two lines of text, `RMQL <version>` and a uuid that was
- * drawn when the directory was made.
+ * Reads `INSTANCE`, which identifies this directory and its format version. It has two lines of text: `RMQL <version>`
+ * and a UUID generated when the directory was created.
  */
 export async function readInstance(fs: FileSystem, dir: string): Promise<string | undefined> {
   const path = join(dir, 'INSTANCE');
@@ -20,11 +20,11 @@ export async function readInstance(fs: FileSystem, dir: string): Promise<string 
       `The directory has format ${version}, this release knows ${FORMAT_VERSION}`,
       {
         where: path,
-        hint: 'A newer release has written it: start that one',
+        hint: 'It was written by a newer release: start that release',
       },
     );
   if (match?.[2] !== undefined) return match[2];
-  throw new StorageError('CORRUPT', 'The file that names the directory is damaged', {
+  throw new StorageError('CORRUPT', 'The file that identifies the directory is damaged', {
     where: path,
     hint: `It holds the line "RMQL ${FORMAT_VERSION}" and a uuid: restore it from a copy`,
   });

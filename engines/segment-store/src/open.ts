@@ -26,17 +26,17 @@ import { WalFiles } from './wal/wal-files.ts';
 import { WalWorker } from './wal/wal-worker.ts';
 import { WriteBack } from './write-back.ts';
 
-/** Of a group in its file, beside what was in the ring. */
-const AROUND_BYTES = 2 * SECTOR_BYTES;
+/** Overhead of a group in its file, on top of its bytes in the ring. */
+const GROUP_OVERHEAD_BYTES = 2 * SECTOR_BYTES;
 
 export interface StoreOptions {
-  /** Of the engine, for its log. */
+  /** The engine's name, for log messages. */
   readonly name: string;
   /** Called after each group of the write-ahead log. */
   onGroup(): void;
 }
 
-/** Opens a directory: makes it if it is new, else finds out from checkpoint and log what was going on when it was left. */
+/** Opens a directory. Creates it if it is new, otherwise restores its state from the checkpoint and the WAL. */
 export async function openSegmentStore(
   ctx: EngineContext<Partial<SegmentStoreSettings>>,
   options: StoreOptions,
@@ -74,11 +74,12 @@ async function openLocked(
   const table = new SegmentTable();
   const cache = new FileCache(fs, settings.maxOpenFiles);
   const rebuild = new Rebuild({ table, paths, cache, indexInterval: settings.indexIntervalBytes }, found);
-  refuseHalfALog(dir, found, survey);
+  checkWalComplete(dir, found, survey);
   const { end, torn, gap } = await replay(logReads, survey.replay, found.place, found.maxGroupBytes, rebuild);
-  if (gap !== undefined) throw halfALog(dir, `a file of it between sequences ${gap.after} and ${gap.before} is gone`);
+  if (gap !== undefined)
+    throw incompleteWalError(dir, `a file of it between sequences ${gap.after} and ${gap.before} is gone`);
   rebuild.finish();
-  // files grow by whole sectors, and by steps of zeros ahead of all but large groups
+  // files grow by whole sectors, and by zero-filled steps ahead of all but large groups
   const cut = survey.files.find(({ path, state, zeroedBytes: size }) => {
     const step = path === rebuild.ranOutIn ? ZERO_BYTES : SECTOR_BYTES;
     return state === 'used' && size % step !== 0 && size < settings.walFileBytes;
@@ -88,7 +89,7 @@ async function openLocked(
     for (const segment of table.all()) segment.mayBeShort = true;
   }
 
-  // nothing is written before it is certain that nothing will be forgotten
+  // nothing is written until it is certain that no data will be lost by doing so
   await fs.mkdir(walDir);
   await fs.mkdir(paths.dir);
   await sweepUnfinished(fs, walDir);
@@ -98,7 +99,7 @@ async function openLocked(
   const nextSequence = Math.max(found.nextSequence, survey.highestSequence + 1);
 
   const files = new WalFiles(fs, walDir, settings.walFiles, survey.files, { generation, nextSequence });
-  const ring = new Ring(settings.ringBytes, mostRingBytes(settings));
+  const ring = new Ring(settings.ringBytes, maxRingBytes(settings));
   const services: { engine?: SegmentStoreEngine } = {};
   const space = new DiskSpace({
     fs,
@@ -107,7 +108,7 @@ async function openLocked(
     reserveBytes: settings.reserveBytes,
     owedBytes: (): number => writeBack.heldBytes,
     onFull: (detail) => services.engine?.diskFull(detail),
-    onRoom: () => services.engine?.diskHasRoom(),
+    onRoom: () => services.engine?.diskSpaceAvailable(),
   });
   const writeBack = new WriteBack({
     cache,
@@ -194,7 +195,7 @@ async function openLocked(
     await cache.close();
     throw error;
   }
-  // what lies in the log is copied into segment files from there, a segment after the other
+  // data still in the WAL is copied to segment files from there, one segment at a time
   if (survey.replay.length > 0) checkpointer.runSoon();
   const facts = { appends: rebuild.appends, damagedBytes: rebuild.damagedBytes, torn, open: table.size };
   const message = `${name} is open`;
@@ -227,30 +228,34 @@ async function readCheckpoint(ctx: EngineContext<unknown>, dir: string, known: b
   };
 }
 
-/** A start that goes on without a part of the log would write a checkpoint that forgets it for good. */
-function refuseHalfALog(dir: string, found: Checkpoint, survey: Survey): void {
+/** Refuses to start with part of the WAL missing, because the next checkpoint would make the loss permanent. */
+function checkWalComplete(dir: string, found: Checkpoint, survey: Survey): void {
   if (found.generation === 0) {
     if (survey.replay.length === 0) return;
     throw new StorageError('CORRUPT', 'The checkpoint is gone or damaged, and the write-ahead log holds data', {
       where: join(dir, 'checkpoint'),
       outcome: 'none',
       hint:
-        `Put the file back, from this very moment of the directory. If it is gone for good, move ${join(dir, 'checkpoint')} and ` +
+        `Restore the file as of the directory's current state. If it is permanently lost, move ${join(dir, 'checkpoint')} and ` +
         `the files in ${join(dir, 'wal')} away and use topic recover --accept-loss`,
     });
   }
   const there = new Set(survey.files.map((file) => basename(file.path)));
-  for (const name of found.logFiles ?? []) if (!there.has(name)) throw halfALog(dir, `its file ${name} is gone`);
+  for (const name of found.logFiles ?? [])
+    if (!there.has(name)) throw incompleteWalError(dir, `its file ${name} is gone`);
   const { sequence, offset } = found.place;
   if (offset === 0) return;
   const needed = survey.replay.find((file) => file.sequence === sequence);
-  if (needed === undefined) throw halfALog(dir, `the file with sequence ${sequence} is gone`);
+  if (needed === undefined) throw incompleteWalError(dir, `the file with sequence ${sequence} is gone`);
   const size = survey.files.find((file) => file.path === needed.path)?.zeroedBytes ?? 0;
   if (size < offset)
-    throw halfALog(dir, `its file ${basename(needed.path)} has ${size} bytes, the checkpoint names offset ${offset}`);
+    throw incompleteWalError(
+      dir,
+      `its file ${basename(needed.path)} has ${size} bytes, the checkpoint names offset ${offset}`,
+    );
 }
 
-function halfALog(dir: string, what: string): StorageError {
+function incompleteWalError(dir: string, what: string): StorageError {
   return new StorageError('CORRUPT', `A part of the write-ahead log is missing: ${what}`, {
     where: join(dir, 'wal'),
     outcome: 'none',
@@ -260,7 +265,7 @@ function halfALog(dir: string, what: string): StorageError {
   });
 }
 
-/** What the log says about segments that are not open any more: done before the crash, or to be done now. */
+/** Applies WAL entries for segments that are no longer open, unless they were already applied before the crash. */
 async function finishLeftovers(
   ctx: EngineContext<unknown>,
   paths: SegmentPaths,
@@ -275,11 +280,12 @@ async function finishLeftovers(
       footer = await readFooter(ctx.fs, paths, id);
     } catch (error) {
       if (!isStorageError(error, 'CORRUPT')) throw error;
-      // nobody knows whose it is: it may be of one that took the name since, and then it is all that there is of it
+      // the footer's owner is unknown: it may belong to a later segment with the same name, whose only data this would
+      // be
       continue;
     }
     if (kind === 'fence') {
-      // the one before it in the log may have brought it here: each may name a higher epoch
+      // an earlier fence entry may already have added it to the table, and each may have a higher epoch
       const known = table.get(id);
       if (footer === undefined || footer.nonce !== nonce || (known !== undefined && known.nonce !== nonce)) continue;
       if ((known ?? footer).fencedEpoch >= epoch) continue;
@@ -291,10 +297,10 @@ async function finishLeftovers(
     }
     if (footer !== undefined && footer.nonce !== nonce) continue;
     const there = table.get(id);
-    // a recovery in front of its deletion in the log has brought it here
+    // added to the table by a fence entry that precedes the deletion in the WAL
     if (there?.nonce === nonce) table.remove(there);
     else if (there !== undefined) {
-      // made again under the same name: only what describes the old one goes
+      // recreated under the same name: remove only the old segment's footer
       if (footer !== undefined) await removeFile(ctx.fs, paths.of(id, 'footer'));
       continue;
     }
@@ -302,14 +308,14 @@ async function finishLeftovers(
   }
 }
 
-/** Removes what an unfinished ingest or an unfinished replacement has left. */
+/** Removes files left by an unfinished ingest or file replacement. */
 async function sweep(ctx: EngineContext<unknown>, paths: SegmentPaths, table: SegmentTable): Promise<void> {
   const names = await ctx.fs.readdir(paths.dir);
   const found = new Set(names);
   for (const name of names) {
     const file = parseSegmentFile(name);
     if (file === undefined || !file.temporary) continue;
-    // the footer of an ingest is renamed last: without it what was renamed before is of a segment that never was
+    // an ingest renames its footer last: without it, the files renamed earlier belong to a segment that never existed
     if (file.kind === 'footer' && !found.has(`${file.id}.footer`) && table.get(file.id) === undefined)
       for (const kind of ['log', 'index'] as const) await removeFile(ctx.fs, paths.of(file.id, kind));
     await removeFile(ctx.fs, join(paths.dir, name));
@@ -319,23 +325,25 @@ async function sweep(ctx: EngineContext<unknown>, paths: SegmentPaths, table: Se
 function walFailure(ctx: EngineContext<unknown>, dir: string, code: string, detail: string): StorageError {
   const error = new StorageError('IO_ERROR', `Writing the write-ahead log failed with ${code}`, {
     where: dir,
-    hint: 'What was acknowledged is safe; shards go on in new segments and a new file. Check the disk',
+    hint: 'Acknowledged records are safe; shards continue in new segments and a new file. Check the disk',
     cause: new Error(detail),
   });
   ctx.logger.error({ dir, code, detail }, 'writing the write-ahead log failed');
   return error;
 }
 
-/** Two of the largest batches with what goes around them, as far as a file of the log can take all that is in the ring. */
-function mostRingBytes({ ringBytes, walFileBytes }: SegmentStoreSettings): number {
+/**
+ * Maximum ring size: two of the largest batches plus overhead, limited so that the ring's contents fit in one WAL file.
+ */
+function maxRingBytes({ ringBytes, walFileBytes }: SegmentStoreSettings): number {
   const wanted = 2 * MAX_BATCH_BYTES + SECTOR_BYTES;
-  return Math.max(ringBytes, Math.min(wanted, (walFileBytes - AROUND_BYTES) & ~7));
+  return Math.max(ringBytes, Math.min(wanted, (walFileBytes - GROUP_OVERHEAD_BYTES) & ~7));
 }
 
-/** What the schema can't say. @throws INVALID_ARGUMENT */
+/** Checks the constraints that the schema cannot express. @throws INVALID_ARGUMENT */
 export function checkSettings(settings: SegmentStoreSettings): void {
   const { ringBytes, walFileBytes } = settings;
-  if (walFileBytes < ringBytes + AROUND_BYTES)
+  if (walFileBytes < ringBytes + GROUP_OVERHEAD_BYTES)
     throw new StorageError(
       'INVALID_ARGUMENT',
       `walFileBytes (${walFileBytes}) must be above ringBytes (${ringBytes})`,

@@ -18,7 +18,7 @@ export interface RebuildOptions {
   readonly indexInterval: number;
 }
 
-/** Something the log says about a segment that is not open: its files tell whether it still has to be done. */
+/** A WAL entry for a segment that is not open. The segment's files show whether it still has to be applied. */
 export interface Leftover {
   readonly id: SegmentId;
   readonly nonce: number;
@@ -26,13 +26,15 @@ export interface Leftover {
   readonly epoch: number;
 }
 
-/** Makes the table of open segments again: the rows of the checkpoint, and what the log says since. Every entry may come twice. */
+/**
+ * Rebuilds the table of open segments from the checkpoint's rows and the WAL entries after it. Any entry may already
+ * have been applied.
+ */
 export class Rebuild implements ReplayVisitor {
   readonly #options: RebuildOptions;
   readonly #unknown = new Set<number>();
   readonly leftovers: Leftover[] = [];
-  /** Bytes of committed data that were found damaged or missing. */
-  /** As {@link ReplayVisitor.ranOut}. */
+  /** See {@link ReplayVisitor.ranOut}. */
   ranOutIn: string | undefined;
   damagedBytes = 0;
   appends = 0;
@@ -60,11 +62,11 @@ export class Rebuild implements ReplayVisitor {
     const segment = this.#options.table.byNumber(header.number);
     if (header.kind === KIND.append && segment === undefined) return;
     if (segment === undefined || header.kind === KIND.create) {
-      // its name is in what is damaged
+      // the segment's id is in the damaged bytes
       this.#options.table.suspect = true;
       return;
     }
-    // what the files have already does not need the log
+    // data that is already in the segment file does not need the WAL
     if (header.kind === KIND.append && header.offset + header.count <= segment.log.end) return;
     this.#corrupt(segment, `its data from offset ${header.offset} on is damaged in the write-ahead log`);
   }
@@ -111,7 +113,7 @@ export class Rebuild implements ReplayVisitor {
     const { table } = this.#options;
     const segment = table.byNumber(header.number);
     if (segment === undefined) {
-      // sealed or deleted further down, or its creation is lost
+      // the segment is sealed or deleted later in the WAL, or its create entry is lost
       this.#unknown.add(header.number);
       return;
     }
@@ -147,7 +149,7 @@ export class Rebuild implements ReplayVisitor {
     if (segment === undefined || segment.corrupt !== undefined) return;
     segment.sealed = segment.log.end === header.offset;
     if (segment.sealed) {
-      // all that it ever had is here
+      // all of its data is accounted for
       segment.suspicion = undefined;
       this.#options.table.touch(segment);
     } else this.#corrupt(segment, `it was sealed at ${header.offset}, and ends at ${segment.log.end}`);

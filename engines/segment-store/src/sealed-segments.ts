@@ -7,7 +7,7 @@ import { SegmentLog } from './segment/segment-log.ts';
 import { SparseIndex } from './segment/sparse-index.ts';
 import { bodyOf } from './segment/stored.ts';
 
-/** The log of a sealed segment; nothing is read until somebody asks. */
+/** The log of a sealed segment. Its files are read lazily. */
 export function sealedLog(
   paths: SegmentPaths,
   cache: FileCache,
@@ -20,7 +20,7 @@ export function sealedLog(
   return new SegmentLog(id, paths, cache, { base, end, bytes, index });
 }
 
-/** A sealed segment that has something to be written again: its footer. */
+/** Loads a sealed segment whose footer has to be rewritten. */
 export async function openStored(
   fs: FileSystem,
   paths: SegmentPaths,

@@ -9,9 +9,9 @@ import type { EngineParts } from './store.ts';
 export interface CopyFacts {
   readonly base: number;
   readonly end: number;
-  /** Of all batches in it. */
+  /** Total size of its batches. */
   readonly bytes: number;
-  /** The log was found cut: it may have synced more. */
+  /** The WAL was found truncated, so the copy may have synced more. */
   readonly mayBeShort?: boolean;
 }
 
@@ -24,8 +24,9 @@ interface CopiesOptions {
 }
 
 /**
- * What a segment needs that is a copy of others: `recover` would seal it at its own end, and the end is for all of them to find. So it is fenced alone, goes on
- * under the epoch of its fence, and can be read as it is.
+ * Operations on a segment that is one of several replicas. `recover` would seal it at its own end, but the replicas
+ * must determine the end together. So a copy can be fenced without sealing, resumed in the epoch of its fence, and read
+ * while open.
  */
 export class SegmentCopies {
   readonly #options: CopiesOptions;
@@ -35,8 +36,8 @@ export class SegmentCopies {
   }
 
   /**
-   * Ends every writer of a lower epoch, for good once this has resolved, and tells what there is.
-   * @throws FENCED when it has seen a higher epoch, SEGMENT_SEALED, SEGMENT_UNKNOWN, SEGMENT_LOST, CORRUPT, IO_ERROR
+   * Durably fences all writers with a lower epoch, and returns the copy's extent.
+   * @throws FENCED if it has seen a higher epoch, SEGMENT_SEALED, SEGMENT_UNKNOWN, SEGMENT_LOST, CORRUPT, IO_ERROR
    */
   fence(id: SegmentId, { epoch }: { readonly epoch: number }): Promise<CopyFacts> {
     return this.#options.locks.run(id, async () => {
@@ -46,7 +47,7 @@ export class SegmentCopies {
         open.fail(fenced(open, `taken over in epoch ${epoch}`));
         await fenceInLog(open, epoch, this.#options.parts);
         await checkFiles(open, this.#options.parts);
-        // all that was on its way has settled: the next writer goes on where that ends
+        // all in-flight appends have settled, so the next writer continues at the log's end
         open.failure = undefined;
         open.dispatched = open.log.end;
       }
@@ -60,8 +61,9 @@ export class SegmentCopies {
   }
 
   /**
-   * The writer of the epoch that has fenced it last, or of its first: after a restart, or a fence.
-   * @throws FENCED, SEGMENT_SEALED, SEGMENT_UNKNOWN, SEGMENT_LOST, CORRUPT, and why its last writer has failed: then it wants a fence
+   * Returns a writer after a restart or a fence. `epoch` must be that of the last fence, or the initial one.
+   * @throws FENCED, SEGMENT_SEALED, SEGMENT_UNKNOWN, SEGMENT_LOST, CORRUPT, or the error of the previous writer, in
+   * which case it must be fenced first
    */
   resume(id: SegmentId, { epoch, mayUseReserve }: Pick<CreateOptions, 'epoch' | 'mayUseReserve'>): Promise<CopyWriter> {
     return this.#options.locks.run(id, async () => {
@@ -72,14 +74,16 @@ export class SegmentCopies {
     });
   }
 
-  /** Reads what there is, also of one that is still written. @throws SEGMENT_UNKNOWN, SEGMENT_LOST, CORRUPT */
+  /** Opens a reader, even if the segment is still being written. @throws SEGMENT_UNKNOWN, SEGMENT_LOST, CORRUPT */
   async reader(id: SegmentId): Promise<SegmentReader> {
     const open = this.#options.parts.table.get(id);
     if (open === undefined || open.sealed || open.corrupt !== undefined) return await this.#options.sealed(id);
     return new SealedReader(open.log, () => this.#options.services.state(open));
   }
 
-  /** Resolves when all that waits for the disk now has settled: how long that takes is how slow appends are. */
+  /**
+   * Resolves when all writes currently waiting for the disk have settled. The time this takes measures append latency.
+   */
   async synced(): Promise<void> {
     await this.#options.parts.wal.settledSoFar();
   }

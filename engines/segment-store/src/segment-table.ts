@@ -1,13 +1,13 @@
 import type { SegmentId } from '@robustmq/core';
 import type { OpenSegment } from './segment/open-segment.ts';
 
-/** All segments about which the write-ahead log still has something to say. */
+/** All segments that still depend on the write-ahead log. */
 export class SegmentTable {
   readonly #byId = new Map<SegmentId, OpenSegment>();
   readonly #byNumber = new Map<number, OpenSegment>();
   readonly #dirty = new Set<OpenSegment>();
   nextNumber = 1;
-  /** Something was lost of which nobody knows what: an id that is not found may have been there. */
+  /** Unidentified data was lost, so a segment id that is not found may have existed. */
   suspect = false;
 
   get size(): number {
@@ -24,7 +24,7 @@ export class SegmentTable {
 
   add(segment: OpenSegment): void {
     this.#byId.set(segment.id, segment);
-    // 0: ingested, the log never speaks of it by number
+    // ingested segments have number 0: the WAL never refers to them by number
     if (segment.number > 0) this.#byNumber.set(segment.number, segment);
     this.nextNumber = Math.max(this.nextNumber, segment.number + 1);
   }
@@ -40,7 +40,7 @@ export class SegmentTable {
     return this.#byId.values();
   }
 
-  /** Its files are behind the write-ahead log. */
+  /** Marks a segment as dirty: its files lag behind the write-ahead log. */
   touch(segment: OpenSegment): void {
     if (segment.dirty) return;
     segment.dirty = true;

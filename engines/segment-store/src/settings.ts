@@ -16,7 +16,7 @@ export interface SegmentStoreSettings {
 
 const MiB = 1024 * 1024;
 
-/** The largest batch: one fits in the smallest ring, two in the smallest file of the log. */
+/** Maximum batch size. One batch fits in the smallest ring, and two in the smallest WAL file. */
 export const MAX_BATCH_BYTES: number = 16 * MiB;
 
 export const STORE_DEFAULTS: SegmentStoreSettings = {
@@ -55,12 +55,12 @@ export const STORE_PROPERTIES: Readonly<Record<string, JsonSchema>> = {
   ringBytes: size(
     'ringBytes',
     20 * MiB,
-    'Memory for appends on their way to the disk, of all segments together; when it is full, writers wait',
+    'Memory for appends waiting to be written to disk, shared by all segments; when it is full, writers wait',
   ),
   checkpointBytes: size(
     'checkpointBytes',
     MiB,
-    'How much of the write-ahead log may wait until its segment files are synced; a start after a crash reads this much',
+    'Bytes written to the write-ahead log before segment files are synced; a start after a crash replays this much',
   ),
   markIdleMs: {
     type: 'integer',
@@ -78,7 +78,7 @@ export const STORE_PROPERTIES: Readonly<Record<string, JsonSchema>> = {
   tailBytes: size(
     'tailBytes',
     20 * MiB,
-    'Memory for committed data that is not yet in segment files; above it all of it is written, at twice as much writers wait',
+    'Memory for committed data that is not yet in segment files; above this limit all of it is written, and at twice the limit writers wait',
   ),
   indexIntervalBytes: size('indexIntervalBytes', 4096, 'Distance between two entries of the index of a segment'),
   maxOpenFiles: {
@@ -86,7 +86,7 @@ export const STORE_PROPERTIES: Readonly<Record<string, JsonSchema>> = {
     minimum: 16,
     maximum: 100_000,
     default: STORE_DEFAULTS.maxOpenFiles,
-    description: 'Segment files kept open',
+    description: 'Maximum number of segment files kept open',
   },
 };
 

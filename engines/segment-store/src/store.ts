@@ -50,16 +50,16 @@ export interface EngineParts {
   readonly wal: Wal;
   readonly checkpointer: Checkpointer;
   readonly logReads: LogReads;
-  /** The log has another group. */
+  /** Called after each WAL group. */
   onGroup(): void;
 }
 
 export interface StoreUsage {
-  /** Of the write-ahead log, not yet in synced segment files. */
+  /** WAL bytes that are not yet in synced segment files. */
   readonly walBytes: number;
-  /** Of committed data in memory. */
+  /** Bytes of committed data held in memory. */
   readonly tailBytes: number;
-  /** Those in the log's care: open, or sealed and not yet out of it. */
+  /** Segments that still depend on the WAL: open, or sealed and not yet checkpointed. */
   readonly openSegments: number;
   readonly openFiles: number;
 }
@@ -71,11 +71,11 @@ export interface SegmentStore extends StorageEngine {
   readonly copies: SegmentCopies;
 }
 
-/** Segments on the local disk: what `open.ts` has put together, as the contract wants it. */
+/** Implements the engine contract on the local disk, using the components assembled in `open.ts`. */
 export class SegmentStoreEngine implements SegmentStore {
   readonly incarnation: string;
   readonly #parts: EngineParts;
-  /** What every writer needs, in one object for all of them. */
+  /** Dependencies shared by all writers. */
   readonly #services: WriterServices;
   readonly #locks = new IdLocks();
   readonly copies: SegmentCopies;
@@ -164,12 +164,12 @@ export class SegmentStoreEngine implements SegmentStore {
     this.#parts.checkpointer.progress();
   }
 
-  /** The log cannot be written, and trying again has not helped. */
+  /** Called when the WAL cannot be written and retries have failed. */
   failed(error: StorageError): void {
     this.#parts.ctx.health({ status: 'failed', detail: `${error.message}: check the disk, then start the node again` });
   }
 
-  /** Unless the log is dead: nothing is worse. */
+  /** Reports health, unless the WAL has failed permanently, which takes precedence. */
   report(health: EngineHealth): void {
     if (this.#parts.wal.dead === undefined) this.#parts.ctx.health(health);
   }
@@ -181,7 +181,7 @@ export class SegmentStoreEngine implements SegmentStore {
     });
   }
 
-  diskHasRoom(): void {
+  diskSpaceAvailable(): void {
     const { wal, writeBack, checkpointer } = this.#parts;
     this.report({ status: 'ok', detail: '' });
     wal.retryRoom();
@@ -196,7 +196,7 @@ export class SegmentStoreEngine implements SegmentStore {
       (await exists(ctx.fs, paths.of(id, 'footer'))) ||
       (await exists(ctx.fs, paths.of(id, 'log')))
     )
-      throw this.#error('SEGMENT_EXISTS', 'There is a segment of this name', id);
+      throw this.#error('SEGMENT_EXISTS', 'A segment with this name already exists', id);
     const { base, epoch, mayUseReserve = false } = options;
     if (!space.admit(options.state.length, mayUseReserve)) throw this.#error('DISK_FULL', 'The disk is full', id);
     const number = table.nextNumber++;
@@ -232,7 +232,7 @@ export class SegmentStoreEngine implements SegmentStore {
     return checkpoint === undefined ? { end: open.log.end } : { end: open.log.end, checkpoint };
   }
 
-  /** Its end is in the footer; only an epoch that is news has to be written down. */
+  /** The end offset is in the footer. Only a new epoch has to be written to the WAL. */
   async #recoverSealed(id: SegmentId, epoch: number): Promise<{ readonly end: number }> {
     const { ctx, paths, cache, settings } = this.#parts;
     const footer = await this.#footer(id);
@@ -253,7 +253,7 @@ export class SegmentStoreEngine implements SegmentStore {
       return { bytes: footer.bytes, crc: footer.digest };
     if (open?.ingested && open.uid === options.uid) return { bytes: open.log.bytes, crc: open.digest };
     if (open !== undefined || footer !== undefined || (await exists(ctx.fs, paths.of(id, 'log'))))
-      throw this.#error('SEGMENT_EXISTS', 'There is another segment of this name', id);
+      throw this.#error('SEGMENT_EXISTS', 'A different segment with this name already exists', id);
     const { mayUseReserve = false } = options;
     if (mayUseReserve ? !space.admit(0, true) : space.full) throw this.#error('DISK_FULL', 'The disk is full', id);
     const release = this.#locks.hide(id);
@@ -273,7 +273,7 @@ export class SegmentStoreEngine implements SegmentStore {
   async #delete(id: SegmentId): Promise<void> {
     const { ctx, table, paths, cache, wal, writeBack, checkpointer } = this.#parts;
     const open = table.get(id);
-    // a damaged footer names nobody: whatever is there goes
+    // a corrupt footer identifies no segment, so delete whatever files exist
     const footer = open === undefined ? await this.#footer(id).catch(() => undefined) : undefined;
     if (open === undefined && footer === undefined && !(await this.#hasFiles(id))) return;
     if (open !== undefined) open.fail(fenced(open, 'deleted'));
@@ -288,7 +288,7 @@ export class SegmentStoreEngine implements SegmentStore {
     });
     if (open !== undefined) {
       await open.writing?.catch(() => {});
-      // what it wrote after this would be taken for the next one's of this name
+      // a later write by the checkpointer would be mistaken for data of the next segment with this name
       await checkpointer.leaves(open);
     }
     for (const kind of KINDS) {
@@ -330,8 +330,9 @@ export class SegmentStoreEngine implements SegmentStore {
   async #missing(id: SegmentId): Promise<StorageError> {
     const { table } = this.#parts;
     if (await this.#hasFiles(id)) return this.#error('SEGMENT_LOST', 'Some files of the segment are gone', id);
-    if (table.suspect) return this.#error('SEGMENT_LOST', 'The segment may have been among what was lost here', id);
-    return this.#error('SEGMENT_UNKNOWN', 'There was never such a segment here', id);
+    if (table.suspect)
+      return this.#error('SEGMENT_LOST', 'The segment may be part of the data that this store has lost', id);
+    return this.#error('SEGMENT_UNKNOWN', 'The segment has never existed in this store', id);
   }
 
   async #hasFiles(id: SegmentId): Promise<boolean> {
@@ -350,7 +351,7 @@ export class SegmentStoreEngine implements SegmentStore {
   }
 }
 
-/** What was on its way may have reached the log, and is found there by the next recovery. */
+/** In-flight appends may have reached the WAL, where the next recovery will find them. */
 function closed(id: SegmentId): StorageError {
   return new StorageError('CLOSED', 'The engine was closed', { where: `segment ${id}`, outcome: 'unknown' });
 }

@@ -4,34 +4,37 @@ import type { OpenSegment } from './segment/open-segment.ts';
 
 export interface WriteBackOptions {
   readonly cache: FileCache;
-  /** A segment with this much is written. */
+  /** A segment is written once it has this many unwritten bytes. */
   readonly segmentBytes: number;
-  /** With this much in all, the oldest are written; with twice as much, writers wait. */
+  /** Above this total, the oldest segments are written. At twice this total, writers wait. */
   readonly totalBytes: number;
-  /** There was no room on the disk: the data stays where it is. */
+  /** Called when the disk is full. The data stays where it is. */
   onFull(detail: string): void;
 }
 
-/** Little by little: a sync of much at once would hold up the write-ahead log on the same disk. */
+/** Sync in small steps: a large sync would stall the write-ahead log on the same disk. */
 const SYNC_BYTES = 4 * 1024 * 1024;
 
-/** What lies in many chunks is written at once up to this. */
+/** Maximum size of a write that gathers several chunks. */
 const PIECE_BYTES = 1024 * 1024;
 
-/** Half of libuv's threads, so that reads and syncs get their turn. */
+/** Half of libuv's thread pool, which leaves threads for reads and syncs. */
 const CONCURRENT = 2;
 
-/** Brings committed bytes from memory, and from the log after a start, into segment files, in large pieces: the log has them. */
+/**
+ * Writes committed bytes from memory, or from the WAL after startup, to segment files. It can wait for large pieces
+ * because the data is already durable in the WAL.
+ */
 export class WriteBack {
   readonly #options: WriteBackOptions;
   readonly #queue = new Set<OpenSegment>();
-  /** Those with anything in memory. */
+  /** Segments with data in memory. */
   readonly #unwritten = new Set<OpenSegment>();
   #waiting: (() => void)[] = [];
   readonly #scratches: Buffer[] = [];
   #active = 0;
   #stopped = false;
-  /** The last write has failed: nothing is tried again until somebody asks. */
+  /** The last write failed. Nothing is retried until the next commit or explicit request. */
   #failing = false;
   #held = 0;
 
@@ -47,12 +50,12 @@ export class WriteBack {
     return this.#held >= 2 * this.#options.totalBytes;
   }
 
-  /** `undefined` when there is room for more, else when there is. */
+  /** Returns `undefined` if there is capacity, otherwise a promise that resolves when there is. */
   room(): Promise<void> | undefined {
     return this.full ? new Promise((resolve) => this.#waiting.push(resolve)) : undefined;
   }
 
-  /** The segment has got bytes. */
+  /** Called when bytes were committed to the segment. */
   committed(segment: OpenSegment): void {
     this.#count(segment);
     if (!segment.unwritten) {
@@ -72,7 +75,7 @@ export class WriteBack {
     while (!segment.deleted && segment.log.tail.start < target) await this.#write(segment);
   }
 
-  /** The segment is gone: nothing of it will be written. */
+  /** Discards the unwritten data of a deleted segment. */
   drop(segment: OpenSegment): void {
     this.#queue.delete(segment);
     this.#forget(segment);
@@ -82,7 +85,7 @@ export class WriteBack {
     this.#wake();
   }
 
-  /** Begins nothing more, and resolves when what has begun is done. What stays in memory is in the write-ahead log. */
+  /** Starts no more writes and waits for those in progress. Data left in memory is still in the write-ahead log. */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#queue.clear();
@@ -103,14 +106,16 @@ export class WriteBack {
     }
   }
 
-  /** Writes everything: where that has failed before, there may be room again. */
+  /** Writes everything, including after failures, since disk space may be available again. */
   writeAll(): void {
     this.#failing = false;
     for (const segment of this.#unwritten) this.#queue.add(segment);
     this.#pump();
   }
 
-  /** The first that has a piece worth writing; when all together have too much, the one that waits longest. */
+  /**
+   * The first segment with enough data to write or, if the total is over the limit, the one that has waited longest.
+   */
   #next(): OpenSegment | undefined {
     for (const segment of this.#queue) {
       this.#queue.delete(segment);
@@ -119,7 +124,7 @@ export class WriteBack {
     if (this.#held <= this.#options.totalBytes || this.#failing) return undefined;
     for (const segment of this.#unwritten) {
       if (segment.writing !== undefined) continue;
-      // to the end of the line: it may fail, and others are to have their turn
+      // move it to the back, so that a failing segment does not starve the others
       this.#unwritten.delete(segment);
       this.#unwritten.add(segment);
       return segment;
@@ -137,7 +142,7 @@ export class WriteBack {
       () => {
         segment.writing = undefined;
         this.#failing = false;
-        // what has come meanwhile may be enough for the next piece
+        // data committed meanwhile may be enough for another write
         if (segment.log.tail.bytes >= this.#options.segmentBytes && !segment.deleted) this.#queue.add(segment);
         this.#pump();
       },
@@ -197,7 +202,7 @@ export class WriteBack {
   }
 }
 
-/** Syncs a segment's file. When that fails, nobody knows what it holds. */
+/** Syncs a segment's file. If that fails, the file's content is unknown. */
 export async function syncLog(segment: OpenSegment, file: FileHandle): Promise<void> {
   segment.unsynced = 0;
   try {
@@ -212,7 +217,7 @@ export async function syncLog(segment: OpenSegment, file: FileHandle): Promise<v
 export function writeError(segment: OpenSegment, cause: unknown): StorageError {
   return new StorageError('IO_ERROR', 'Writing the file of the segment failed', {
     where: `segment ${segment.id}, ${segment.log.path}`,
-    hint: 'Acknowledged data is in the write-ahead log; the shard goes on in a new segment. Check the disk',
+    hint: 'Acknowledged data is in the write-ahead log; the shard continues in a new segment. Check the disk',
     cause,
   });
 }

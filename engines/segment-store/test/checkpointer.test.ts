@@ -907,7 +907,7 @@ describe('writing again what a failed sync may have lost', () => {
       await w.clock.advance(1000);
       await w.checkpointer.run();
     }
-    expect(w.troubles.join()).toContain('The log has nothing behind offset 2');
+    expect(w.troubles.join()).toContain('The write-ahead log has no data after offset 2');
     await w.checkpointer.close();
   });
 });

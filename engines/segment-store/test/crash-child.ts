@@ -1,4 +1,7 @@
-/** Appends without end to several segments of the directory it is given, and says on stdout what was acknowledged. Killed by the test. */
+/**
+ * Appends without end to several segments of the directory it is given, and says on stdout what was acknowledged.
+ * Killed by the test.
+ */
 import { lockDirectory, nodeFileSystem, silentLogger, systemClock, systemRandom, unreadMetrics } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { openSegmentStore } from '../src/index.ts';

@@ -152,15 +152,15 @@ describe('a part of a segment that lies in the log', () => {
     ]);
     for (const { file } of [a, b]) file.release();
     const open = (): boolean[] => [a.isOpen, b.isOpen];
-    extents.passed(199);
+    extents.releaseBefore(199);
     expect(open()).toEqual([true, true]);
     await readsAs(extents, 0, expected, 199, 500);
     // it comes to it once more
-    extents.passed(200);
+    extents.releaseBefore(200);
     expect(open()).toEqual([true, true]);
-    extents.passed(300);
+    extents.releaseBefore(300);
     await readsAs(extents, 0, expected, 300, 500);
-    extents.passed(400);
+    extents.releaseBefore(400);
     expect(open()).toEqual([false, true]);
     await readsAs(extents, 0, expected, 400, 500);
     extents.clear();
@@ -173,11 +173,11 @@ describe('a part of a segment that lies in the log', () => {
     const a = logFile('a');
     const { extents } = extentsOf(0, [[a, 0, 100]]);
     a.file.release();
-    extents.passed(50);
+    extents.releaseBefore(50);
     extents.add(a.file, 100, 100);
-    extents.passed(199);
+    extents.releaseBefore(199);
     expect(a.isOpen).toBe(true);
-    extents.passed(200);
+    extents.releaseBefore(200);
     expect(a.isOpen).toBe(false);
   });
 

@@ -13,6 +13,7 @@ import {
   SparseIndex,
 } from '../src/segment/sparse-index.ts';
 import { decodeBody as decodeEntryBody, encodeBody as encodeEntryBody } from '../src/wal/bodies.ts';
+import { isBodyIntact } from '../src/wal/body-check.ts';
 import {
   ENTRY_HEADER_BYTES,
   encodePrepared,
@@ -26,7 +27,6 @@ import {
   readEntryHeader,
   readGroupHeader,
 } from '../src/wal/frames.ts';
-import { isBodyWhole } from '../src/wal/whole-body.ts';
 import { batch } from './batches.ts';
 import { coded } from './scripted-disk.ts';
 
@@ -236,7 +236,7 @@ describe('frames of the log', () => {
     const whole = (bytes: Buffer): boolean => {
       const header = readEntryHeader(bytes, 0, 2 ** 40, 2);
       if (header === undefined) throw new Error('no header');
-      return isBodyWhole(bytes, 0, header);
+      return isBodyIntact(bytes, 0, header);
     };
     const bytes = entry(KIND.append, 3, body, heads);
     expect(whole(bytes)).toBe(true);
@@ -263,11 +263,11 @@ describe('frames of the log', () => {
     for (const [, flipped] of flips(body)) {
       const bytes = entry(KIND.create, 0, flipped, crc32c(body));
       const header = readEntryHeader(bytes, 0, 2 ** 40, 2);
-      expect(header !== undefined && isBodyWhole(bytes, 0, header)).toBe(false);
+      expect(header !== undefined && isBodyIntact(bytes, 0, header)).toBe(false);
     }
     const bytes = entry(KIND.create, 0, body, crc32c(body));
     const header = readEntryHeader(bytes, 0, 2 ** 40, 2);
-    expect(header !== undefined && isBodyWhole(bytes, 0, header)).toBe(true);
+    expect(header !== undefined && isBodyIntact(bytes, 0, header)).toBe(true);
   });
 
   test('sizes are those of sectors and of eight bytes', () => {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { CONTROL } from '../src/wal/channel.ts';
 import { GROUP_HEADER_BYTES, readGroupHeader, SECTOR_BYTES } from '../src/wal/frames.ts';
-import { GroupWriter, NoRoom } from '../src/wal/group-writer.ts';
+import { GroupWriter, NoSpaceError } from '../src/wal/group-writer.ts';
 import { coded, ScriptedDisk } from './scripted-disk.ts';
 
 const FILE_BYTES = 16 * 1024;
@@ -63,7 +63,7 @@ describe('a group', () => {
     }
     expect(writer.offset).toBe(FILE_BYTES);
     expect(disk.files.get('a')?.length).toBe(FILE_BYTES);
-    expect(thrown(() => writer.makeRoom(1))).toBeInstanceOf(NoRoom);
+    expect(thrown(() => writer.makeRoom(1))).toBeInstanceOf(NoSpaceError);
   });
 
   test('is gathered from the end and the beginning of the ring', () => {
@@ -101,7 +101,7 @@ describe('a group', () => {
     const { writer } = begin();
     expect(() => writer.write(10)).toThrow('makeRoom');
     const error = thrown(() => writer.makeRoom(10));
-    expect(error).toBeInstanceOf(NoRoom);
+    expect(error).toBeInstanceOf(NoSpaceError);
     expect(error).toMatchObject({ detail: undefined });
   });
 });
@@ -119,8 +119,8 @@ describe('a file of the log', () => {
     writer.makeRoom(FILE_BYTES - GROUP_HEADER_BYTES);
     expect(disk.calls).toEqual(['open r+ds b', 'close a']);
     expect(writer).toMatchObject({ sequence: 2, offset: 0 });
-    expect(writer.takeLeft()).toEqual({ sequence: 1, zeroedBytes: FILE_BYTES });
-    expect(writer.takeLeft()).toBeUndefined();
+    expect(writer.takeCompleted()).toEqual({ sequence: 1, zeroedBytes: FILE_BYTES });
+    expect(writer.takeCompleted()).toBeUndefined();
   });
 
   test('that a crash has left empty is taken, and its name made sure of again', () => {
@@ -178,7 +178,7 @@ describe('a file of the log', () => {
     disk.fault = (call) => (call === 'close' ? coded('EIO') : undefined);
     writer.abandonFile();
     expect(disk.calls.at(-1)).toBe('close a');
-    expect(thrown(() => writer.makeRoom(10))).toBeInstanceOf(NoRoom);
+    expect(thrown(() => writer.makeRoom(10))).toBeInstanceOf(NoSpaceError);
     writer.close();
     expect(disk.calls.filter((call) => call.startsWith('close'))).toEqual(['close a']);
   });
@@ -203,13 +203,13 @@ describe('a disk without room', () => {
       for (const full of ['open wx+ds', 'syncDirectory', 'write']) {
         disk.fault = (call) => (call === full ? coded(code) : undefined);
         const error = thrown(() => writer.makeRoom(10));
-        expect(error).toBeInstanceOf(NoRoom);
+        expect(error).toBeInstanceOf(NoSpaceError);
         expect(error).toMatchObject({ detail: `it said ${code}` });
       }
       disk.fault = () => undefined;
       writer.makeRoom(10);
       disk.fault = (call) => (call === 'write' ? coded(code) : undefined);
-      expect(thrown(() => writer.write(10))).toBeInstanceOf(NoRoom);
+      expect(thrown(() => writer.write(10))).toBeInstanceOf(NoSpaceError);
       expect(writer).toMatchObject({ offset: 0, end: 1000 });
       disk.fault = () => undefined;
       writer.write(10);
@@ -227,7 +227,7 @@ describe('a disk without room', () => {
     writer.makeRoom(10);
     disk.fault = (call) => (call === 'write' ? coded('EIO') : undefined);
     const error = thrown(() => writer.write(10));
-    expect(error).not.toBeInstanceOf(NoRoom);
+    expect(error).not.toBeInstanceOf(NoSpaceError);
     expect(error).toMatchObject({ code: 'EIO' });
   });
 });

@@ -1,11 +1,12 @@
 import type { SyncFileSystem } from '@robustmq/core';
 import { CONTROL, type FromWorker, type ToWorker, type WorkerStart } from '../src/wal/channel.ts';
-import { GroupWriter, NoRoom } from '../src/wal/group-writer.ts';
+import { GroupWriter, NoSpaceError } from '../src/wal/group-writer.ts';
 import type { Ring } from '../src/wal/ring.ts';
 
 /**
- * The log's thread without a thread, for mutation testing (`npm test -- stryker-engine`): it writes the same files through the same
- * `GroupWriter`, in the main thread, so that an engine starts in a few milliseconds. What the thread itself does has tests of its own.
+ * The log's thread without a thread, for mutation testing (`npm test -- stryker-engine`): it writes the same files
+ * through the same `GroupWriter`, in the main thread, so that an engine starts in a few milliseconds. What the thread
+ * itself does has tests of its own.
  */
 export class WalWorker {
   readonly #ring: Ring;
@@ -77,14 +78,14 @@ export class WalWorker {
       try {
         writer.makeRoom(bytes);
       } finally {
-        const left = writer.takeLeft();
+        const left = writer.takeCompleted();
         if (left !== undefined) this.#say({ kind: 'left', ...left });
       }
       writer.write(bytes);
       this.#published = ready;
       this.#progress(writer);
     } catch (error) {
-      if (error instanceof NoRoom) {
+      if (error instanceof NoSpaceError) {
         this.#waitsForMail = true;
         if (error.detail !== undefined) this.#say({ kind: 'full', detail: error.detail });
         return;

@@ -1,7 +1,10 @@
 import { dirname } from 'node:path';
 import type { FileHandle, FileSystem, SyncFileSystem } from '@robustmq/core';
 
-/** Files in memory, each step of which is written down, may fail, and may be held up. Steps that only read are not written down. */
+/**
+ * Files in memory, each step of which is written down, may fail, and may be held up. Steps that only read are not
+ * written down.
+ */
 export class MemoryDisk {
   readonly files: Map<string, Buffer> = new Map();
   readonly directories: Set<string> = new Set();

@@ -27,8 +27,8 @@ export interface InMemory {
 }
 
 /**
- * The engine on a disk in memory: a start takes a millisecond, every step can fail. The test that uses it writes the log without a
- * thread: `vi.mock('../src/wal/wal-worker.ts', () => import('./inline-wal-worker.ts'))`.
+ * The engine on a disk in memory: a start takes a millisecond, every step can fail. The test that uses it writes the
+ * log without a thread: `vi.mock('../src/wal/wal-worker.ts', () => import('./inline-wal-worker.ts'))`.
  */
 export async function openInMemory(
   disk: MemoryDisk,

@@ -39,7 +39,10 @@ function checkpointOf(disk: MemoryDisk): Checkpoint {
   return found;
 }
 
-/** What a kill -9 leaves where much was going on: open, sealed, deleted, ingested, recovered, and things begun and not finished. */
+/**
+ * What a kill -9 leaves where much was going on: open, sealed, deleted, ingested, recovered, and things begun and not
+ * finished.
+ */
 async function crashed(): Promise<MemoryDisk> {
   const disk = new MemoryDisk();
   const { engine } = await openInMemory(disk);

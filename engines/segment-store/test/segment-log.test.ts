@@ -23,7 +23,9 @@ interface Stored {
   readonly position: number;
 }
 
-/** Holes between batches, batches of several records, times in no order, and sizes up to more than one step of a scan. */
+/**
+ * Holes between batches, batches of several records, times in no order, and sizes up to more than one step of a scan.
+ */
 const made = new Map<number, readonly Stored[]>();
 function stored(seed: number): readonly Stored[] {
   const before = made.get(seed) ?? make(seed);
@@ -168,7 +170,10 @@ describe('a segment in its file', () => {
   });
 });
 
-/** The first `inFile` batches in the file, those up to `inLog` in a file of the log, four at a time, and the others in memory. */
+/**
+ * The first `inFile` batches in the file, those up to `inLog` in a file of the log, four at a time, and the others in
+ * memory.
+ */
 function spread(batches: readonly Stored[], inFile: number, inLog: number, end = batches.at(-1)?.next ?? BASE) {
   const { log, files } = world(batches.slice(0, inFile));
   // no file before anything is in it
@@ -380,7 +385,7 @@ describe('a file that somebody else has changed', () => {
       };
       const what = {
         code: 'CORRUPT',
-        message: expect.stringContaining(`No batch begins at byte ${one.position}, where one must`),
+        message: expect.stringContaining(`Expected a batch at byte ${one.position}, but found none`),
       };
       expect(await lost(garble, one.base)).toMatchObject(what);
       // in the middle of what lies between two entries of the index
@@ -405,7 +410,7 @@ describe('a file that somebody else has changed', () => {
     const begin = () => new SegmentLog('a', paths, cache as unknown as FileCache, facts);
     const what = {
       code: 'CORRUPT',
-      message: expect.stringContaining(`No batch begins at byte ${last.position + last.bytes.length}`),
+      message: expect.stringContaining(`Expected a batch at byte ${last.position + last.bytes.length}`),
     };
     await expect(begin().read(last.next, 100)).rejects.toMatchObject(what);
     const log = begin();

@@ -4,7 +4,10 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { batch, create, open, snapshot, temporaryDirectory } from './harness.ts';
 
-/** A segment with a checkpoint, then as much in others as has the log written again from its beginning; the process is killed. */
+/**
+ * A segment with a checkpoint, then as much in others as has the log written again from its beginning; the process is
+ * killed.
+ */
 async function killedAfter(logBytes, stateBytes) {
   const dir = await temporaryDirectory();
   const { engine } = await open(dir);

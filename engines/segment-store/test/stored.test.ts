@@ -193,7 +193,8 @@ test('fields of a batch, at the beginning and behind another, small and large', 
 });
 
 describe('the table of segments', () => {
-  const log = { end: 0, bytes: 0, index: { count: 0, lastPosition: 0, maxTimestamp: 0 } } as SegmentLog; // all of it that is asked for
+  // all of it that is asked for
+  const log = { end: 0, bytes: 0, index: { count: 0, lastPosition: 0, maxTimestamp: 0 } } as SegmentLog;
   const make = (id: string, number: number) => new OpenSegment({ id, number, nonce: number, base: 0, epoch: 1, log });
 
   test('finds them by name and by number, and never uses a number twice', () => {

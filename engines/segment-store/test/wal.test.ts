@@ -1,6 +1,7 @@
 import { type FileSystem, StorageError } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
+import { isBodyIntact } from '../src/wal/body-check.ts';
 import { CONTROL, type FromWorker, type ToWorker } from '../src/wal/channel.ts';
 import type { FilePreparer } from '../src/wal/file-preparer.ts';
 import { ENTRY_HEADER_BYTES, entryBytes, KIND, readEntryHeader } from '../src/wal/frames.ts';
@@ -8,7 +9,6 @@ import { Ring } from '../src/wal/ring.ts';
 import { Wal } from '../src/wal/wal.ts';
 import { WalFiles } from '../src/wal/wal-files.ts';
 import type { WalWorker } from '../src/wal/wal-worker.ts';
-import { isBodyWhole } from '../src/wal/whole-body.ts';
 import { batch } from './batches.ts';
 
 const START = 1000;
@@ -162,10 +162,10 @@ test('an append is an entry that reads back whole, at its position, one behind t
     count: 2,
     bodyBytes: bytes,
   });
-  expect(header !== undefined && isBodyWhole(memory, 0, header)).toBe(true);
+  expect(header !== undefined && isBodyIntact(memory, 0, header)).toBe(true);
   const next = readEntryHeader(memory, second - START, second, GENERATION);
   expect(next).toMatchObject({ kind: KIND.append, parts: 1, number: 5, offset: 2, count: 1 });
-  expect(next !== undefined && isBodyWhole(memory, second - START, next)).toBe(true);
+  expect(next !== undefined && isBodyIntact(memory, second - START, next)).toBe(true);
   // what comes in one turn is one group
   expect(thread.published).toBe(0);
   await later();
@@ -184,7 +184,7 @@ test('any other entry reads back whole, too, and is told of in its turn once it 
   const memory = Buffer.from(ring.memory);
   const header = readEntryHeader(memory, SIZE, START + SIZE, GENERATION);
   expect(header).toMatchObject({ kind: KIND.seal, parts: 0, count: 0, ...FIELDS, bodyBytes: 3 });
-  expect(header !== undefined && isBodyWhole(memory, SIZE, header)).toBe(true);
+  expect(header !== undefined && isBodyIntact(memory, SIZE, header)).toBe(true);
   await thread.wrote(SIZE + entryBytes(3));
   await written;
   expect(settled).toEqual(['0', 'seal']);

@@ -1,24 +1,27 @@
 import { type EngineContext, StorageError } from '@robustmq/core';
-import { type Database, typed } from './database.ts';
+import { type Database, toStorageError } from './database.ts';
 import type { Draft } from './draft.ts';
 import type { Settings } from './settings.ts';
 
-interface Work {
+interface Operation {
   readonly bytes: number;
   readonly run: (draft: Draft) => unknown;
   readonly resolve: (value: never) => void;
   readonly reject: (error: unknown) => void;
 }
 
-/** The only way to change anything. Works that come while a commit is under way share the next one: one batch, one sync. */
+/**
+ * All changes go through this queue. Operations that arrive during a commit share the next one, with one batch and one
+ * sync.
+ */
 export class Commits {
   readonly #ctx: EngineContext<Settings>;
   readonly #dir: string;
   readonly #database: Database;
-  #pending: Work[] = [];
+  #pending: Operation[] = [];
   #writing: Promise<void> | undefined;
-  /** Bytes that may be written before the disk is asked for its free space again. */
-  #room = 0;
+  /** Bytes that may be written before free disk space is checked again. */
+  #capacity = 0;
   #status: 'ok' | 'full' | 'failed' = 'ok';
   #closed = false;
 
@@ -29,8 +32,8 @@ export class Commits {
   }
 
   /**
-   * @param bytes of data; 0 for what must be possible on a full disk
-   * @returns what `run` returned, once it is durable and can be seen. What `run` throws was not done
+   * @param bytes the size of the data; 0 for operations that must succeed on a full disk
+   * @returns the result of `run`, once it is durable and visible. If `run` throws, it has no effect.
    */
   submit<T>(bytes: number, run: (draft: Draft) => T): Promise<T> {
     return new Promise<T>((resolve, reject) => {
@@ -46,34 +49,35 @@ export class Commits {
   }
 
   async #writePending(): Promise<void> {
-    // what is asked for in this turn shares the commit
+    // let the operations of this tick share the commit
     await null;
     while (this.#pending.length > 0) {
       const group = this.#pending;
       this.#pending = [];
       const settle: (() => void)[] = [];
       try {
-        if (this.#database.broken) await this.#mend();
+        if (this.#database.broken) await this.#reopen();
         const draft = this.#database.draft();
-        const room = await this.#hasRoom(group);
+        const room = await this.#hasCapacity(group);
         for (const work of group) settle.push(this.#run(work, draft, room));
         await this.#database.commit(draft);
         for (const each of settle) each();
         this.#report(room ? 'ok' : 'full');
       } catch (error) {
-        // what came meanwhile was meant to lie behind this group
-        for (const { reject } of [...group, ...this.#pending.splice(0)]) reject(typed(error, this.#dir));
+        // operations queued in the meantime had to follow this group, so they fail too
+        for (const { reject } of [...group, ...this.#pending.splice(0)]) reject(toStorageError(error, this.#dir));
       }
     }
     this.#writing = undefined;
   }
 
-  /** @returns what tells the caller, once it is durable */
-  #run({ bytes, run, resolve, reject }: Work, draft: Draft, room: boolean): () => void {
-    if (bytes > 0 && !room) return () => reject(new StorageError('DISK_FULL', 'no room', { where: this.#dir }));
+  /** @returns a function that settles the caller's promise, to be called once the commit is durable */
+  #run({ bytes, run, resolve, reject }: Operation, draft: Draft, room: boolean): () => void {
+    if (bytes > 0 && !room)
+      return () => reject(new StorageError('DISK_FULL', 'not enough free disk space', { where: this.#dir }));
     const before = draft.changes.length;
     try {
-      const value = run(draft) as never; // `submit` has put both together
+      const value = run(draft) as never; // `submit` guarantees that the types of `run` and `resolve` match
       return () => resolve(value);
     } catch (error) {
       draft.changes.length = before;
@@ -81,7 +85,7 @@ export class Commits {
     }
   }
 
-  async #mend(): Promise<void> {
+  async #reopen(): Promise<void> {
     try {
       await this.#database.reopen();
       this.#report('ok');
@@ -91,16 +95,17 @@ export class Commits {
     }
   }
 
-  /** Refuses data before any of it is written, while there is still room to seal, recover and delete. */
-  async #hasRoom(group: readonly Work[]): Promise<boolean> {
+  /** Rejects data before any of it is written, while there is still space to seal, recover and delete. */
+  async #hasCapacity(group: readonly Operation[]): Promise<boolean> {
     const bytes = group.reduce((sum, work) => sum + work.bytes, 0);
-    if (bytes > this.#room) {
+    if (bytes > this.#capacity) {
       const { reserveBytes } = this.#ctx.config;
-      const free = await this.#ctx.fs.freeBytes(this.#dir).catch(() => Number.POSITIVE_INFINITY); // the write will tell
-      this.#room = Math.min(free - reserveBytes, Math.max(bytes, reserveBytes));
+      // the write itself will report a full disk
+      const free = await this.#ctx.fs.freeBytes(this.#dir).catch(() => Number.POSITIVE_INFINITY);
+      this.#capacity = Math.min(free - reserveBytes, Math.max(bytes, reserveBytes));
     }
-    if (bytes > this.#room) return bytes === 0;
-    this.#room -= bytes;
+    if (bytes > this.#capacity) return bytes === 0;
+    this.#capacity -= bytes;
     return true;
   }
 
@@ -110,7 +115,7 @@ export class Commits {
     const details = {
       ok: '',
       full: `free space on the disk of ${this.#dir}, or shorten retention`,
-      failed: `the database in ${this.#dir} cannot be opened again; look at the disk, and start the node again`,
+      failed: `the database in ${this.#dir} cannot be reopened; check the disk and restart the node`,
     };
     this.#ctx.health({ status, detail: details[status] });
   }

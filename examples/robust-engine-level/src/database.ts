@@ -24,18 +24,22 @@ import { MAX_BATCH_BYTES, type Settings } from './settings.ts';
 export type Level = ClassicLevel<Buffer, Uint8Array>;
 
 const WRITE_BUFFER_BYTES = 2 * MAX_BATCH_BYTES;
-/** How long commits that never pause may go without a proof. */
+/** Maximum time without a proof while commits arrive continuously. */
 const PROOF_WITHIN_MS = 1000;
-/** LevelDB gives deleted space back when it likes; of a large segment it is told. */
+/**
+ * LevelDB reclaims deleted space on its own schedule. Deleting a segment of at least this size triggers a compaction.
+ */
 const COMPACT_FROM_BYTES = 4 * 1024 * 1024;
 
 /**
- * By directory. Whoever has the lock of the directory owns it: an instance of this process that has lost the lock, and is not closed, is one
- * that a test has abandoned. LevelDB has a lock of its own, which that one still holds.
+ * Open databases by directory. The holder of the directory lock owns the database. An instance in this process that has
+ * lost that lock without being closed was abandoned by a test, and still holds LevelDB's own lock.
  */
 const OPEN = new Map<string, Database>();
 
-/** One LevelDB, its rows of segments in memory, and the number beside it that says how many commits it must hold. */
+/**
+ * One LevelDB, an in-memory copy of its segment rows, and the proof file that records how many commits it must contain.
+ */
 export class Database {
   readonly #ctx: EngineContext<Settings>;
   readonly #dir: string;
@@ -50,7 +54,7 @@ export class Database {
   #proving: Promise<void> = Promise.resolve();
   #closed = false;
   #closing: Promise<void> | undefined;
-  /** A write has failed: {@link reopen} before the next one. */
+  /** Set after a failed write. {@link reopen} must be called before the next write. */
   broken = false;
 
   static async open(ctx: EngineContext<Settings>, dir: string): Promise<Database> {
@@ -73,7 +77,7 @@ export class Database {
       OPEN.delete(dir);
       await level?.close().catch(() => {});
       await proof.close();
-      throw typed(error, dir);
+      throw toStorageError(error, dir);
     }
   }
 
@@ -107,7 +111,10 @@ export class Database {
     return new Draft(this.#medium, this.#segments);
   }
 
-  /** Resolves once all of the draft is durable; only then it can be seen. After a failure nobody knows, until {@link reopen}. */
+  /**
+   * Resolves once the whole draft is durable, and only then makes it visible. After a failure the outcome is unknown
+   * until {@link reopen}.
+   */
   async commit(draft: Draft): Promise<void> {
     if (draft.changes.length === 0 && draft.touched.size === 0) return;
     const medium = draft.finish();
@@ -121,8 +128,9 @@ export class Database {
   }
 
   /**
-   * After a failed write LevelDB may go on behind a half-written entry, and would drop everything from there at its next start. So it starts
-   * now: what its log holds becomes a table, synced, and the commit that failed is in it or is not.
+   * After a failed write, LevelDB may continue after a half-written entry and would drop everything from there at its
+   * next start. Restarting it now turns its log into a synced table, which either contains the failed commit or does
+   * not.
    */
   async reopen(): Promise<void> {
     await this.#sweeping;
@@ -135,12 +143,15 @@ export class Database {
     this.broken = false;
   }
 
-  /** Removes what lies below the key, in the background, one key at a time. At the next start, if there is no time for it now. */
+  /** Removes the rows of a key in the background, one key at a time. Unfinished work is completed at the next start. */
   sweep({ key, bytes }: { readonly key: number; readonly bytes: number }): Promise<void> {
     const sweeping = this.#sweeping.then(() => this.#logs.during(() => this.#sweep(key, bytes)));
     this.#sweeping = sweeping.catch((error) => {
       this.broken = true;
-      this.#ctx.logger.warn({ error: describeError(error) }, 'deleted data is still there, until the next start');
+      this.#ctx.logger.warn(
+        { error: describeError(error) },
+        'deleted data could not be removed; it will be removed at the next start',
+      );
     });
     return this.#sweeping;
   }
@@ -188,7 +199,7 @@ export class Database {
     await this.#level.del(doomedKey(key));
   }
 
-  /** When it is quiet, and at the latest after a while. */
+  /** Schedules a proof for when commits pause, or after `PROOF_WITHIN_MS` at the latest. */
   #proveSoon(): void {
     if (this.#closed || this.#timer !== undefined) return;
     const { clock, config } = this.#ctx;
@@ -207,15 +218,15 @@ export class Database {
     this.#proving = this.#proving
       .then(() => this.#proof.write(commits))
       .catch((error) => {
-        // only a precaution: what was acknowledged is synced
+        // the proof is only a precaution: all acknowledged data is already synced
         this.#ctx.logger.warn({ error: describeError(error) }, 'the number of commits could not be written');
       });
     return this.#proving;
   }
 }
 
-/** What LevelDB throws, as ours. */
-export function typed(error: unknown, where: string): StorageError {
+/** Converts a LevelDB error to a StorageError. */
+export function toStorageError(error: unknown, where: string): StorageError {
   if (error instanceof StorageError) return error;
   const codes = [codeOf(error), codeOf((error as { cause?: unknown } | undefined)?.cause)];
   const code = codes.includes('LEVEL_LOCKED')
@@ -234,9 +245,9 @@ async function openLevel(ctx: EngineContext<Settings>, dir: string, createIfMiss
   const level: Level = new ClassicLevel<Buffer, Uint8Array>(join(dir, 'db'), {
     keyEncoding: 'buffer',
     valueEncoding: 'buffer',
-    // a directory that has held something and is empty now is damage, not a beginning
+    // a directory that held data and is now empty is damaged, not new
     createIfMissing,
-    // producers compress
+    // producers already compress their batches
     compression: false,
     cacheSize: ctx.config.cacheBytes,
     writeBufferSize: WRITE_BUFFER_BYTES,
@@ -246,7 +257,7 @@ async function openLevel(ctx: EngineContext<Settings>, dir: string, createIfMiss
   return level;
 }
 
-/** Every row of a segment, and whether they are the ones that belong together. */
+/** Loads all segment rows and verifies them against the digest in the medium row. */
 async function load(
   level: Level,
   commits: number,
@@ -267,7 +278,7 @@ async function load(
 }
 
 async function loadMedium(level: Level, commits: number, incarnation?: () => string): Promise<MediumRow> {
-  // not `get`: that asks a filter first, which has no checksum
+  // avoid `get`, which first consults a filter that has no checksum
   const [found] = await level.iterator({ gte: MEDIUM_KEY, lte: MEDIUM_KEY }).all();
   if (found !== undefined) {
     const medium = decodeRow<MediumRow>(found[0], Buffer.from(found[1]));

@@ -17,16 +17,16 @@ export type Change =
   | { readonly type: 'put'; readonly key: Buffer; readonly value: Uint8Array }
   | { readonly type: 'del'; readonly key: Buffer };
 
-/** A copy on its way in. */
+/** A segment that is being ingested. */
 export type Copy = Pick<SegmentRow, 'key' | 'last' | 'bytes' | 'crc' | 'maxTime'>;
 
 /**
- * The next commit: what was there, and what each work of a group has made of it, one after the other. A work that is refused throws before
- * it changes anything. Nothing here counts until the commit has been synced.
+ * The next commit: the committed state plus the changes of each operation in the group, applied in order. A rejected
+ * operation throws before it changes anything. Nothing here takes effect until the commit is synced.
  */
 export class Draft {
   readonly changes: Change[] = [];
-  /** `undefined`: deleted. */
+  /** Changed segments. `undefined` means deleted. */
   readonly touched: Map<string, SegmentRow | undefined> = new Map();
   readonly #before: ReadonlyMap<string, SegmentRow>;
   #medium: MediumRow;
@@ -40,7 +40,7 @@ export class Draft {
     return this.touched.has(id) ? this.touched.get(id) : this.#before.get(id);
   }
 
-  /** The file has every segment there ever was, so what is not in it never was here, or was deleted. */
+  /** The database records every segment, so a missing segment either never existed here or was deleted. */
   find(id: string): SegmentRow {
     return this.get(id) ?? unknown(id);
   }
@@ -58,13 +58,13 @@ export class Draft {
     const row = this.get(id);
     if (row?.key !== key) throw fenced(id, 'the segment has been deleted');
     if (row.sealed) throw fenced(id, `epoch ${row.epoch} has sealed the segment`);
-    if (base !== row.end) throw new StorageError('OFFSET_MISMATCH', `${row.end} is next`, { where: id });
+    if (base !== row.end) throw new StorageError('OFFSET_MISMATCH', `expected offset ${row.end}`, { where: id });
     let copy: Copy = row;
     for (const chunk of batches) copy = this.part(copy, chunk);
     this.touched.set(id, { ...row, ...copy, end: copy.last });
   }
 
-  /** Batches below a key; they belong to nothing that can be seen until a segment with this key does. */
+  /** Writes batches under a key. They stay invisible until a segment with this key is visible. */
   part(copy: Copy, chunk: Uint8Array): Copy {
     const { key } = copy;
     let { last, bytes, crc, maxTime } = copy;
@@ -86,7 +86,7 @@ export class Draft {
     return { key, last, bytes, crc, ...(maxTime === undefined ? {} : { maxTime }) };
   }
 
-  /** Before the first batch of a copy: if nobody publishes it, it goes at the next start. */
+  /** Begins a copy and marks its key for deletion, so that it is removed at the next start unless it is published. */
   beginCopy(base: number): Copy {
     const key = this.newKey();
     this.#put(doomedKey(key), new Uint8Array(0));
@@ -110,10 +110,10 @@ export class Draft {
     return sealed;
   }
 
-  /** What lies before this in the queue counts; nothing comes after. */
+  /** Appends that are ahead of this in the queue are kept, and later ones are rejected. */
   recover(id: string, epoch: number): SegmentRow {
     const row = this.find(id);
-    if (epoch < row.epoch) throw fenced(id, `epoch ${row.epoch} has the segment`);
+    if (epoch < row.epoch) throw fenced(id, `the segment is owned by epoch ${row.epoch}`);
     const recovered = { ...row, epoch, sealed: true };
     if (!row.sealed || epoch > row.epoch) this.touched.set(id, recovered);
     return recovered;
@@ -128,7 +128,7 @@ export class Draft {
     return row;
   }
 
-  /** The rows of segments and medium, once for the whole group. */
+  /** Writes the segment rows and the medium row, once for the whole group. */
   finish(): MediumRow {
     let { digest } = this.#medium;
     for (const [id, row] of this.touched) {
@@ -159,14 +159,14 @@ export class Draft {
 }
 
 export function exists(id: string): StorageError {
-  return new StorageError('SEGMENT_EXISTS', 'there is such a segment', { where: id });
+  return new StorageError('SEGMENT_EXISTS', 'the segment already exists', { where: id });
 }
 
 export function unknown(id: string): never {
   throw new StorageError('SEGMENT_UNKNOWN', 'there is no such segment', { where: id });
 }
 
-/** Of a work that has not been done. */
+/** The error for an operation that was not applied. */
 export function fenced(id: string, why: string): StorageError {
   return new StorageError('FENCED', why, { where: id, outcome: 'none' });
 }

@@ -13,7 +13,7 @@ import {
   StorageError,
 } from '@robustmq/core';
 import { Commits } from './commits.ts';
-import { Database, typed } from './database.ts';
+import { Database, toStorageError } from './database.ts';
 import { type Copy, unknown } from './draft.ts';
 import { Reader } from './reader.ts';
 import type { SegmentRow } from './rows.ts';
@@ -31,14 +31,14 @@ export class LevelEngine implements StorageEngine {
 
   static async open(ctx: EngineContext<Settings>): Promise<LevelEngine> {
     const dir = ctx.config.dir ?? ctx.dir;
-    // not through ctx.fs: what LevelDB writes does not go there either, and the scorecard counts what does
+    // not through ctx.fs: LevelDB's writes bypass it too, and the scorecard counts whatever goes through it
     await nodeFileSystem.mkdir(dir);
     const lock = await ctx.lock(dir);
     try {
       return new LevelEngine(ctx, dir, lock, await Database.open(ctx, dir));
     } catch (error) {
       await lock.release();
-      throw typed(error, dir);
+      throw toStorageError(error, dir);
     }
   }
 
@@ -54,7 +54,7 @@ export class LevelEngine implements StorageEngine {
     this.#credit = new Credit(ctx.config.windowBytes);
   }
 
-  /** Made with the database, and in it: another one is another medium. */
+  /** Generated with the database and stored in it, so a different database counts as a different medium. */
   get incarnation(): string {
     return this.#database.incarnation;
   }
@@ -80,12 +80,12 @@ export class LevelEngine implements StorageEngine {
       for await (const chunk of batches)
         for (const part of partsOf(chunk))
           copy = await this.#commits.submit(part.length, (draft) => draft.part(copy, part));
-      // data first, then the one row that makes it a segment
+      // write the data first, then the single row that publishes it as a segment
       published = true;
       await this.#commits.submit(0, (draft) => draft.publish(id, options, copy));
       return { bytes: copy.bytes, crc: copy.crc };
     } catch (error) {
-      // a commit of which nobody knows may have made it a segment: its rows stay until the next start, which knows
+      // a commit with an unknown outcome may have published the segment, so its rows stay until the next start can tell
       if (!published || isRefused(error)) await this.#database.sweep(copy);
       throw error;
     }
@@ -132,7 +132,7 @@ function isRefused(error: unknown): boolean {
   return error instanceof StorageError && error.outcome === 'none';
 }
 
-/** Whole batches, in pieces of about a MiB: one commit each. */
+/** Splits a chunk at batch boundaries into parts of about 1 MiB, one per commit. */
 function partsOf(chunk: Uint8Array): Uint8Array[] {
   const parts: Uint8Array[] = [];
   let from = 0;

@@ -1,6 +1,7 @@
 /**
- * Segments in one LevelDB, an ordered store of keys. Read in this order: rows.ts (what lies in it), draft.ts (what changes it), commits.ts
- * (one batch, one sync for all who wait), database.ts (how it is opened, and proven whole), engine.ts (what core calls).
+ * Stores segments in one LevelDB, an ordered key-value store. Read in this order: rows.ts (the stored format), draft.ts
+ * (the changes), commits.ts (group commit), database.ts (opening and verifying the database), engine.ts (the methods
+ * that core calls).
  */
 import { defineEngine, ENGINE_API_VERSION, type EngineDefinition } from '@robustmq/core';
 import { LevelEngine } from './engine.ts';

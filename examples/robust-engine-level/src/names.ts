@@ -1,17 +1,18 @@
 import { open, readdir } from 'node:fs/promises';
 
-/** What a row costs LevelDB in memory beside its bytes, at most. */
+/** Upper bound of LevelDB's memory overhead per row. */
 const ROW_BYTES = 128;
 
 /**
- * LevelDB begins a new log when so many bytes have been written, syncs what it writes there, but not the name of the new file: a power cut
- * may take the file whole. So whenever there may be a new one, it is looked for, and its name synced before the commit counts.
+ * LevelDB starts a new log file when its write buffer is full. It syncs the file's data but not its directory entry, so
+ * a power cut may lose the whole file. Whenever a new log may exist, this class looks for it and syncs the directory
+ * before the commit is acknowledged.
  */
 export class LogNames {
   readonly #dir: string;
   readonly #writeBufferBytes: number;
   #newest = '';
-  /** At least, since the newest log was begun. */
+  /** Estimated bytes written since the newest log was started. */
   #bytes = 0;
   #unknown = 0;
 
@@ -20,14 +21,17 @@ export class LogNames {
     this.#writeBufferBytes = writeBufferBytes;
   }
 
-  /** After each commit, with what it wrote. */
+  /** Call this after each commit, with the commit's changes. */
   async wrote(changes: readonly { readonly key: Uint8Array; readonly value?: Uint8Array }[]): Promise<void> {
     for (const { key, value } of changes) this.#bytes += key.length + (value?.length ?? 0) + ROW_BYTES;
-    // memory is given out in blocks, so that the limit may be reached early
+    // LevelDB allocates memory in blocks, so it may reach the limit early
     if (this.#unknown > 0 || this.#bytes > this.#writeBufferBytes / 2) await this.sync();
   }
 
-  /** Writes of which nobody knows how much: until they are over, and for one more log. */
+  /**
+   * Runs writes of unknown size. Every commit checks for a new log while they run, and afterwards until the next log
+   * appears.
+   */
   async during(writes: () => Promise<void>): Promise<void> {
     this.#unknown++;
     try {
@@ -48,7 +52,7 @@ export class LogNames {
     if (newest === this.#newest) return;
     await syncNames(this.#dir);
     this.#newest = newest;
-    this.#bytes -= bytes; // what came meanwhile may lie in yet another one
+    this.#bytes -= bytes; // bytes written in the meantime may be in yet another log
   }
 }
 

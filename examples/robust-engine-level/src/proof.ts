@@ -4,8 +4,9 @@ import { crc32 } from 'node:zlib';
 const SLOT_BYTES = 512;
 
 /**
- * How many commits the database is known to hold, beside it. LevelDB ends its log at a damaged block and says nothing, so that from inside
- * damage and a torn tail look alike; this number tells them apart. Two slots, written by turns: one is always whole.
+ * A file next to the database that records how many commits the database is known to hold. LevelDB silently ends its
+ * log at a damaged block, so damage and a torn tail look the same from inside. This number tells them apart. Two slots
+ * are written alternately, so one is always intact.
  */
 export class Proof {
   readonly #file: FileHandle;
@@ -22,13 +23,13 @@ export class Proof {
     this.#file = file;
   }
 
-  /** Only what has been synced. */
+  /** `commits` must only count commits that are already synced. */
   async write(commits: number): Promise<void> {
     if (commits <= this.commits) return;
     const bytes = Buffer.alloc(12);
     bytes.writeBigUInt64BE(BigInt(commits), 0);
     bytes.writeUInt32BE(crc32(bytes.subarray(0, 8)), 8);
-    // never over the number that counts until this one does
+    // never overwrite the slot with the current value before the new one is durable
     const slot = 1 - this.#slot;
     await this.#file.write(bytes, 0, bytes.length, slot * SLOT_BYTES);
     await this.#file.datasync();

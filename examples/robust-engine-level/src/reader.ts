@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import type { SegmentOffsets, SegmentRead, SegmentReader, SegmentState } from '@robustmq/core';
-import { type Database, loadState, typed } from './database.ts';
+import { type Database, loadState, toStorageError } from './database.ts';
 import { unknown } from './draft.ts';
 import {
   batchBound,
@@ -19,7 +19,7 @@ const FETCH_ROWS = 256;
 export class Reader implements SegmentReader {
   readonly database: Database;
   readonly id: string;
-  /** The newest row that was seen: offsets are still asked for when the segment is gone. */
+  /** The last row seen, kept because offsets are still requested after the segment is deleted. */
   #row: SegmentRow;
 
   constructor(database: Database, row: SegmentRow) {
@@ -40,7 +40,7 @@ export class Reader implements SegmentReader {
   }
 
   state(): Promise<SegmentState> {
-    return this.#look(async (row) => {
+    return this.#withRow(async (row) => {
       const state = await loadState(this.database.level, row);
       if (crc32(state) !== row.stateCrc) throw damaged(`the state of ${this.id}`);
       return state;
@@ -48,17 +48,17 @@ export class Reader implements SegmentReader {
   }
 
   read(from: number, { maxBytes }: { readonly maxBytes: number }): Promise<SegmentRead> {
-    return this.#look((row) => this.#read(row, from, maxBytes));
+    return this.#withRow((row) => this.#read(row, from, maxBytes));
   }
 
   offsetForTimestamp(timestamp: number): Promise<number | undefined> {
-    return this.#look(async ({ key, maxTime }) => {
+    return this.#withRow(async ({ key, maxTime }) => {
       if (maxTime === undefined || timestamp > maxTime) return undefined;
       const range = { gte: timeKey(key, timestamp), lt: rangeOf('t', key).lt, limit: 1 };
       const [found] = await this.database.level.iterator(range).all();
-      if (found === undefined) throw damaged(`a time of ${this.id}`);
+      if (found === undefined) throw damaged(`a time index entry of ${this.id}`);
       const { base, before } = decodeRow<TimeRow>(found[0], Buffer.from(found[1]));
-      if (before !== undefined && before >= timestamp) throw damaged(`a time of ${this.id}`);
+      if (before !== undefined && before >= timestamp) throw damaged(`a time index entry of ${this.id}`);
       return base;
     });
   }
@@ -94,23 +94,23 @@ export class Reader implements SegmentReader {
     return { bytes: join(found), next };
   }
 
-  /** What looks like damage is none if the segment has been deleted meanwhile. */
-  async #look<T>(at: (row: SegmentRow) => Promise<T>): Promise<T> {
-    this.#refuseDeleted();
+  /** Runs a read. If the segment was deleted in the meantime, apparent damage is reported as a deletion. */
+  async #withRow<T>(at: (row: SegmentRow) => Promise<T>): Promise<T> {
+    this.#throwIfDeleted();
     try {
       return await at(this.row);
     } catch (error) {
-      this.#refuseDeleted();
-      throw typed(error, this.id);
+      this.#throwIfDeleted();
+      throw toStorageError(error, this.id);
     }
   }
 
-  #refuseDeleted(): void {
+  #throwIfDeleted(): void {
     if (this.database.get(this.id)?.key !== this.#row.key) unknown(this.id);
   }
 }
 
-/** Each row was read into memory of its own, so one alone needs no copy. */
+/** Each row has its own buffer, so a single row needs no copy. */
 function join(found: readonly Uint8Array[]): Uint8Array {
   return found.length === 1 && found[0] !== undefined ? found[0] : Buffer.concat(found);
 }

@@ -2,28 +2,29 @@ import { crc32 } from 'node:zlib';
 import { BATCH_HEADER_BYTES, StorageError } from '@robustmq/core';
 
 /**
- * What lies in the database. Numbers are big-endian, so that keys sort by them.
+ * The rows of the database. Numbers are big-endian, so that keys sort numerically.
  *
  *     m                              the medium: one row
- *     s id                           a segment, as far as it can be seen
- *     x key:8                        its state
- *     b key:8 next:8 prev:8 crc:4    a batch, as it came. `next` first, so that the first row past an offset holds that offset;
- *                                    `prev` is where the row before ends, so that a missing row is noticed
- *     t key:8 time:8                 the first batch of a later time than all before it: {@link TimeRow}
- *     d key:8                        batches and times of this key are to go: a deleted segment, or a copy that is still on its way in
+ *     s id                           the visible state of a segment
+ *     x key:8                        core's state of the segment
+ *     b key:8 next:8 prev:8 crc:4    an unmodified batch. `next` comes first, so that the first row past an
+ *                                    offset contains it. `prev` is the previous row's end, to detect gaps.
+ *     t key:8 time:8                 the first batch with a later time than all before it: {@link TimeRow}
+ *     d key:8                        marks this key's batches and times for deletion: a deleted segment, or
+ *                                    a copy that is not published yet
  *
- * `key` is given out once and never again, so that nothing of a deleted segment can be taken for part of a later one.
+ * A `key` is never reused, so rows of a deleted segment cannot be mistaken for part of a later one.
  */
 export const FORMAT = 1;
 
 export interface MediumRow {
   readonly format: number;
   readonly incarnation: string;
-  /** Commits so far. The file beside the database knows how many there must be. */
+  /** The number of commits so far. The proof file records the minimum that must be present. */
   readonly commits: number;
-  /** The next key to give out. */
+  /** The next key to allocate. */
   readonly nextKey: number;
-  /** Of all segment rows together: one that is missing, or an old one in its place, is noticed. */
+  /** A digest of all segment rows, which detects a missing or stale row. */
   readonly digest: number;
 }
 
@@ -36,18 +37,18 @@ export interface SegmentRow {
   readonly last: number;
   readonly epoch: number;
   readonly sealed: boolean;
-  /** Of a copy that came in. */
+  /** Set for an ingested segment. */
   readonly uid?: string;
   readonly bytes: number;
   readonly crc: number;
   readonly stateCrc: number;
-  /** Of all batches, once there is one. */
+  /** The largest timestamp of all batches, if there are any. */
   readonly maxTime?: number;
 }
 
 export interface TimeRow {
   readonly base: number;
-  /** The time of the row before, if there is one. */
+  /** The time of the previous row, if there is one. */
   readonly before?: number;
 }
 
@@ -69,7 +70,7 @@ export function keyOfDoomed(row: Uint8Array): number {
   return Number(Buffer.from(row).readBigUInt64BE(1));
 }
 
-/** Rows of one kind and key; or of all keys. */
+/** Returns the range of the rows of one kind, for one key or for all keys. */
 export function rangeOf(kind: 'b' | 't' | 'd' | 's', key?: number): { readonly gte: Buffer; readonly lt: Buffer } {
   if (key === undefined) return { gte: Buffer.from(kind), lt: Buffer.from([kind.charCodeAt(0) + 1]) };
   return { gte: keyOf(kind, key), lt: keyOf(kind, key + 1) };
@@ -77,7 +78,7 @@ export function rangeOf(kind: 'b' | 't' | 'd' | 's', key?: number): { readonly g
 
 const BATCH_KEY_BYTES = 29;
 
-/** Below the row that ends above `offset`, and above all before it. */
+/** Returns a bound that sorts just before the first row that ends after `offset`. */
 export function batchBound(key: number, offset: number): Buffer {
   return keyOf('b', key, offset + 1);
 }
@@ -92,7 +93,10 @@ export function batchKey(key: number, next: number, prev: number, batch: Uint8Ar
   return row;
 }
 
-/** What lies in the key, if key and batch are what was written. The rest of the batch has a checksum of its own, in its header. */
+/**
+ * Verifies the row key and the batch header, and returns the key's fields. The rest of the batch is covered by the CRC
+ * in its header.
+ */
 export function checkedBatch(row: Buffer, batch: Uint8Array): { readonly next: number; readonly prev: number } {
   if (
     row.length !== BATCH_KEY_BYTES ||
@@ -104,7 +108,7 @@ export function checkedBatch(row: Buffer, batch: Uint8Array): { readonly next: n
 }
 
 export function timeKey(key: number, time: number): Buffer {
-  // clients may send any int64, and below zero sorts before above
+  // clients may send any int64, and negative times must sort before positive ones
   const clamped = time >= 2 ** 63 ? 2n ** 63n - 1n : BigInt(Math.trunc(Math.max(time, -(2 ** 63))));
   const row = Buffer.allocUnsafe(17);
   row[0] = 't'.charCodeAt(0);
@@ -113,7 +117,10 @@ export function timeKey(key: number, time: number): Buffer {
   return row;
 }
 
-/** JSON behind its checksum, which the key goes into: a row that lies in the wrong place is none. */
+/**
+ * Encodes a row as a checksum followed by JSON. The checksum includes the key, so a row stored under the wrong key is
+ * invalid.
+ */
 export function encodeRow(key: Uint8Array, row: MediumRow | SegmentRow | TimeRow): Buffer {
   const json = Buffer.from(JSON.stringify(row));
   const bytes = Buffer.allocUnsafe(4 + json.length);
@@ -125,10 +132,11 @@ export function encodeRow(key: Uint8Array, row: MediumRow | SegmentRow | TimeRow
 export function decodeRow<Row extends MediumRow | SegmentRow | TimeRow>(key: Uint8Array, bytes: Buffer): Row {
   if (bytes.length < 4 || crc32(bytes.subarray(4), crc32(key)) !== bytes.readUInt32BE(0))
     throw damaged(`the row ${Buffer.from(key).toString('latin1')}`);
-  return JSON.parse(bytes.toString('utf8', 4)) as Row; // its checksum says that we wrote it, and the key which kind it is
+  // the checksum shows that this engine wrote it, and the key determines its kind
+  return JSON.parse(bytes.toString('utf8', 4)) as Row;
 }
 
-/** What a row adds to the digest of all: put in and taken out the same way. */
+/** A row's contribution to the overall digest. It is added and removed with XOR. */
 export function shareOf(encoded: Buffer): number {
   return encoded.readUInt32BE(0);
 }

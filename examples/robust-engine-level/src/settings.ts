@@ -4,7 +4,10 @@ const MiB = 1024 * 1024;
 
 export const MAX_BATCH_BYTES: number = 4 * MiB;
 
-/** What a user may write beside `use: level`. The type of the settings follows from it, so the two can't come apart. */
+/**
+ * The settings that a user may write next to `use: level`. The `Settings` type is derived from this schema, so the two
+ * always agree.
+ */
 export const SETTINGS = {
   type: 'object',
   additionalProperties: false,
@@ -12,35 +15,35 @@ export const SETTINGS = {
     dir: {
       type: 'string',
       minLength: 1,
-      description: 'Directory of this instance; by default one in the data directory of the node',
+      description: "Directory of this instance; defaults to one in the node's data directory",
     },
     windowBytes: {
       type: 'integer',
       minimum: 2 * MAX_BATCH_BYTES,
       default: 16 * MiB,
-      description: 'Bytes of appends that may be on their way to the disk; when so many are, writers wait',
+      description: 'Maximum bytes of appends in flight to the disk; writers wait at this limit',
     },
     reserveBytes: {
       type: 'integer',
       minimum: 0,
       default: 16 * MiB,
-      description: 'Free space on the disk below which appends are refused; leaves room to seal and to recover',
+      description: 'Appends are rejected when free disk space falls below this, which leaves space to seal and recover',
     },
     cacheBytes: {
       type: 'integer',
       minimum: 0,
       default: 8 * MiB,
-      description: 'Memory for blocks of the database that were read',
+      description: 'Size of the cache for database blocks',
     },
     proofIdleMs: {
       type: 'integer',
       minimum: 1,
       maximum: 1000,
       default: 20,
-      description: 'After so many milliseconds of quiet it is noted beside the database how many commits it holds',
+      description: 'Idle time in milliseconds after which the number of commits is recorded outside the database',
     },
   },
 } as const satisfies JsonSchema;
 
-/** `dir` may be missing; what has a default is always there. */
+/** `dir` is optional. Settings with a default are always present. */
 export type Settings = SettingsOf<typeof SETTINGS>;

@@ -9,7 +9,7 @@ export class Writer extends Reader implements SegmentWriter {
   readonly #key: number;
   readonly #commits: Commits;
   readonly #credit: Credit;
-  /** The end of what is on its way to the database. */
+  /** The end offset, including appends that are still in flight. */
   #dispatched: number;
   #last: Promise<unknown> = Promise.resolve();
 
@@ -30,10 +30,10 @@ export class Writer extends Reader implements SegmentWriter {
     batches: readonly Uint8Array[],
     { base }: { readonly base: number },
   ): Promise<{ readonly next: number }> {
-    this.#refuseFenced();
+    this.#throwIfFenced();
     if (base !== this.#dispatched)
-      throw new StorageError('OFFSET_MISMATCH', `${this.#dispatched} is next`, { where: this.id });
-    const last = batches.at(-1) ?? new Uint8Array(0); // an append has at least one
+      throw new StorageError('OFFSET_MISMATCH', `expected offset ${this.#dispatched}`, { where: this.id });
+    const last = batches.at(-1) ?? new Uint8Array(0); // an append has at least one batch
     const next = nextOffset(readHeader(last));
     const bytes = batches.reduce((sum, { length }) => sum + length, 0);
     this.#dispatched = next;
@@ -44,7 +44,7 @@ export class Writer extends Reader implements SegmentWriter {
       await written;
       return { next };
     } catch (error) {
-      // everything behind it has failed with it
+      // all later appends have failed with this one
       this.#dispatched = Math.min(this.#dispatched, base);
       throw error;
     } finally {
@@ -55,7 +55,7 @@ export class Writer extends Reader implements SegmentWriter {
   ready(bytes: number): Promise<void> | undefined {
     const why = this.#fence();
     if (why !== undefined) return Promise.reject(why);
-    return this.#credit.wait(bytes)?.then(() => this.#refuseFenced());
+    return this.#credit.wait(bytes)?.then(() => this.#throwIfFenced());
   }
 
   async flush(): Promise<void> {
@@ -63,17 +63,17 @@ export class Writer extends Reader implements SegmentWriter {
   }
 
   async seal(): Promise<{ readonly end: number }> {
-    this.#refuseFenced();
+    this.#throwIfFenced();
     await this.#last;
     return await this.#commits.submit(0, (draft) => draft.seal(this.id, this.#key));
   }
 
-  #refuseFenced(): void {
+  #throwIfFenced(): void {
     const why = this.#fence();
     if (why !== undefined) throw why;
   }
 
-  /** Only early: what decides is the queue of commits, in which the fence lies in front of what comes after it. */
+  /** Only an early check. The order in the commit queue decides which appends are fenced. */
   #fence(): StorageError | undefined {
     const row = this.database.get(this.id);
     if (row?.key !== this.#key) return fenced(this.id, 'the segment has been deleted');

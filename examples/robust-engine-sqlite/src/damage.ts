@@ -1,10 +1,11 @@
 const SQLITE_CORRUPT = 11;
 const SQLITE_NOTADB = 26;
 
-/** A row whose digest is wrong, or one that is missing. */
+/** Thrown for a row that is missing or has a wrong digest. */
 export class DamagedRow extends Error {}
 
-export function saysDamage(error: unknown): boolean {
-  const { errcode = 0 } = error as { readonly errcode?: number }; // of the errors of node:sqlite; the low byte is the kind
+export function isCorruption(error: unknown): boolean {
+  // set on node:sqlite errors; the low byte is the primary result code
+  const { errcode = 0 } = error as { readonly errcode?: number };
   return error instanceof DamagedRow || errcode % 256 === SQLITE_CORRUPT || errcode % 256 === SQLITE_NOTADB;
 }

@@ -11,8 +11,8 @@ interface Pending {
   readonly reject: (error: StorageError) => void;
 }
 
-/** What needs little room and must be possible on a full disk. */
-const ALWAYS: ReadonlySet<Work['kind']> = new Set<Work['kind']>([
+/** Kinds of operation that need little space and must succeed on a full disk. */
+const ALLOWED_WHEN_FULL: ReadonlySet<Work['kind']> = new Set<Work['kind']>([
   'seal',
   'recover',
   'publish',
@@ -21,15 +21,19 @@ const ALWAYS: ReadonlySet<Work['kind']> = new Set<Work['kind']>([
   'prove',
 ]);
 
-/** In the log of SQLite first, then in its file, and in the pages around it. */
-const ROOM_FACTOR = 3;
+/**
+ * Disk space needed per byte of data: it goes to SQLite's log and then to the database file, plus the surrounding
+ * pages.
+ */
+const SPACE_FACTOR = 3;
 
-/** Pages that the smallest of them changes. */
+/** The size of the pages that even the smallest operation changes. */
 const WORK_BYTES = 16 * 1024;
 
 /**
- * The way to the thread that writes. What comes while a group is on its way shares the next one: one transaction, one sync. What is read is
- * read here, by a connection of its own: with a write-ahead log readers never wait for the writer.
+ * The client of the writer thread. Operations that arrive while a group is in flight share the next one, with one
+ * transaction and one sync. Reads run on this thread over a separate connection: with a write-ahead log, readers never
+ * wait for the writer.
  */
 export class Database {
   readonly #ctx: EngineContext<Settings>;
@@ -38,17 +42,17 @@ export class Database {
   readonly #exit: Promise<void>;
   readonly reader: DatabaseSync;
   readonly incarnation: string;
-  #hear: ((message: FromWorker) => void) | undefined;
+  #onMessage: ((message: FromWorker) => void) | undefined;
   #pending: Pending[] = [];
   #writing: Promise<void> | undefined;
   #closing = false;
-  /** Bytes that may be written before the disk is asked for its free space again. */
-  #room = 0;
+  /** Bytes that may be written before free disk space is checked again. */
+  #capacity = 0;
   #status: 'ok' | 'full' | 'failed' = 'ok';
   #idle: { cancel(): void } | undefined;
   #proven = true;
   #swept = false;
-  /** Copies on their way in. */
+  /** The keys of ingests in progress. */
   readonly #attempts = new Set<number>();
 
   static async open(ctx: EngineContext<Settings>, dir: string): Promise<Database> {
@@ -65,7 +69,9 @@ export class Database {
     });
     if ('opened' in first) return new Database(ctx, dir, worker, exit, first.opened.incarnation);
     await exit;
-    throw 'failed' in first ? errorOf(first.failed, dir) : new Error('the thread has answered before it was asked');
+    throw 'failed' in first
+      ? errorOf(first.failed, dir)
+      : new Error('the writer thread responded before it was sent a request');
   }
 
   private constructor(
@@ -81,13 +87,16 @@ export class Database {
     this.#exit = exit;
     this.incarnation = incarnation;
     this.reader = new DatabaseSync(`${dir}/segments.db`, { readOnly: true, timeout: 10_000 });
-    worker.on('message', (message: FromWorker) => this.#hear?.(message));
-    worker.on('error', (error) => this.#gone(String(error)));
-    void exit.then(() => this.#gone('the thread that writes has ended'));
-    this.#rest();
+    worker.on('message', (message: FromWorker) => this.#onMessage?.(message));
+    worker.on('error', (error) => this.#onWorkerExit(String(error)));
+    void exit.then(() => this.#onWorkerExit('the writer thread has exited'));
+    this.#scheduleIdleWork();
   }
 
-  /** Resolves once it is committed and synced. @throws what was refused (none), DISK_FULL (none), IO_ERROR (unknown) */
+  /**
+   * Resolves once the operation is committed and synced.
+   * @throws a rejection (outcome none), DISK_FULL (none), IO_ERROR (unknown)
+   */
   run(work: Work, bytes: readonly Uint8Array[] = []): Promise<Done> {
     return new Promise((resolve, reject) => {
       if (this.#closing) reject(new StorageError('CLOSED', 'the engine is closed', { outcome: 'none' }));
@@ -98,7 +107,7 @@ export class Database {
     });
   }
 
-  /** Begins a copy: its batches are swept if it comes to no end. */
+  /** Begins a copy. Its batches are swept if it is never published. */
   async attempt<T>(run: (key: number) => Promise<T>): Promise<T> {
     const { key } = await this.run({ kind: 'begin' });
     this.#attempts.add(key);
@@ -107,7 +116,7 @@ export class Database {
     } finally {
       this.#attempts.delete(key);
       this.#swept = false;
-      if (this.#writing === undefined) this.#rest();
+      if (this.#writing === undefined) this.#scheduleIdleWork();
     }
   }
 
@@ -122,17 +131,17 @@ export class Database {
 
   async #writePending(): Promise<void> {
     this.#idle?.cancel();
-    // what is asked for in this turn shares the group
+    // let the operations of this tick share the group
     await null;
     while (this.#pending.length > 0) {
-      const group = await this.#withRoom(this.#pending.splice(0));
+      const group = await this.#admit(this.#pending.splice(0));
       if (group.length === 0) continue;
-      const answered = await this.#ask(group);
+      const answered = await this.#send(group);
       if ('answers' in answered) this.#settle(group, answered.answers);
       else if ('failed' in answered) this.#fail(group, answered.failed);
     }
     this.#writing = undefined;
-    this.#rest();
+    this.#scheduleIdleWork();
   }
 
   #settle(group: readonly Pending[], answers: readonly Answer[]): void {
@@ -150,49 +159,50 @@ export class Database {
     }
   }
 
-  /** What came meanwhile was meant to lie behind this group. */
+  /** Operations queued in the meantime had to follow this group, so they fail too. */
   #fail(group: readonly Pending[], failed: Failure): void {
     this.#report('failed', `the database in ${this.#dir}: ${failed.detail}`);
     for (const { reject } of [...group, ...this.#pending.splice(0)]) reject(errorOf(failed, this.#dir));
   }
 
-  #ask(group: readonly Pending[]): Promise<FromWorker> {
+  #send(group: readonly Pending[]): Promise<FromWorker> {
     const message = pack(group);
     return new Promise((resolve) => {
-      this.#hear = resolve;
+      this.#onMessage = resolve;
       this.#worker.postMessage(message, [message.bytes.buffer]);
     });
   }
 
-  #gone(detail: string): void {
-    this.#hear?.({ failed: { code: 'IO_ERROR', detail } });
+  #onWorkerExit(detail: string): void {
+    this.#onMessage?.({ failed: { code: 'IO_ERROR', detail } });
     if (this.#closing) return;
     this.#closing = true;
-    this.#report('failed', `${detail}: start the node again`);
+    this.#report('failed', `${detail}: restart the node`);
   }
 
-  /** Refuses the data of a group before any of it is written, while there is still room to seal, recover and delete. */
-  async #withRoom(group: Pending[]): Promise<Pending[]> {
-    const data = group.filter(({ work }) => !ALWAYS.has(work.kind));
-    const wanted = data.reduce((sum, { bytes }) => sum + lengthOf(bytes) + WORK_BYTES, 0) * ROOM_FACTOR;
-    if (wanted > this.#room) {
+  /** Rejects a group's data before any of it is written, while there is still space to seal, recover and delete. */
+  async #admit(group: Pending[]): Promise<Pending[]> {
+    const data = group.filter(({ work }) => !ALLOWED_WHEN_FULL.has(work.kind));
+    const wanted = data.reduce((sum, { bytes }) => sum + lengthOf(bytes) + WORK_BYTES, 0) * SPACE_FACTOR;
+    if (wanted > this.#capacity) {
       const { reserveBytes } = this.#ctx.config;
-      const free = await this.#ctx.fs.freeBytes(this.#dir).catch(() => Number.POSITIVE_INFINITY); // the write will tell
-      this.#room = Math.min(free - reserveBytes, Math.max(wanted, reserveBytes));
+      // the write itself will report a full disk
+      const free = await this.#ctx.fs.freeBytes(this.#dir).catch(() => Number.POSITIVE_INFINITY);
+      this.#capacity = Math.min(free - reserveBytes, Math.max(wanted, reserveBytes));
     }
-    this.#room -= wanted;
-    if (this.#room >= 0 || data.length === 0) {
+    this.#capacity -= wanted;
+    if (this.#capacity >= 0 || data.length === 0) {
       if (this.#status === 'full' && data.length > 0) this.#report('ok', '');
       return group;
     }
     this.#report('full', `free space on the disk of ${this.#dir}, or shorten retention`);
     const all = [...group, ...this.#pending.splice(0)];
     for (const { work, reject } of all)
-      if (!ALWAYS.has(work.kind))
+      if (!ALLOWED_WHEN_FULL.has(work.kind))
         reject(
-          new StorageError('DISK_FULL', 'the disk has no room for more data', { where: this.#dir, outcome: 'none' }),
+          new StorageError('DISK_FULL', 'the disk has no space for more data', { where: this.#dir, outcome: 'none' }),
         );
-    return all.filter(({ work }) => ALWAYS.has(work.kind));
+    return all.filter(({ work }) => ALLOWED_WHEN_FULL.has(work.kind));
   }
 
   #report(status: 'ok' | 'full' | 'failed', detail: string): void {
@@ -201,8 +211,10 @@ export class Database {
     this.#ctx.health({ status, detail });
   }
 
-  /** In a quiet moment: what was deleted goes, and what was committed is noted outside the database. */
-  #rest(): void {
+  /**
+   * Schedules work for an idle moment: recording the number of commits outside the database, and removing deleted data.
+   */
+  #scheduleIdleWork(): void {
     this.#idle?.cancel();
     if (this.#closing || (this.#proven && this.#swept)) return;
     this.#idle = this.#ctx.clock.timer(this.#ctx.config.proofIdleMs, () => {

@@ -16,7 +16,7 @@ import { Database } from './database.ts';
 import { Reader } from './reader.ts';
 import { rowsOf } from './rows.ts';
 import type { SegmentRow } from './schema.ts';
-import { Reading, Segment } from './segment.ts';
+import { ReadStatements, Segment } from './segment.ts';
 import type { Settings } from './settings.ts';
 import { withStorageErrors } from './sqlite-error.ts';
 import type { BatchRow } from './work.ts';
@@ -27,8 +27,8 @@ const PART_BYTES = 1024 * 1024;
 export class SqliteEngine implements StorageEngine {
   readonly store: string = `SQLite ${process.versions.sqlite}`;
   readonly #database: Database;
-  readonly #reading: Reading;
-  /** Of the segments that are open. */
+  readonly #statements: ReadStatements;
+  /** The writers of the open segments. */
   readonly #writers = new Map<string, Writer>();
   readonly #credit: Credit;
   readonly #lock: { release(): Promise<void> };
@@ -36,7 +36,7 @@ export class SqliteEngine implements StorageEngine {
 
   static async open(ctx: EngineContext<Settings>): Promise<SqliteEngine> {
     const dir = ctx.config.dir ?? ctx.dir;
-    // not by ctx.fs: the suite would take the little that goes there for all that this engine does
+    // not through ctx.fs: the conformance suite would mistake these few calls for all of this engine's I/O
     await nodeFileSystem.mkdir(dir);
     const lock = await ctx.lock(dir);
     try {
@@ -50,11 +50,11 @@ export class SqliteEngine implements StorageEngine {
   private constructor(lock: { release(): Promise<void> }, database: Database, credit: Credit) {
     this.#lock = lock;
     this.#database = database;
-    this.#reading = new Reading(database.reader);
+    this.#statements = new ReadStatements(database.reader);
     this.#credit = credit;
   }
 
-  /** Made with the database, and in it: another one is another medium. */
+  /** Generated with the database and stored in it, so a different database counts as a different medium. */
   get incarnation(): string {
     return this.#database.incarnation;
   }
@@ -66,7 +66,7 @@ export class SqliteEngine implements StorageEngine {
   async create(id: string, { base, epoch, state }: CreateOptions): Promise<SegmentWriter> {
     const work = { kind: 'create', id, base, epoch, at: 0, length: state.length } as const;
     const { key } = await this.#database.run({ ...work }, [state]);
-    const segment = new Segment({ id, key, base, last: base, end: base, sealed: 0 }, this.#reading);
+    const segment = new Segment({ id, key, base, last: base, end: base, sealed: 0 }, this.#statements);
     const writer = new Writer(segment, this.#database, this.#credit, () => this.#writers.delete(id));
     this.#writers.set(id, writer);
     return writer;
@@ -75,9 +75,9 @@ export class SqliteEngine implements StorageEngine {
   async recover(id: string, { epoch }: { readonly epoch: number }): Promise<{ readonly end: number }> {
     const row = this.#find(id);
     if (epoch < row.epoch)
-      throw new StorageError('FENCED', `epoch ${row.epoch} has the segment`, { where: id, outcome: 'none' });
+      throw new StorageError('FENCED', `the segment is owned by epoch ${row.epoch}`, { where: id, outcome: 'none' });
     const writer = this.#writers.get(id);
-    // from here on nothing more is asked for; what has been already lies in front of the seal
+    // the old writer can queue nothing from here on, and what it has already queued precedes the seal
     writer?.fence(`epoch ${epoch} has taken the segment over`);
     const { end } = await this.#database.run({ kind: 'recover', id, epoch });
     writer?.sealed(end);
@@ -96,7 +96,7 @@ export class SqliteEngine implements StorageEngine {
         for (const { at } of rows) copy.crc = headerDigest(copy.crc, chunk, at);
         for (const part of partsOf(rows)) await this.#store(key, part, chunk);
       }
-      // data first, then the one row that makes it a segment
+      // write the data first, then the single row that publishes it as a segment
       const work = { kind: 'publish', key, segment: copy, at: 0, length: state.length } as const;
       const { bytes, crc } = await this.#database.run({ ...work }, [state]);
       return { bytes, crc };
@@ -114,7 +114,7 @@ export class SqliteEngine implements StorageEngine {
     const row = this.#find(id);
     if (row.sealed === 0)
       throw new StorageError('SEGMENT_NOT_SEALED', 'an open segment is read through its writer', { where: id });
-    return new Reader(new Segment(row, this.#reading));
+    return new Reader(new Segment(row, this.#statements));
   }
 
   async delete(id: string): Promise<void> {
@@ -125,7 +125,7 @@ export class SqliteEngine implements StorageEngine {
 
   async list(options: { readonly prefix: string; readonly after?: string; readonly limit: number }): Promise<string[]> {
     const { prefix, after = '', limit } = options;
-    return withStorageErrors(() => this.#reading.ids(prefix, after, limit));
+    return withStorageErrors(() => this.#statements.ids(prefix, after, limit));
   }
 
   close(): Promise<void> {
@@ -142,7 +142,7 @@ export class SqliteEngine implements StorageEngine {
     }
   }
 
-  /** The database has every segment there ever was, so what is not in it never was here, or was deleted. */
+  /** The database records every segment, so a missing segment either never existed here or was deleted. */
   #find(id: string): SegmentRow {
     const row = this.#row(id);
     if (row === undefined) throw new StorageError('SEGMENT_UNKNOWN', 'there is no such segment', { where: id });
@@ -150,11 +150,11 @@ export class SqliteEngine implements StorageEngine {
   }
 
   #row(id: string): SegmentRow | undefined {
-    return withStorageErrors(() => this.#reading.row(id));
+    return withStorageErrors(() => this.#statements.row(id));
   }
 }
 
-/** Runs of rows that are not too large for a group. */
+/** Splits rows into parts that are small enough for one group. */
 function partsOf(rows: readonly BatchRow[]): BatchRow[][] {
   const parts: BatchRow[][] = [];
   let bytes = Number.POSITIVE_INFINITY;

@@ -1,6 +1,7 @@
 /**
- * Segments in one SQLite database. Read in this order: schema.ts (what lies in the database), work.ts (what can be asked of the thread that
- * writes), store.ts (what it does), worker.ts and proof.ts (where it runs), database.ts (the way there, in groups), engine.ts (what core calls).
+ * Stores segments in one SQLite database. Read in this order: schema.ts (the tables), work.ts (the messages to and from
+ * the writer thread), store.ts (what that thread does), worker.ts and proof.ts (its entry point and the commit
+ * counter), database.ts (the thread's client, with group commit), engine.ts (the methods that core calls).
  */
 import { defineEngine, ENGINE_API_VERSION, type EngineDefinition } from '@robustmq/core';
 import { SqliteEngine } from './engine.ts';

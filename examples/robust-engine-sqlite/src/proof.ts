@@ -4,10 +4,11 @@ import { crc32 } from 'node:zlib';
 const SLOT_BYTES = 512;
 
 /**
- * How many commits the database is known to hold, written down beside it. A damaged frame makes SQLite end its write-ahead log there, in
- * silence and with all commits behind it: from inside, damage and a torn tail look alike. This number tells them apart.
+ * A file next to the database that records how many commits the database is known to hold. At a damaged frame, SQLite
+ * silently ends its write-ahead log and drops all later commits, so damage and a torn tail look the same from inside.
+ * This number tells them apart.
  *
- * Two slots, written in turns: one is always whole.
+ * Two slots are written alternately, so one is always intact.
  */
 export class Proof {
   readonly #file: number;
@@ -29,7 +30,7 @@ export class Proof {
     }
   }
 
-  /** Only what has been synced already. */
+  /** `commits` must only count commits that are already synced. */
   write(commits: number): void {
     if (commits <= this.commits) return;
     const bytes = Buffer.alloc(12);

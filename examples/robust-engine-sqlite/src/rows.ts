@@ -1,7 +1,7 @@
 import { forEachBatch, headerDigest, nextOffset } from '@robustmq/core';
 import type { BatchRow } from './work.ts';
 
-/** A row for each batch. `prev` is the end of what lies before the first of them. */
+/** Builds a row for each batch. `prev` is the end offset of the batch before the first one. */
 export function rowsOf(chunks: readonly Uint8Array[], prev: number): BatchRow[] {
   const rows: BatchRow[] = [];
   let from = 0;

@@ -4,14 +4,16 @@ import { DamagedRow } from './damage.ts';
 
 export const FORMAT = 1;
 
-/** `RSQL`, in the header of the file: another program's database is not opened by mistake. */
+/** `RSQL` in the file header, which prevents opening another program's database by mistake. */
 const APPLICATION_ID = 0x5253514c;
 
 /**
- * - `medium`: one row. `commits` counts transactions, `opening` the times that the database was opened: who has an older one is gone.
- * - `segments`: what can be seen. `last` is the end of the last batch, below `end` when a hole follows.
- * - `batches`: `prev` is where the batch before ends, so that a missing row is noticed. The bytes come last: a scan stops before them.
- * - `doomed`: keys whose batches are to go: deleted segments, and copies on their way in until they are published.
+ * - `medium`: one row. `commits` counts transactions. `opening` counts how often the database was opened, and an
+ *   instance with an older value is fenced.
+ * - `segments`: the visible segments. `last` is the end of the last batch, below `end` when a hole follows.
+ * - `batches`: `prev` is the end of the previous batch, which detects a missing row. The bytes are the last column, so
+ *   a scan need not read them.
+ * - `doomed`: keys whose batches must be removed: deleted segments, and copies that are not published yet.
  */
 const TABLES = `
   CREATE TABLE medium (
@@ -40,25 +42,26 @@ export interface SegmentRow {
   readonly last: number;
   readonly epoch: number;
   readonly sealed: number;
-  /** Empty for one that was created here. */
+  /** Empty unless the segment was ingested. */
   readonly uid: string;
   readonly bytes: number;
   readonly crc: number;
   readonly stateDigest: number;
 }
 
-/** The connection that writes. A commit has been synced when it returns. */
+/** Opens the writing connection. A commit is synced when it returns. */
 export function openForWriting(path: string): DatabaseSync {
   const db = new DatabaseSync(path, { timeout: 10_000 });
   try {
-    // FULL: the log is synced with each commit; NORMAL would sync it with checkpoints only. The last two: macOS lies about fsync otherwise
+    // FULL syncs the log on each commit, whereas NORMAL syncs it only at checkpoints. The fullfsync pragmas are needed
+    // because fsync on macOS is not durable without them.
     db.exec(`
       PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA wal_autocheckpoint = 4000;
       PRAGMA journal_size_limit = 67108864;
       PRAGMA fullfsync = ON; PRAGMA checkpoint_fullfsync = ON; PRAGMA cell_size_check = ON;
     `);
     const mode = db.prepare('PRAGMA journal_mode').get();
-    if (mode?.journal_mode !== 'wal') throw new Error('this file system allows no write-ahead log of SQLite');
+    if (mode?.journal_mode !== 'wal') throw new Error("this file system does not support SQLite's write-ahead log");
     return db;
   } catch (error) {
     db.close();
@@ -66,11 +69,12 @@ export function openForWriting(path: string): DatabaseSync {
   }
 }
 
-/** @returns false when the database was there */
+/** @returns false if the database already existed */
 export function createTables(db: DatabaseSync, incarnation: string): boolean {
   const { application_id: id } = db.prepare('PRAGMA application_id').get() ?? {};
   if (id === APPLICATION_ID) return false;
-  if (db.prepare('SELECT 1 FROM sqlite_schema').get() !== undefined) throw new Error('the database of something else');
+  if (db.prepare('SELECT 1 FROM sqlite_schema').get() !== undefined)
+    throw new Error('the database belongs to another application');
   db.exec('BEGIN IMMEDIATE');
   db.exec(TABLES);
   db.exec(`PRAGMA application_id = ${APPLICATION_ID}`);
@@ -85,7 +89,7 @@ export function digestOf(row: SegmentRow): number {
   return crc32(JSON.stringify([key, id, base, end, last, epoch, sealed, uid, bytes, crc, stateDigest]));
 }
 
-/** What `SELECT *` of `segments` gave. @throws DamagedRow */
+/** Validates a row from `SELECT *` on `segments`. @throws DamagedRow */
 export function checkedRow(found: Readonly<Record<string, unknown>>): SegmentRow {
   const row = found as unknown as SegmentRow; // the table is STRICT, and the digest covers the rest
   if (digestOf(row) !== found.digest) throw new DamagedRow(`the row of segment ${row.id} is damaged`);

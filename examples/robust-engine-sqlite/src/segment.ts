@@ -3,18 +3,18 @@ import { crc32 } from 'node:zlib';
 import { headerDigest, type SegmentOffsets, type SegmentRead, type SegmentState, StorageError } from '@robustmq/core';
 import { checkedRow, type SegmentRow } from './schema.ts';
 
-/** What this thread knows of a segment; the rest is in the database. */
+/** The part of a segment's state that this thread caches. The rest is in the database. */
 export class Segment {
   readonly id: string;
   readonly key: number;
   readonly base: number;
-  readonly #read: Reading;
+  readonly #read: ReadStatements;
   /** Where the last batch ends: below `end` when a hole follows. */
   last: number;
   end: number;
   sealed: boolean;
 
-  constructor(row: Pick<SegmentRow, 'id' | 'key' | 'base' | 'last' | 'end' | 'sealed'>, read: Reading) {
+  constructor(row: Pick<SegmentRow, 'id' | 'key' | 'base' | 'last' | 'end' | 'sealed'>, read: ReadStatements) {
     this.id = row.id;
     this.key = row.key;
     this.base = row.base;
@@ -28,12 +28,12 @@ export class Segment {
     return { base: this.base, committed: this.end, end: this.end, sealed: this.sealed };
   }
 
-  /** The thread that writes may have committed more than it has told: nothing past `last` is looked at. */
+  /** The writer thread may have committed more than it has reported, so nothing past `last` is read. */
   read(from: number, maxBytes: number): SegmentRead {
     const parts: Uint8Array[] = [];
     let bytes = 0;
     let next = from;
-    this.#refuseDeleted();
+    this.#throwIfDeleted();
     for (const row of this.#read.batches.iterate(this.key, from, this.last)) {
       const batch = row.bytes as Uint8Array; // a BLOB in a STRICT table
       if (parts.length > 0 && bytes + batch.length > maxBytes) break;
@@ -48,7 +48,7 @@ export class Segment {
   }
 
   state(): SegmentState {
-    this.#refuseDeleted();
+    this.#throwIfDeleted();
     const state = this.#read.state.get(this.key)?.state as Uint8Array | undefined; // a BLOB in a STRICT table
     if (state === undefined || crc32(state) !== this.#read.row(this.id)?.stateDigest)
       throw new StorageError('CORRUPT', 'the state is damaged', { where: this.id });
@@ -56,12 +56,12 @@ export class Segment {
   }
 
   offsetForTimestamp(timestamp: number): number | undefined {
-    this.#refuseDeleted();
+    this.#throwIfDeleted();
     const found = this.#read.byTime.get(this.key, timestamp, this.last);
     return found && Number(found.base);
   }
 
-  #refuseDeleted(): void {
+  #throwIfDeleted(): void {
     if (this.#read.there.get(this.key) === undefined)
       throw new StorageError('SEGMENT_UNKNOWN', 'the segment has been deleted', { where: this.id });
   }
@@ -71,8 +71,8 @@ export class Segment {
   }
 }
 
-/** The statements of the connection that reads. */
-export class Reading {
+/** The prepared statements of the reading connection. */
+export class ReadStatements {
   readonly batches: StatementSync;
   readonly state: StatementSync;
   readonly there: StatementSync;
@@ -99,7 +99,7 @@ export class Reading {
   }
 
   ids(prefix: string, after: string, limit: number): string[] {
-    // no character of an id lies above DEL
+    // all characters of an id sort before DEL
     return this.#ids.all(after, prefix, `${prefix}\x7f`, limit).map(({ id }) => String(id));
   }
 }

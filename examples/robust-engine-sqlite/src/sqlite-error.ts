@@ -1,12 +1,12 @@
 import { StorageError } from '@robustmq/core';
-import { saysDamage } from './damage.ts';
+import { isCorruption } from './damage.ts';
 
-/** What SQLite says of a damaged file is CORRUPT; of everything else core makes an IO_ERROR. */
+/** Maps SQLite's errors for a damaged file to CORRUPT. Core turns every other error into IO_ERROR. */
 export function withStorageErrors<T>(run: () => T): T {
   try {
     return run();
   } catch (error) {
-    if (saysDamage(error)) throw new StorageError('CORRUPT', String(error), { cause: error });
+    if (isCorruption(error)) throw new StorageError('CORRUPT', String(error), { cause: error });
     throw error;
   }
 }

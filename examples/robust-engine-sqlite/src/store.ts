@@ -8,9 +8,12 @@ import { checkedRow, createTables, digestOf, FORMAT, openForWriting, type Segmen
 import type { Answer, BatchRow, Done, Group, Published, Refused, Work } from './work.ts';
 
 const SWEEP_ROWS = 128;
-const NOTHING: Done = { key: 0, end: 0, bytes: 0, crc: 0 };
+const EMPTY_RESULT: Done = { key: 0, end: 0, bytes: 0, crc: 0 };
 
-/** What the thread does: one transaction a group. Either all of a group is committed and synced, or none of it. */
+/**
+ * Runs on the writer thread, with one transaction per group. A group is committed and synced either completely or not
+ * at all.
+ */
 export class Store {
   readonly #path: string;
   readonly #proof: Proof;
@@ -47,7 +50,7 @@ export class Store {
           `${this.#proof.commits} commits were synced and ${this.#commits} are left: segments.db-wal is damaged or gone`,
         );
       this.#opening = Number(medium.opening) + 1;
-      // from here on an older instance can commit nothing; and what a killed process had written, but never synced, is synced
+      // this fences any older instance, and syncs whatever a killed process wrote but did not sync
       this.#transaction((): void => void this.#sql.open.run(this.#opening));
       this.#proof.write(this.#commits);
     } catch (error) {
@@ -57,11 +60,11 @@ export class Store {
     }
   }
 
-  /** @throws what SQLite says; nobody knows then whether the group is on the disk */
+  /** @throws SQLite's error, in which case it is unknown whether the group is on disk */
   run({ works, bytes }: Group): Answer[] {
     if (works.length === 1 && works[0]?.kind === 'prove') {
       this.#proof.write(this.#commits);
-      return [NOTHING];
+      return [EMPTY_RESULT];
     }
     try {
       return this.#transaction(() => works.map((work) => this.#try(work, bytes)));
@@ -85,7 +88,7 @@ export class Store {
     try {
       this.#db.close();
     } catch {
-      // the next one tells
+      // opening the next connection reports any lasting error
     }
     this.#db = openForWriting(this.#path);
     this.#sql = prepareAll(this.#db);
@@ -109,7 +112,10 @@ export class Store {
     return result;
   }
 
-  /** Damage of one segment fails nothing of the others: rows are looked up before anything is changed. */
+  /**
+   * Damage to one segment does not fail operations on the others, because rows are looked up before anything is
+   * changed.
+   */
   #try(work: Work, bytes: Uint8Array): Answer {
     try {
       return this.#do(work, bytes);
@@ -131,10 +137,10 @@ export class Store {
         return this.#seal(this.#find(work.id), work.epoch);
       case 'begin':
         this.#sql.doom.run(++this.#keys);
-        return { ...NOTHING, key: this.#keys };
+        return { ...EMPTY_RESULT, key: this.#keys };
       case 'part':
         this.#insert(work.key, work.rows, cut(bytes, work.at, work.length));
-        return NOTHING;
+        return EMPTY_RESULT;
       case 'publish':
         return this.#publish(work.key, work.segment, cut(bytes, work.at, work.length));
       case 'delete':
@@ -142,7 +148,7 @@ export class Store {
       case 'sweep':
         return this.#sweep(work.not);
       case 'prove':
-        return NOTHING;
+        return EMPTY_RESULT;
     }
   }
 
@@ -150,27 +156,27 @@ export class Store {
     if (this.#find(id) !== undefined) return exists(id);
     const stateDigest = crc32(state);
     const row = { id, base, end: base, last: base, epoch, sealed: 0, uid: '', bytes: 0, crc: 0, stateDigest };
-    return this.#show({ key: ++this.#keys, ...row }, state);
+    return this.#insertSegment({ key: ++this.#keys, ...row }, state);
   }
 
   #append(key: number, base: number, rows: readonly BatchRow[], bytes: Uint8Array): Answer {
     const row = this.#row(key);
     if (row === undefined) return { code: 'FENCED', detail: 'the segment has been deleted' };
     if (row.sealed !== 0) return { code: 'FENCED', detail: 'the segment has been sealed' };
-    if (row.end !== base) return { code: 'OFFSET_MISMATCH', detail: `${row.end} is next` };
+    if (row.end !== base) return { code: 'OFFSET_MISMATCH', detail: `expected offset ${row.end}` };
     this.#insert(key, rows, bytes);
     const end = rows.at(-1)?.next ?? base;
     this.#change({ ...row, end, last: end, bytes: row.bytes + bytes.length });
-    return { ...NOTHING, end };
+    return { ...EMPTY_RESULT, end };
   }
 
   #seal(row: SegmentRow | undefined, epoch: number): Answer {
     if (row === undefined) return unknown();
-    if (epoch > 0 && epoch < row.epoch) return { code: 'FENCED', detail: `epoch ${row.epoch} has the segment` };
+    if (epoch > 0 && epoch < row.epoch) return { code: 'FENCED', detail: `the segment is owned by epoch ${row.epoch}` };
     if (this.#sql.lastBatch.get(row.key)?.next !== (row.last === row.base ? undefined : row.last))
       return { code: 'CORRUPT', detail: `the batch that ends at ${row.last} is missing` };
     if (row.sealed === 0 || epoch > row.epoch) this.#change({ ...row, sealed: 1, epoch: Math.max(epoch, row.epoch) });
-    return { ...NOTHING, end: row.end };
+    return { ...EMPTY_RESULT, end: row.end };
   }
 
   #publish(key: number, segment: Published, state: Uint8Array): Answer {
@@ -178,28 +184,30 @@ export class Store {
     if (this.#find(segment.id) !== undefined) return exists(segment.id);
     if (this.#sql.count.get(key)?.n !== batches) return { code: 'CORRUPT', detail: 'batches of the copy are missing' };
     this.#sql.spare.run(key);
-    return this.#show({ key, ...published, sealed: 1, stateDigest: crc32(state) }, state);
+    return this.#insertSegment({ key, ...published, sealed: 1, stateDigest: crc32(state) }, state);
   }
 
   #delete(id: string): Answer {
     const found = this.#sql.byId.get(id);
-    if (found === undefined) return NOTHING;
+    if (found === undefined) return EMPTY_RESULT;
     const key = Number(found.key);
     this.#sql.dropSegment.run(key);
     this.#sql.dropState.run(key);
     this.#sql.doom.run(key);
     this.#rows.delete(key);
     this.#changed.delete(key);
-    return NOTHING;
+    return EMPTY_RESULT;
   }
 
-  /** A few rows at a time: others wait for their turn behind it. `end` is not 0 when there is more. */
+  /**
+   * Deletes a few rows at a time, because other operations wait behind it. A non-zero `end` means that more may remain.
+   */
   #sweep(not: readonly number[]): Answer {
     const key = this.#sql.doomed.all().find(({ segment }) => !not.includes(Number(segment)))?.segment;
-    if (key === undefined) return NOTHING;
+    if (key === undefined) return EMPTY_RESULT;
     const { changes } = this.#sql.dropBatches.run(key, SWEEP_ROWS);
     if (changes < SWEEP_ROWS) this.#sql.spare.run(key);
-    return { ...NOTHING, end: 1 };
+    return { ...EMPTY_RESULT, end: 1 };
   }
 
   #insert(key: number, rows: readonly BatchRow[], bytes: Uint8Array): void {
@@ -207,7 +215,7 @@ export class Store {
       this.#sql.insert.run(key, next, prev, base, maxTimestamp, digest, cut(bytes, at, length));
   }
 
-  #show(row: SegmentRow, state: Uint8Array): Done {
+  #insertSegment(row: SegmentRow, state: Uint8Array): Done {
     this.#sql.insertSegment.run(row.key, row.id);
     this.#sql.insertState.run(row.key, state);
     this.#change(row);
@@ -226,7 +234,7 @@ export class Store {
     return found && checkedRow(found);
   }
 
-  /** The row may have been changed in this group: the database has the old one until its end. */
+  /** This group may have changed the row, and the database has the old version until the group ends. */
   #find(id: string): SegmentRow | undefined {
     const found = this.#sql.byId.get(id);
     return found && this.#row(Number(found.key));
@@ -261,7 +269,7 @@ function prepareAll(db: DatabaseSync) {
       sql(`UPDATE segments SET id = ?, base = ?, "end" = ?, last = ?, epoch = ?, sealed = ?, uid = ?, bytes = ?, crc = ?,
       stateDigest = ?, digest = ? WHERE key = ?`),
     dropSegment: sql('DELETE FROM segments WHERE key = ?'),
-    // Node 22 makes NULL of bytes that are none
+    // Node 22 binds an empty byte array as NULL
     insertState: sql("INSERT INTO states VALUES (?, coalesce(?, x''))"),
     dropState: sql('DELETE FROM states WHERE key = ?'),
     insert: sql('INSERT INTO batches VALUES (?, ?, ?, ?, ?, ?, ?)'),
@@ -274,7 +282,7 @@ function prepareAll(db: DatabaseSync) {
   };
 }
 
-/** Of the file names; SQLite itself syncs the directory for its log only. */
+/** Makes the file names durable. SQLite itself syncs the directory only for its log. */
 function syncDirectories(dir: string): void {
   for (const path of [dir, dirname(dir)]) {
     const directory = openSync(path, 'r');
@@ -288,7 +296,7 @@ function cut(bytes: Uint8Array, at: number, length: number): Uint8Array {
 }
 
 function exists(id: string): Refused {
-  return { code: 'SEGMENT_EXISTS', detail: `there is a segment ${id}` };
+  return { code: 'SEGMENT_EXISTS', detail: `segment ${id} already exists` };
 }
 
 function unknown(): Refused {

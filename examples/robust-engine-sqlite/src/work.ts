@@ -1,7 +1,7 @@
-/** What the thread that writes is asked for, and what it answers. Plain data: it crosses threads. */
+/** The requests to the writer thread and its responses. They are plain data, because they cross threads. */
 export interface Group {
   readonly works: readonly Work[];
-  /** Bytes of all of them, one behind the other. */
+  /** The concatenated bytes of all operations. */
   readonly bytes: Uint8Array;
 }
 
@@ -17,7 +17,7 @@ export type Work =
   | { readonly kind: 'sweep'; readonly not: readonly number[] }
   | { readonly kind: 'prove' };
 
-/** Where the bytes of this work lie in those of the group: filled in when it leaves. */
+/** The position of this operation's bytes within the group's bytes, filled in when the group is sent. */
 interface Bytes {
   at: number;
   readonly length: number;
@@ -28,7 +28,7 @@ interface Batches extends Bytes {
 }
 
 export interface BatchRow {
-  /** From the first of this work's bytes. */
+  /** Relative to the start of this operation's bytes. */
   readonly at: number;
   readonly length: number;
   readonly prev: number;
@@ -59,7 +59,7 @@ export interface Done {
   readonly crc: number;
 }
 
-/** Nothing of the work was done. */
+/** The operation had no effect. */
 export interface Refused {
   readonly code: 'SEGMENT_EXISTS' | 'SEGMENT_UNKNOWN' | 'FENCED' | 'OFFSET_MISMATCH' | 'CORRUPT';
   readonly detail: string;

@@ -1,13 +1,14 @@
 import { parentPort, workerData } from 'node:worker_threads';
-import { saysDamage } from './damage.ts';
+import { isCorruption } from './damage.ts';
 import { NewerFormat, Store } from './store.ts';
 import type { Failure, FromWorker, Group } from './work.ts';
 
-/** The thread that writes. `node:sqlite` blocks while it syncs, and no broker could answer anybody meanwhile. */
-const { dir, incarnation } = workerData as { readonly dir: string; readonly incarnation: string }; // what database.ts gives
+/** The writer thread. `node:sqlite` blocks while it syncs, which on the main thread would stall every broker. */
+// as passed by database.ts
+const { dir, incarnation } = workerData as { readonly dir: string; readonly incarnation: string };
 const port = parentPort;
-if (port === null) throw new Error('this is a module for a worker thread');
-const say = (message: FromWorker): void => port.postMessage(message);
+if (port === null) throw new Error('this module must run in a worker thread');
+const send = (message: FromWorker): void => port.postMessage(message);
 
 try {
   const store = new Store(dir, incarnation);
@@ -18,18 +19,18 @@ try {
       return;
     }
     try {
-      say({ answers: store.run(group) });
+      send({ answers: store.run(group) });
     } catch (error) {
-      say({ failed: failureOf(error) });
+      send({ failed: failureOf(error) });
     }
   });
-  say({ opened: { incarnation: store.incarnation } });
+  send({ opened: { incarnation: store.incarnation } });
 } catch (error) {
-  say({ failed: failureOf(error) });
+  send({ failed: failureOf(error) });
   port.close();
 }
 
 function failureOf(error: unknown): Failure {
-  const code = error instanceof NewerFormat ? 'FORMAT_TOO_NEW' : saysDamage(error) ? 'CORRUPT' : 'IO_ERROR';
+  const code = error instanceof NewerFormat ? 'FORMAT_TOO_NEW' : isCorruption(error) ? 'CORRUPT' : 'IO_ERROR';
   return { code, detail: error instanceof Error ? error.message : String(error) };
 }

@@ -9,7 +9,7 @@ export class Writer extends Reader implements SegmentWriter {
   readonly #database: Database;
   readonly #credit: Credit;
   readonly #onSealed: () => void;
-  /** The end of what is on its way. */
+  /** The end offset, including appends that are still in flight. */
   #dispatched: number;
   #fence: string | undefined;
   #last: Promise<unknown> = Promise.resolve();
@@ -23,7 +23,7 @@ export class Writer extends Reader implements SegmentWriter {
     this.#dispatched = segment.end;
   }
 
-  /** From now on this writer asks for nothing more. */
+  /** Stops this writer from sending any more operations. */
   fence(why: string): void {
     this.#fence ??= why;
   }
@@ -42,9 +42,9 @@ export class Writer extends Reader implements SegmentWriter {
     batches: readonly Uint8Array[],
     { base }: { readonly base: number },
   ): Promise<{ readonly next: number }> {
-    this.#refuseFenced();
+    this.#throwIfFenced();
     if (base !== this.#dispatched)
-      throw new StorageError('OFFSET_MISMATCH', `${this.#dispatched} is next`, { where: this.#segment.id });
+      throw new StorageError('OFFSET_MISMATCH', `expected offset ${this.#dispatched}`, { where: this.#segment.id });
     const rows = rowsOf(batches, base);
     const next = rows.at(-1)?.next ?? base;
     const length = batches.reduce((sum, batch) => sum + batch.length, 0);
@@ -58,7 +58,7 @@ export class Writer extends Reader implements SegmentWriter {
       this.#segment.last = next;
       return { next };
     } catch (error) {
-      // everything behind it has failed with it
+      // all later appends have failed with this one
       this.#dispatched = Math.min(this.#dispatched, base);
       throw error;
     } finally {
@@ -68,7 +68,7 @@ export class Writer extends Reader implements SegmentWriter {
 
   ready(bytes: number): Promise<void> | undefined {
     if (this.#fence !== undefined) return Promise.reject(this.#fenced());
-    return this.#credit.wait(bytes)?.then(() => this.#refuseFenced());
+    return this.#credit.wait(bytes)?.then(() => this.#throwIfFenced());
   }
 
   async flush(): Promise<void> {
@@ -76,7 +76,7 @@ export class Writer extends Reader implements SegmentWriter {
   }
 
   async seal(): Promise<{ readonly end: number }> {
-    this.#refuseFenced();
+    this.#throwIfFenced();
     await this.#last;
     if (!this.#segment.sealed) {
       const { end } = await this.#database.run({ kind: 'seal', key: this.#segment.key });
@@ -85,11 +85,11 @@ export class Writer extends Reader implements SegmentWriter {
     return { end: this.#segment.end };
   }
 
-  #refuseFenced(): void {
+  #throwIfFenced(): void {
     if (this.#fence !== undefined) throw this.#fenced();
   }
 
-  /** Nothing of what is refused here has left this thread. */
+  /** The outcome is `none`, because a rejected call never reaches the writer thread. */
   #fenced(): StorageError {
     return new StorageError('FENCED', this.#fence ?? '', { where: this.#segment.id, outcome: 'none' });
   }

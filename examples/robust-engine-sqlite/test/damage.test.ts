@@ -53,7 +53,7 @@ describe('segments.db', () => {
     const db = new DatabaseSync(join(place, 'segments.db'));
     db.exec('CREATE TABLE theirs (x)');
     db.close();
-    await assert.rejects(open(place), /the database of something else/);
+    await assert.rejects(open(place), /the database belongs to another application/);
   });
 });
 

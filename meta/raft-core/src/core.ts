@@ -5,37 +5,46 @@ import { wasiImports } from './wasi.ts';
 
 export interface CoreWorld {
   readonly clock: { monotonic(): number };
-  /** Election timeouts are drawn from it: members need different ones. */
+  /** Source of randomized election timeouts. Each member needs a different sequence. */
   readonly random: { next(): number };
   log?(level: 'info' | 'warn' | 'error', line: string): void;
 }
 
-/** Not proposed, and never will be: this member does not lead, hands the lead over, or has too much uncommitted. */
+/**
+ * The proposal was dropped and will never commit: this member is not the leader, is transferring leadership, or has too
+ * many uncommitted entries.
+ */
 export class ProposalDropped extends Error {
   override readonly name = 'ProposalDropped';
 }
 
-/** The core found something that cannot be, such as a log that has lost its end, and is gone: nothing may be called any more. */
+/**
+ * The core hit an invariant violation, such as a log that lost its tail, and has terminated. No further calls are
+ * allowed.
+ */
 export class CoreFailed extends Error {
   override readonly name = 'CoreFailed';
 }
 
 const KINDS: readonly ChangeKind[] = ['add', 'learner', 'remove'];
 const ROLES = ['follower', 'candidate', 'leader', 'candidate'] as const;
-/** Of raftpb.MessageType. Appends and heartbeats tell only what the others check; votes and acknowledgements are promises. */
+/**
+ * Values of raftpb.MessageType that may be sent before the sync. Receivers validate appends and heartbeats, whereas
+ * votes and acknowledgements are promises.
+ */
 const EARLY: ReadonlySet<number> = new Set([3, 8]);
 const SNAPSHOT = 7;
 
 const NO_BYTES = new Uint8Array();
 
 /**
- * One member's part of Raft, as etcd has it. Nothing here waits or does I/O: `tick`, `step` and `propose` change what it knows, `ready` says what follows from it.
- * The same calls with the same clock and chance give the same answers.
+ * etcd's Raft state machine for one member. It never blocks or does I/O: `tick`, `step` and `propose` update its state,
+ * and `ready` returns the resulting work. It is deterministic for the same calls, clock and random source.
  */
 export class Core {
   readonly #exports: CoreExports;
   #failure: CoreFailed | undefined;
-  /** What the runtime printed last: the reason, when it ends. */
+  /** The Go runtime's stderr output, which has the reason if it terminates. */
   #printed = '';
 
   constructor(log: LogView, world: CoreWorld) {
@@ -48,7 +57,7 @@ export class Core {
     this.#exports = instantiate({
       wasi_snapshot_preview1: wasiImports(
         {
-          // Go refuses a clock at zero
+          // Go rejects a clock value of zero
           nanoseconds: () => BigInt(Math.round(world.clock.monotonic() * 1e6) + 1),
           fill: (into) => {
             for (let i = 0; i < into.length; i++) into[i] = world.random.next() * 256;
@@ -83,7 +92,10 @@ export class Core {
     this.#run(() => this.#exports._initialize());
   }
 
-  /** Once, before anything else; with what the member last stored, `members` as of `applied`. Times in ticks. */
+  /**
+   * Call once, before anything else, with the member's persisted state and `members` as of `applied`. Times are in
+   * ticks.
+   */
   start(options: {
     readonly id: number;
     readonly applied: number;
@@ -94,7 +106,7 @@ export class Core {
   }): void {
     const { id, applied, members, electionTicks = 10, heartbeatTicks = 1 } = options;
     const { term, vote, commit } = options.hardState ?? { term: 0, vote: 0, commit: 0 };
-    // a commit that is not synced may be forgotten, but what is applied was committed
+    // an unsynced commit index may have been lost, but everything applied was committed
     this.#call([f64(term, vote, Math.max(commit, applied)), ...membersOf(members)], (core) =>
       core.start(id, applied, electionTicks, heartbeatTicks),
     );
@@ -104,17 +116,17 @@ export class Core {
     this.#run((core) => core.tick());
   }
 
-  /** Asks for the lead now, instead of after an election timeout. */
+  /** Starts an election now instead of after the election timeout. */
   campaign(): void {
     this.#call([], (core) => core.campaign());
   }
 
-  /** Takes a message of another member. One that cannot be read is an error. */
+  /** Processes a message from another member. Throws if it cannot be decoded. */
   step(message: Uint8Array): void {
     this.#call([message], (core) => core.step());
   }
 
-  /** All or none, in this order. @throws ProposalDropped */
+  /** Proposes all entries in order, or none. @throws ProposalDropped */
   propose(entries: readonly Uint8Array[]): void {
     this.#call(
       entries.flatMap((data) => [u32(data.length), data]),
@@ -123,14 +135,15 @@ export class Core {
   }
 
   /**
-   * Members change one at a time: while a change waits to be applied, another becomes an empty entry. Look at the members, and try again.
+   * Membership changes one at a time: while a change is pending, another one becomes an empty entry. Check the members
+   * and retry.
    * @throws ProposalDropped
    */
   change(kind: ChangeKind, id: number, context: Uint8Array = NO_BYTES): void {
     this.#call([context], (core) => core.propose_change(KINDS.indexOf(kind), id));
   }
 
-  /** For the data of each committed entry that is a change. */
+  /** Call with the data of each committed membership change. */
   applyChange(data: Uint8Array): AppliedChange {
     this.#call([data], (core) => core.apply_change());
     const output = new WireReader(this.#output());
@@ -142,23 +155,26 @@ export class Core {
     };
   }
 
-  /** `ready` gives the context back with an index: all that was committed before this call is at or below it. May be lost, when nobody leads: ask again. */
+  /**
+   * `ready` later returns the context with an index that covers everything committed before this call. The request may
+   * be dropped if there is no leader, so retry.
+   */
   readIndex(context: Uint8Array): void {
     this.#input([context]);
     this.#run((core) => core.read_index());
   }
 
-  /** Hands the lead over, once the other one has the whole log. */
+  /** Transfers leadership once the target has caught up. */
   transfer(to: number): void {
     this.#run((core) => core.transfer(to));
   }
 
-  /** A message to it was lost. */
+  /** Reports that a message to the member was lost. */
   unreachable(id: number): void {
     this.#run((core) => core.unreachable(id));
   }
 
-  /** Whether a snapshot has reached it. Until then it is sent nothing else. */
+  /** Reports whether a snapshot reached the member. It is sent nothing else until then. */
   snapshotSent(id: number, ok: boolean): void {
     this.#run((core) => core.snapshot_sent(id, ok ? 1 : 0));
   }
@@ -173,7 +189,7 @@ export class Core {
     return { term, commit, applied, leader, role, progress };
   }
 
-  /** What is to do now, if anything; `advance` when it is done, before anything else is called. */
+  /** The pending work, if any. Call `advance` when it is done, before any other call. */
   ready(): Ready | undefined {
     if (this.#run((core) => core.ready()) === 0) return undefined;
     const output = new WireReader(this.#output());
@@ -200,7 +216,8 @@ export class Core {
   #call(input: readonly Uint8Array[], call: (core: CoreExports) => number): void {
     this.#input(input);
     const answer = this.#run(call);
-    if (answer === 1) throw new ProposalDropped('not proposed: this member does not lead, or too much is uncommitted');
+    if (answer === 1)
+      throw new ProposalDropped('proposal dropped: this member is not the leader, or too many entries are uncommitted');
     if (answer !== 0) throw new Error(`Raft refuses this: ${Buffer.from(this.#output())}`);
   }
 
@@ -209,7 +226,7 @@ export class Core {
     copy(parts, this.#exports.memory.buffer, at);
   }
 
-  /** A copy: the core writes there again. */
+  /** Returns a copy, because the core reuses its output buffer. */
   #output(): Uint8Array {
     const at = this.#exports.output();
     return new Uint8Array(this.#exports.memory.buffer).slice(at, at + this.#exports.output_size());

@@ -1,23 +1,23 @@
-/** An entry as the core and the log have it: u32 size of the data, u32 kind, f64 index, f64 term, data. Little endian. */
+/** An entry as encoded in the core and the log: u32 data size, u32 kind, f64 index, f64 term, data. Little-endian. */
 export type Frame = Uint8Array;
 
 export interface Entry {
   readonly index: number;
   readonly term: number;
-  /** Of members: for `applyChange`. */
+  /** Whether it is a membership change, to be passed to `applyChange`. */
   readonly isChange: boolean;
-  /** Empty in the entry that each leader begins with. */
+  /** Empty in each leader's first entry. */
   readonly data: Uint8Array;
 }
 
 export interface Members {
   readonly voters: readonly number[];
-  /** They get the log and have no vote. */
+  /** Non-voting members that receive the log. */
   readonly learners: readonly number[];
 }
 
 const HEAD_BYTES = 24;
-/** Raft's own numbers of kinds. */
+/** Raft's entry type numbers. */
 const NORMAL = 0;
 const CHANGE = 2;
 
@@ -31,7 +31,7 @@ export function readFrame(frame: Frame): Entry {
   };
 }
 
-/** What lies one behind the other. */
+/** Splits concatenated frames. */
 export function splitFrames(bytes: Uint8Array): Frame[] {
   const reader = new WireReader(bytes);
   const frames: Frame[] = [];
@@ -50,7 +50,7 @@ export function frameOf({ index, term, isChange, data }: Entry): Frame {
   return frame;
 }
 
-/** Reads what the core has written, from the front. */
+/** Reads the core's output sequentially. */
 export class WireReader {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;

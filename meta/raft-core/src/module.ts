@@ -1,7 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { brotliDecompressSync } from 'node:zlib';
 
-/** What `go/main.go` exports. Calls that give a number say 0 for done, 1 for dropped, 2 for refused, with the reason as output. */
+/**
+ * The exports of `go/main.go`. Status results are 0 for success, 1 for dropped and 2 for rejected, with the reason in
+ * the output buffer.
+ */
 export interface CoreExports {
   readonly memory: { readonly buffer: ArrayBuffer };
   _initialize(): void;
@@ -26,7 +29,7 @@ export interface CoreExports {
 
 type Imports = Readonly<Record<string, Readonly<Record<string, (...words: never[]) => unknown>>>>;
 
-/** Node's types leave these to those of browsers. */
+/** Node's type definitions leave these to the DOM library. */
 const { Module, Instance } = (
   globalThis as unknown as {
     readonly WebAssembly: {
@@ -38,9 +41,11 @@ const { Module, Instance } = (
 
 let compiled: object | undefined;
 
-/** A member's own; the code is unpacked and compiled once a thread, in about a tenth of a second. */
+/**
+ * Creates an instance for one member. The code is decompressed and compiled once per thread, which takes about 100 ms.
+ */
 export function instantiate(imports: Imports): CoreExports {
   compiled ??= new Module(brotliDecompressSync(readFileSync(new URL('../raft.wasm.br', import.meta.url))));
-  // go/main.go has these
+  // go/main.go defines these exports
   return new Instance(compiled, imports).exports as CoreExports;
 }

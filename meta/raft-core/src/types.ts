@@ -1,6 +1,6 @@
 import type { Frame, Members } from './frame.ts';
 
-/** What a member must never forget: written before anything that follows from it is sent. */
+/** State that a member must persist before it sends any message that depends on it. */
 export interface HardState {
   readonly term: number;
   /** Whom it voted for in this term; 0 for nobody. */
@@ -8,17 +8,18 @@ export interface HardState {
   readonly commit: number;
 }
 
-/** The log as the core reads it, at any time and without waiting. */
+/** The core's synchronous view of the log. It may be read at any time. */
 export interface LogView {
-  /** Index of the first entry that is there; one more than `last()` when there is none. */
+  /** Index of the first available entry; `last() + 1` if the log is empty. */
   first(): number;
   last(): number;
-  /** Known for `first() - 1`, too. `cut`: below that; `missing`: behind the end. */
+  /** Also available for `first() - 1`. Returns `cut` below that, and `missing` past the end. */
   term(index: number): number | 'cut' | 'missing';
-  /** Those from `from` up to `to`, which is left out, of `maxBytes` together, but one at least. */
+  /** Entries in [from, to), up to `maxBytes` in total but at least one. */
   entries(from: number, to: number, maxBytes: number): readonly Frame[] | 'cut' | 'missing';
   /**
-   * Of the state as it is now, with the members of now: one that has just joined refuses a snapshot without it, and would be sent it for ever. Undefined: ask again later.
+   * A snapshot of the current state and the current members. A new member rejects a snapshot that does not list it, so
+   * an older one would be resent forever. `undefined` means retry later.
    */
   snapshot(): Snapshot | undefined;
 }
@@ -27,40 +28,41 @@ export interface Snapshot {
   readonly index: number;
   readonly term: number;
   readonly members: Members;
-  /** Goes through the core's memory: where the state is large, only what is needed to fetch it. */
+  /** Passes through the core's memory, so for large state it should hold only what is needed to fetch that state. */
   readonly data: Uint8Array;
 }
 
 /**
- * What is to do now, in this order: send the messages that are `early`; put the snapshot in place of state and log; append the entries; store the hard state; sync if
- * `mustSync`; send the other messages; apply what is committed; then `advance()`.
+ * The work to do, in this order: send the `early` messages; replace state and log with the snapshot; append the
+ * entries; store the hard state; sync if `mustSync`; send the other messages; apply the committed entries; call
+ * `advance()`.
  */
 export interface Ready {
   readonly mustSync: boolean;
   readonly hardState: HardState | undefined;
   readonly snapshot: Snapshot | undefined;
-  /** From the first one's index on they replace what the log has. */
+  /** They replace the log's entries from the first one's index on. */
   readonly entries: readonly Frame[];
   readonly messages: readonly Message[];
   /** Indexes of the first and the last entry to apply; they are in the log, or in `entries`. */
   readonly committed: readonly [first: number, last: number] | undefined;
-  /** Reads that were asked for with `readIndex`, each true once `index` is applied. */
+  /** Results of `readIndex`. Each read can be served once `index` is applied. */
   readonly reads: readonly { readonly index: number; readonly context: Uint8Array }[];
 }
 
 export interface Message {
   readonly to: number;
   readonly bytes: Uint8Array;
-  /** It tells nothing that this member could forget: it may go before the sync. */
+  /** The message does not depend on unsynced state, so it may be sent before the sync. */
   readonly early: boolean;
-  /** It has a snapshot: whoever sends it calls `snapshotSent` later. */
+  /** The message carries a snapshot. The sender must call `snapshotSent` later. */
   readonly isSnapshot: boolean;
 }
 
 export type ChangeKind = 'add' | 'learner' | 'remove';
 
 export interface AppliedChange {
-  /** From now on. */
+  /** The members after the change. */
   readonly members: Members;
   readonly kind: ChangeKind;
   readonly id: number;
@@ -74,6 +76,6 @@ export interface Status {
   /** 0 when none is known. */
   readonly leader: number;
   readonly role: 'follower' | 'candidate' | 'leader';
-  /** Of a leader alone: how far each member has the log, itself too, and whether it was heard of lately. */
+  /** Leader only: each member's match index, including its own, and whether the member was recently active. */
   readonly progress: readonly { readonly id: number; readonly match: number; readonly isActive: boolean }[];
 }

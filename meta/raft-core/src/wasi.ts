@@ -1,8 +1,8 @@
-/** What Go's runtime asks of WASI preview 1 when nobody opens a file. */
-export interface WasiWorld {
+/** The subset of WASI preview 1 that Go's runtime needs when no files are opened. */
+export interface WasiEnvironment {
   nanoseconds(): bigint;
   fill(into: Uint8Array): void;
-  /** What the runtime prints when it ends, cut anywhere. */
+  /** Receives what the runtime prints when it terminates, in arbitrary chunks. */
   stderr(text: string): void;
 }
 
@@ -15,8 +15,8 @@ const STDERR = 2;
 const EVENT_BYTES = 32;
 const SUBSCRIPTION_BYTES = 48;
 
-/** The functions by name; one that is not needed answers that there is no such thing. */
-export function wasiImports(world: WasiWorld, memory: () => ArrayBuffer): Readonly<Record<string, Call>> {
+/** The WASI imports by name. Unimplemented ones return NOT_SUPPORTED. */
+export function wasiImports(world: WasiEnvironment, memory: () => ArrayBuffer): Readonly<Record<string, Call>> {
   const view = (): DataView => new DataView(memory());
   const bytes = (at: number, length: number): Uint8Array => new Uint8Array(memory(), at, length);
   const twoNumbers = (one: number, other: number): number => {
@@ -59,7 +59,7 @@ export function wasiImports(world: WasiWorld, memory: () => ArrayBuffer): Readon
     // no directories
     fd_prestat_get: () => BAD_DESCRIPTOR,
     sched_yield: () => OK,
-    // the runtime sleeps only when nothing else can run: all that it waits for is due at once
+    // the runtime sleeps only when nothing else can run, so report every subscription as due immediately
     poll_oneoff: (subscriptions: number, events: number, count: number, ready: number) => {
       for (let i = 0; i < count; i++) {
         const [from, to] = [subscriptions + i * SUBSCRIPTION_BYTES, events + i * EVENT_BYTES];

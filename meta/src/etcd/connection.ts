@@ -3,14 +3,14 @@ import { type Clock, StorageError, type Timer } from '@robustmq/core';
 import { redactUrl } from '@robustmq/core/config';
 import type { MetaHealth } from '../level-meta.ts';
 import { type Message, Protobuf } from '../protobuf.ts';
-import { etcdError, isAnswer } from './errors.ts';
+import { etcdError, isDefinitiveError } from './errors.ts';
 import { EtcdMembers } from './members.ts';
 import { ETCD_MESSAGES, type EtcdCalls, type RangeRequest, type WatchResponse } from './schema.ts';
 
-/** Then another member is asked. An election takes one to two seconds. */
+/** After this timeout the next member is tried. An election takes one to two seconds. */
 const TIMEOUT_MS = 5000;
-/** Between two looks whether etcd is there again. */
-const LOOK_MS = 1000;
+/** Interval between checks whether etcd is available again. */
+const PROBE_INTERVAL_MS = 1000;
 
 export interface EtcdAccess {
   /** `http://host:port` or `https://host:port` of its members. */
@@ -23,18 +23,18 @@ export interface EtcdAccess {
 
 const PROTOBUF = new Protobuf(ETCD_MESSAGES);
 
-/** Calls to the members of an etcd: the one in use until it does not answer, then the next. */
+/** Sends calls to one etcd member, and fails over to the next when it stops responding. */
 export class EtcdConnection {
   readonly #access: EtcdAccess;
   readonly #clock: Clock;
-  /** One that this client may read. */
+  /** A key that this client may read, used for probing. */
   readonly #key: Buffer;
   readonly #where: string;
   readonly #members: EtcdMembers;
   #member = 0;
   #token: Promise<string> | undefined;
   #failure: StorageError | undefined;
-  #look: Timer | undefined;
+  #probeTimer: Timer | undefined;
   #renewedAt = Number.NEGATIVE_INFINITY;
   #closed = false;
 
@@ -52,17 +52,20 @@ export class EtcdConnection {
       : { status: 'failed', detail: this.#failure.message };
   }
 
-  /** May be applied twice, when the answer of one member is lost and the next one is asked. @throws META_UNAVAILABLE, META_LIMIT, META_COMPACTED */
+  /**
+   * A call may be applied twice if one member's response is lost and it is retried on the next.
+   * @throws META_UNAVAILABLE, META_LIMIT, META_COMPACTED
+   */
   async call<Name extends keyof EtcdCalls>(name: Name, request: EtcdCalls[Name][0]): Promise<EtcdCalls[Name][1]> {
     try {
-      const answer = await this.#ask(name, request);
+      const answer = await this.#callWithFailover(name, request);
       this.#failure = undefined;
       return answer;
     } catch (error) {
       if (this.#closed) throw new StorageError('CLOSED', 'Meta is closed', { where: this.#where });
-      const told = etcdError(error as ServiceError, this.#where);
-      if (told.code === 'META_UNAVAILABLE') this.#lookAgain(told);
-      throw told;
+      const failure = etcdError(error as ServiceError, this.#where);
+      if (failure.code === 'META_UNAVAILABLE') this.#scheduleProbe(failure);
+      throw failure;
     }
   }
 
@@ -83,18 +86,21 @@ export class EtcdConnection {
       yield* stream;
     } finally {
       signal.removeEventListener('abort', cancel);
-      stream.on('error', () => {}); // of a call that is given up
+      stream.on('error', () => {}); // ignore the error caused by cancelling
       cancel();
     }
   }
 
   close(): void {
     this.#closed = true;
-    this.#look?.cancel();
+    this.#probeTimer?.cancel();
     this.#members.close();
   }
 
-  async #ask<Name extends keyof EtcdCalls>(name: Name, request: EtcdCalls[Name][0]): Promise<EtcdCalls[Name][1]> {
+  async #callWithFailover<Name extends keyof EtcdCalls>(
+    name: Name,
+    request: EtcdCalls[Name][0],
+  ): Promise<EtcdCalls[Name][1]> {
     let isFresh = false;
     for (let left = this.#members.clients.length; ; ) {
       const member = this.#member;
@@ -105,7 +111,7 @@ export class EtcdConnection {
         return await this.#send(member, name, request, metadata);
       } catch (cause) {
         const error = cause as ServiceError;
-        // of an etcd that has started again, or whose users have changed
+        // the token is invalid after etcd has restarted or its users have changed
         const isOldToken = /invalid auth token|revision of auth store is old/.test(error.details);
         if (isOldToken && !isFresh) {
           isFresh = true;
@@ -113,8 +119,8 @@ export class EtcdConnection {
           if (this.#token === token) this.#token = undefined;
           continue;
         }
-        if (isAnswer(error) || this.#closed || --left <= 0) throw error;
-        // another call may have moved on already
+        if (isDefinitiveError(error) || this.#closed || --left <= 0) throw error;
+        // another call may have failed over already
         if (this.#member === member) this.#member = (member + 1) % this.#members.clients.length;
       }
     }
@@ -128,7 +134,7 @@ export class EtcdConnection {
   ): Promise<EtcdCalls[Name][1]> {
     const { path, write, read } = methodOf<EtcdCalls[Name][0], EtcdCalls[Name][1]>(name);
     return new Promise((resolve, reject) => {
-      const client = this.#members.clients[member] as Client; // numbers are kept within
+      const client = this.#members.clients[member] as Client; // the index is always in range
       const call = client.makeUnaryRequest(path, write, read, request, metadata, (error, answer) => {
         timer.cancel();
         if (error === null && answer !== undefined) resolve(answer);
@@ -140,7 +146,7 @@ export class EtcdConnection {
 
   async #metadata(): Promise<Metadata> {
     const metadata = new Metadata();
-    // a member without a leader says so at once, instead of waiting for one
+    // make a member without a leader fail immediately instead of waiting for one
     metadata.set('hasleader', 'true');
     const { user, password = '' } = this.#access;
     if (user === undefined) return metadata;
@@ -156,16 +162,16 @@ export class EtcdConnection {
     return metadata;
   }
 
-  /** Nobody else may ask for long. */
-  #lookAgain(failure: StorageError): void {
+  /** Schedules a probe, since there may be no other call for a long time. */
+  #scheduleProbe(failure: StorageError): void {
     this.#failure = failure;
-    // a certificate may have expired, and its successor lie in its place
-    if (this.#clock.monotonic() - this.#renewedAt >= LOOK_MS) {
+    // an expired certificate may have been replaced on disk
+    if (this.#clock.monotonic() - this.#renewedAt >= PROBE_INTERVAL_MS) {
       this.#renewedAt = this.#clock.monotonic();
       this.#members.renew();
     }
-    this.#look?.cancel();
-    this.#look = this.#clock.timer(LOOK_MS, () => {
+    this.#probeTimer?.cancel();
+    this.#probeTimer = this.#clock.timer(PROBE_INTERVAL_MS, () => {
       this.call('KV/Range', { key: this.#key, keys_only: true }).catch(() => {});
     });
   }
@@ -177,7 +183,7 @@ interface Method<Request, Response> {
   readonly read: (bytes: Buffer) => Response;
 }
 
-/** The types say what the schema says. */
+/** The type arguments must match the schema. */
 function methodOf<Request extends object, Response>(name: string): Method<Request, Response> {
   const type = name.slice(name.indexOf('/') + 1);
   return {

@@ -1,4 +1,7 @@
-/** The port to Meta over an etcd that somebody runs: rows lie at `<prefix>data/<key>`, what became of recent mutations at `<prefix>id/<id>`. */
+/**
+ * Implements the Meta port on an external etcd. Rows are stored at `<prefix>data/<key>`, and the outcomes of recent
+ * mutations at `<prefix>id/<id>`.
+ */
 import {
   type Clock,
   isStorageError,
@@ -19,12 +22,15 @@ import { GRPC, grpcCode } from './errors.ts';
 import type { KeyValue, WatchResponse } from './schema.ts';
 import { groupsOf, type Keys, transactionOf, verdictsOf } from './transaction.ts';
 
-/** What became of a mutation is remembered this long at least, and twice that at most. */
-const REMEMBERED_MS = 600_000;
-/** etcd deletes the keys of a lease in one step, during which it takes no write; some versions look at all of them for each put (etcd-io/etcd#15993). */
-const KEYS_OF_A_LEASE = 1000;
-/** Between the end of a watch and the next. */
-const PAUSE_MS = 500;
+/** The outcome of a mutation is retained for at least this long, and at most twice as long. */
+const OUTCOME_RETENTION_MS = 600_000;
+/**
+ * etcd deletes a lease's keys in one step that blocks writes, and some versions scan all of them on each put
+ * (etcd-io/etcd#15993).
+ */
+const MAX_KEYS_PER_LEASE = 1000;
+/** Delay before restarting a watch. */
+const WATCH_RETRY_MS = 500;
 
 export class EtcdMeta implements Meta {
   readonly #etcd: EtcdConnection;
@@ -69,7 +75,7 @@ export class EtcdMeta implements Meta {
 
   async commit(mutation: MetaMutation): Promise<MetaCommitResult> {
     const [result] = await this.commitEach([mutation]);
-    return result as MetaCommitResult; // one each
+    return result as MetaCommitResult; // there is one result per mutation
   }
 
   async commitEach(mutations: readonly MetaMutation[]): Promise<MetaCommitResult[]> {
@@ -85,10 +91,11 @@ export class EtcdMeta implements Meta {
   async *watch(options: { prefix: string; from: number; signal: AbortSignal }): AsyncGenerator<readonly MetaEvent[]> {
     const { prefix, signal } = options;
     const key = this.#keys.row(prefix);
-    let isTold = false;
-    for (let at = options.from; !signal.aborted; await sleep({ clock: this.#clock, signal }, PAUSE_MS)) {
+    let isLogged = false;
+    for (let at = options.from; !signal.aborted; await sleep({ clock: this.#clock, signal }, WATCH_RETRY_MS)) {
       try {
-        // one revision early: older versions silently drop the deletions of the revision at which they were compacted (etcd-io/etcd#18089). 0 would mean now
+        // one revision early: older versions silently drop the deletions of the revision at which they were compacted
+        // (etcd-io/etcd#18089). 0 would mean now
         const request = { key, range_end: endOf(key), start_revision: Math.max(at, 1) };
         for await (const response of this.#etcd.watch(request, signal)) {
           if (response.compact_revision > 0)
@@ -96,7 +103,7 @@ export class EtcdMeta implements Meta {
               hint: 'List again and watch from the revision of that list',
             });
           if (response.canceled) throw new Error(response.cancel_reason);
-          isTold = false;
+          isLogged = false;
           for (const events of this.#commitsOf(response)) {
             const revision = events[0]?.revision ?? at;
             if (revision <= at) continue;
@@ -107,10 +114,10 @@ export class EtcdMeta implements Meta {
       } catch (error) {
         if (signal.aborted) return;
         if (isStorageError(error, 'META_COMPACTED')) throw error;
-        if (!isTold)
-          this.#logger.warn({ err: error, prefix }, 'a watch of etcd was cut; it is begun again until it works');
-        isTold = true;
-        // another member is asked where this one does not answer
+        if (!isLogged)
+          this.#logger.warn({ err: error, prefix }, 'an etcd watch was interrupted; retrying until it succeeds');
+        isLogged = true;
+        // triggers a failover if this member is not responding
         await this.#revision().catch(() => {});
       }
     }
@@ -126,14 +133,14 @@ export class EtcdMeta implements Meta {
       try {
         return verdictsOf(group, await this.#etcd.call('KV/Txn', request));
       } catch (error) {
-        // it has run out while this machine slept
+        // the lease expired while this machine was suspended
         if (isLast || grpcCode(error) !== GRPC.notFound) throw error;
         this.#lease = undefined;
       }
     }
   }
 
-  /** The first guard that did not hold when the mutation was refused. */
+  /** Finds the first guard that failed when the mutation was rejected. */
   async #refusal({ guards = [] }: MetaMutation = { id: '' }, refusedAt: number): Promise<MetaCommitResult> {
     const revisionsAt = async (revision: number): Promise<number[]> => {
       const reads = guards.map(({ key }) => ({
@@ -143,7 +150,7 @@ export class EtcdMeta implements Meta {
       return responses.map(({ response_range }) => response_range?.kvs[0]?.mod_revision ?? 0);
     };
     const found = await revisionsAt(refusedAt).catch((error: unknown) => {
-      if (isStorageError(error, 'META_COMPACTED')) return revisionsAt(0); // as they are now
+      if (isStorageError(error, 'META_COMPACTED')) return revisionsAt(0); // fall back to the current revisions
       throw error;
     });
     const broken = guards.findIndex((guard, at) => guard.revision !== found[at]);
@@ -153,9 +160,9 @@ export class EtcdMeta implements Meta {
 
   #leaseFor(keys: number): Promise<bigint> {
     const now = this.#clock.monotonic();
-    if (this.#lease === undefined || this.#lease.until < now || this.#lease.keys + keys > KEYS_OF_A_LEASE) {
-      const id = this.#etcd.call('Lease/LeaseGrant', { TTL: (2 * REMEMBERED_MS) / 1000 }).then(({ ID }) => ID);
-      const lease = { id, until: now + REMEMBERED_MS, keys: 0 };
+    if (this.#lease === undefined || this.#lease.until < now || this.#lease.keys + keys > MAX_KEYS_PER_LEASE) {
+      const id = this.#etcd.call('Lease/LeaseGrant', { TTL: (2 * OUTCOME_RETENTION_MS) / 1000 }).then(({ ID }) => ID);
+      const lease = { id, until: now + OUTCOME_RETENTION_MS, keys: 0 };
       this.#lease = lease;
       id.catch(() => {
         if (this.#lease === lease) this.#lease = undefined;
@@ -170,7 +177,7 @@ export class EtcdMeta implements Meta {
     return header.revision;
   }
 
-  /** A response may have several, each whole. */
+  /** Splits a response into commits. It may contain several, each complete. */
   #commitsOf({ events }: WatchResponse): MetaEvent[][] {
     const commits: MetaEvent[][] = [];
     for (const { type, kv } of events) {
@@ -188,7 +195,7 @@ export class EtcdMeta implements Meta {
   }
 }
 
-/** The first key behind all that begin with `prefix`: it ends in UTF-8, which has no byte 0xff. */
+/** The first key after all keys with `prefix`. Incrementing the last byte is safe because UTF-8 never contains 0xff. */
 function endOf(prefix: Buffer): Buffer {
   const end = Buffer.from(prefix);
   end.writeUInt8(end.readUInt8(end.length - 1) + 1, end.length - 1);

@@ -6,13 +6,13 @@ import { describeError, RobustError } from '@robustmq/core';
 import type { EtcdAccess } from './connection.ts';
 
 const SETTINGS = {
-  // gRPC would go through `http_proxy` of the environment, also to this machine
+  // gRPC would otherwise use the environment's `http_proxy`, even for localhost
   'grpc.enable_http_proxy': 0,
   // a member that comes back at another address would be missed for 30 s
   'grpc.dns_min_time_between_resolutions_ms': 1000,
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 1000,
-  // a connection that is cut without a word; etcd allows one in 5 s
+  // detect silently dropped connections; etcd allows one ping per 5 s
   'grpc.keepalive_time_ms': 10_000,
   'grpc.keepalive_timeout_ms': 5000,
   // pages of a thousand rows
@@ -20,7 +20,7 @@ const SETTINGS = {
   'grpc.max_send_message_length': -1,
 } as const;
 
-/** Authorities, key and certificate. */
+/** CA certificates, key and certificate. */
 type Pems = readonly (Buffer | null)[];
 
 /** A gRPC client for each endpoint. */
@@ -43,7 +43,7 @@ export class EtcdMembers {
     }
   }
 
-  /** Connects anew if the files of TLS have changed. */
+  /** Reconnects if the TLS files have changed. */
   renew(): void {
     try {
       const pems = pemsOf(this.#access);
@@ -53,7 +53,7 @@ export class EtcdMembers {
       this.clients = clients;
       this.#pems = pems;
     } catch {
-      // one of them may not be written yet; the old ones stay in use
+      // one of the files may not be written yet, so keep using the old ones
     }
   }
 
@@ -81,7 +81,8 @@ function clientOf(endpoint: string, [authorities, key, certificate]: Pems): Clie
     credentials.createSsl(authorities, key, certificate, verify);
   const host = hostname.replace(/^\[|\]$/g, '');
   if (isIP(host) === 0) return new Client(address, secured(), SETTINGS);
-  // gRPC always sends a server name, and TLS allows no IP address there (Node's DEP0123). The certificate must still be for the address
+  // gRPC always sends a server name, and TLS does not allow an IP address there (Node's DEP0123). The certificate is
+  // still checked against the address
   return new Client(address, secured({ checkServerIdentity: (_name, shown) => checkServerIdentity(host, shown) }), {
     ...SETTINGS,
     'grpc.ssl_target_name_override': 'etcd.invalid',

@@ -1,6 +1,6 @@
 /**
- * The part of etcd's gRPC interface that is used here, by the names and numbers of its version 3 (etcdserverpb, mvccpb). Fields that are not named are
- * skipped when they are read.
+ * The subset of etcd's v3 gRPC API that is used here, with its field names and numbers (etcdserverpb, mvccpb). Unlisted
+ * fields are skipped when decoding.
  */
 import type { Fields } from '../protobuf.ts';
 
@@ -13,7 +13,8 @@ export const ETCD_MESSAGES: Readonly<Record<string, Fields>> = {
   PutRequest: { key: 'bytes 1', value: 'bytes 2', lease: 'uint64 3' },
   DeleteRangeRequest: { key: 'bytes 1' },
 
-  // `target` 2 is the revision of the last change, 0 where there is no such key; no `result` means that it is equal
+  // `target` 2 compares the key's last modification revision, which is 0 if it does not exist; omitting `result` means
+  // EQUAL
   Compare: { target: 'int32 2', key: 'bytes 3', mod_revision: 'int64 6' },
   RequestOp: {
     request_range: 'RangeRequest 1',
@@ -42,7 +43,7 @@ export const ETCD_MESSAGES: Readonly<Record<string, Fields>> = {
   AuthenticateResponse: { token: 'string 2' },
 };
 
-// ---- the same as types
+// ---- the same messages as TypeScript types
 
 export interface KeyValue {
   readonly key: Buffer;
@@ -64,7 +65,7 @@ export interface RangeResponse {
   readonly more: boolean;
 }
 
-/** One of them. */
+/** Exactly one field is set. */
 export interface RequestOp {
   readonly request_range?: RangeRequest;
   readonly request_put?: { readonly key: Buffer; readonly value: Uint8Array; readonly lease?: bigint };
@@ -90,12 +91,12 @@ export interface TxnResponse {
 export interface WatchResponse {
   readonly canceled: boolean;
   readonly cancel_reason: string;
-  /** Where it is not 0, older changes are no longer kept. */
+  /** If not 0, changes before this revision have been compacted. */
   readonly compact_revision: number;
   readonly events: readonly { readonly type: number; readonly kv: KeyValue }[];
 }
 
-/** What is asked and answered at once, by service and method. */
+/** Request and response types of the unary calls, by service and method. */
 export interface EtcdCalls {
   readonly 'KV/Range': [RangeRequest, RangeResponse];
   readonly 'KV/Txn': [TxnRequest, TxnResponse];

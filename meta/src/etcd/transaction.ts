@@ -1,34 +1,36 @@
 /**
- * Mutations as transactions of etcd. Beside the rows each writes one named after its id, with what became of it: applied or refused. So a copy
- * changes nothing, and is answered as the first one was. These rows belong to a lease and go with it.
+ * Translates mutations to etcd transactions. Besides its rows, each mutation writes a key named after its id with the
+ * outcome, applied or refused. A retry therefore changes nothing and gets the original result. These keys are attached
+ * to a lease and expire with it.
  *
- * etcd takes 128 operations on each level of a transaction, less those of the levels above; that is why many changes go one level down.
+ * etcd allows 128 operations per nesting level of a transaction, minus those of the enclosing levels, so large sets of
+ * changes are nested one level deeper.
  */
 import { changesOfMutation, checkMutation, META_LIMITS, type MetaMutation } from '@robustmq/core';
 import type { RequestOp, TxnRequest, TxnResponse } from './schema.ts';
 
 const APPLIED = Buffer.from('applied');
 const REFUSED = Buffer.from('refused');
-/** Changes on one level. */
-const LEVEL = 64;
-/** Mutations that go together, and the operations of each. */
-const TOGETHER = 32;
+/** Maximum number of changes per nesting level. */
+const MAX_CHANGES_PER_LEVEL = 64;
+/** Limits both the mutations per transaction and the operations of each such mutation. */
+const MAX_GROUP = 32;
 
-/** Where keys lie in etcd. */
+/** Maps rows and mutation ids to etcd keys. */
 export interface Keys {
   row(key: string): Buffer;
   id(id: string): Buffer;
 }
 
-/** What became of a mutation, and at which revision. */
+/** The outcome of a mutation, and its revision. */
 export interface Verdict {
   readonly applied: boolean;
   readonly revision: number;
 }
 
-/** One or several that {@link groupsOf} found to go together. */
+/** Builds the transaction for one group from {@link groupsOf}. */
 export function transactionOf(mutations: readonly MetaMutation[], keys: Keys, lease: bigint): TxnRequest {
-  const [first, ...more] = mutations.map((mutation) => once(mutation, keys, lease));
+  const [first, ...more] = mutations.map((mutation) => idempotentTxn(mutation, keys, lease));
   if (first !== undefined && more.length === 0) return first;
   return { success: [first ?? {}, ...more].map((request_txn) => ({ request_txn })) };
 }
@@ -45,7 +47,9 @@ export function verdictsOf(mutations: readonly MetaMutation[], response: TxnResp
 }
 
 /**
- * In order. What goes together is judged by the rows as they were before all of it, so none may ask for what one before it changes. @throws META_LIMIT
+ * Groups mutations in order. A group's guards are evaluated against the rows as they were before the group, so no
+ * mutation may depend on a key that an earlier one in its group changes.
+ * @throws META_LIMIT
  */
 export function groupsOf(mutations: readonly MetaMutation[]): MetaMutation[][] {
   const groups: MetaMutation[][] = [];
@@ -58,9 +62,9 @@ export function groupsOf(mutations: readonly MetaMutation[]): MetaMutation[][] {
     const size = checkMutation(mutation);
     const fits =
       group !== undefined &&
-      group.length < TOGETHER &&
+      group.length < MAX_GROUP &&
       bytes + size <= META_LIMITS.bytes &&
-      [...group, mutation].every((one) => operationsOf(one) < TOGETHER) &&
+      [...group, mutation].every((one) => operationsOf(one) < MAX_GROUP) &&
       ![...guards.map(({ key }) => key), ...changes].some((key) => changed.has(key)) &&
       !group.some((other) => other.id === id);
     if (fits) {
@@ -80,7 +84,7 @@ function operationsOf({ guards = [], puts = [], deletes = [] }: MetaMutation): n
   return guards.length + puts.length + deletes.length;
 }
 
-function once(mutation: MetaMutation, keys: Keys, lease: bigint): TxnRequest {
+function idempotentTxn(mutation: MetaMutation, keys: Keys, lease: bigint): TxnRequest {
   const id = keys.id(mutation.id);
   const result = (value: Buffer): RequestOp => ({ request_put: { key: id, value, lease } });
   const changes = [...changesOfMutation(mutation)].map(
@@ -90,22 +94,24 @@ function once(mutation: MetaMutation, keys: Keys, lease: bigint): TxnRequest {
         : { request_put: { key: keys.row(key), value } },
   );
   const judged: TxnRequest = {
-    compare: (mutation.guards ?? []).map(({ key, revision }) => same(keys.row(key), revision)),
-    success: [result(APPLIED), ...levelled(changes)],
+    compare: (mutation.guards ?? []).map(({ key, revision }) => revisionEquals(keys.row(key), revision)),
+    success: [result(APPLIED), ...nestIfLarge(changes)],
     failure: [result(REFUSED)],
   };
   return {
-    compare: [same(id, 0)],
+    compare: [revisionEquals(id, 0)],
     success: [{ request_txn: judged }],
     failure: [{ request_range: { key: id } }],
   };
 }
 
-function same(key: Buffer, revision: number): NonNullable<TxnRequest['compare']>[number] {
+function revisionEquals(key: Buffer, revision: number): NonNullable<TxnRequest['compare']>[number] {
   return { target: 2, key, mod_revision: revision };
 }
 
-function levelled(changes: readonly RequestOp[]): readonly RequestOp[] {
-  if (changes.length <= LEVEL) return changes;
-  return [changes.slice(0, LEVEL), changes.slice(LEVEL)].map((success) => ({ request_txn: { success } }));
+function nestIfLarge(changes: readonly RequestOp[]): readonly RequestOp[] {
+  if (changes.length <= MAX_CHANGES_PER_LEVEL) return changes;
+  return [changes.slice(0, MAX_CHANGES_PER_LEVEL), changes.slice(MAX_CHANGES_PER_LEVEL)].map((success) => ({
+    request_txn: { success },
+  }));
 }

@@ -1,13 +1,13 @@
 import { type Clock, isStorageError, type MetaEvent, WatchHub } from '@robustmq/core';
-import type { ToldCommit } from '../raft/entries.ts';
+import type { PublishedCommit } from '../raft/entries.ts';
 import type { Change, Response } from './schema.ts';
 
-/** An answer is also the sign that this member lives. */
+/** Maximum duration of a poll. The response also serves as this member's heartbeat. */
 const POLL_MS = 250;
-const ANSWER_BYTES: number = 1024 * 1024;
+const MAX_RESPONSE_BYTES: number = 1024 * 1024;
 const NO_VALUE = new Uint8Array();
 
-/** The newest commits of a member, for nodes that poll for them. */
+/** A member's recent commits, for nodes that poll for them. */
 export class ChangeFeed {
   readonly #clock: Clock;
   readonly #hub = new WatchHub(0);
@@ -17,9 +17,9 @@ export class ChangeFeed {
     this.#clock = clock;
   }
 
-  committed(commits: readonly ToldCommit[]): void {
+  committed(commits: readonly PublishedCommit[]): void {
     for (const { revision, events } of commits) {
-      if (revision <= this.#revision) continue; // a member that was opened again repeats the end of its log
+      if (revision <= this.#revision) continue; // a reopened member replays the tail of its log
       this.#revision = revision;
       this.#hub.publish(revision, events);
     }
@@ -42,7 +42,7 @@ export class ChangeFeed {
         const change = changeOf(events);
         changes.push(change);
         for (const { key, value } of change.events) bytes += key.length + value.length;
-        if (change.revision === this.#revision || bytes >= ANSWER_BYTES) break;
+        if (change.revision === this.#revision || bytes >= MAX_RESPONSE_BYTES) break;
       }
       return { changes, skippedTo: 0 };
     } catch (error) {

@@ -8,7 +8,7 @@ import { type CallName, failureOf, HEADERS, METHODS, type Request, type Response
 
 const SETTINGS = {
   'grpc.enable_channelz': 0,
-  // as frames do, it goes straight to the member
+  // connect directly to the member, as the frame protocol does
   'grpc.enable_http_proxy': 0,
   'grpc.service_config_disable_resolution': 1,
   // a new channel is a new connection, without the back-off of an old one
@@ -20,7 +20,7 @@ const SETTINGS = {
 
 export interface ChannelOptions {
   readonly token: string;
-  /** Of this node; 0: it has none yet. */
+  /** This node's id; 0 if it has none yet. */
   readonly node: number;
   readonly tls?: SecureContextOptions | undefined;
   readonly clock: Clock;
@@ -40,7 +40,8 @@ export class Channel {
     this.address = address;
     this.#options = options;
     const { tls } = options;
-    // the authority signs nodes of this cluster and nobody else, so names are not compared; TLS takes no IP address for one
+    // the CA signs only this cluster's nodes, so host names are not checked; TLS does not accept an IP address as
+    // server name
     const secured =
       tls && credentials.createFromSecureContext(createSecureContext(tls), { checkServerIdentity: () => undefined });
     this.#client = new Client(`dns:${address}`, secured ?? credentials.createInsecure(), {
@@ -49,23 +50,26 @@ export class Channel {
     });
   }
 
-  /** @throws NODE_DOWN: no answer, or the member does not accept this connection, which its `cause` says then; else what the member answers */
+  /**
+   * @throws NODE_DOWN if there is no response or the member rejects this connection (`cause` has the reason); otherwise
+   * the member's error
+   */
   async call<Name extends CallName>(name: Name, request: Request<Name>, timeoutMs: number): Promise<Response<Name>> {
-    this.#headers ??= this.#greet(timeoutMs).catch((cause: RobustError) => {
+    this.#headers ??= this.#handshake(timeoutMs).catch((cause: RobustError) => {
       if (cause instanceof StorageError) throw cause;
       throw new StorageError('NODE_DOWN', cause.message, { cause });
     });
     return this.#send(name, request, await this.#headers, timeoutMs);
   }
 
-  /** Calls that wait end with NODE_DOWN. */
+  /** Pending calls fail with NODE_DOWN. */
   close(): void {
     this.#isClosed = true;
     for (const call of this.#calls) call.cancel();
     this.#client.close();
   }
 
-  async #greet(timeoutMs: number): Promise<Metadata> {
+  async #handshake(timeoutMs: number): Promise<Metadata> {
     const { token, node, random } = this.#options;
     const hello = { cluster: nameOfCluster(token), node, nonce: random.uuid(), ...VERSIONS };
     const { nonce, proof } = await this.#send('Hello', hello, new Metadata(), timeoutMs);
@@ -102,7 +106,7 @@ export class Channel {
   }
 }
 
-/** Without what gRPC says around the error of the socket. */
+/** Extracts the socket error from gRPC's message. */
 function reasonOf(details: string): string {
   return /Last error: (?:Error: )?(.*?)(?: \(\d{4}-|\. Resolution note|$)/s.exec(details)?.[1]?.trim() ?? details;
 }

@@ -6,21 +6,21 @@ import { MAX_GROUP } from '../raft/numbered-commits.ts';
 import type { ChangeFeed } from './change-feed.ts';
 import type { Caller, Handlers } from './server.ts';
 
-/** Between two proposals to begin a session. */
-const BEGIN_MS = 50;
+/** Interval between proposals to begin a session. */
+const BEGIN_RETRY_MS = 50;
 
 export interface HandlerOptions {
-  /** @throws META_UNAVAILABLE: it is not open */
+  /** @throws META_UNAVAILABLE if the member is not open */
   member(): Member;
   admit(request: JoinRequest): Promise<JoinAnswer>;
   readonly feed: ChangeFeed;
   readonly clock: Clock;
 }
 
-/** What a member does for each call of `proto/meta.proto`. */
+/** A member's handlers for the calls in `proto/meta.proto`. */
 export function metaHandlers({ member, admit, feed, clock }: HandlerOptions): Handlers {
   const memberFor = ({ node }: Caller): Member => {
-    if (member().isOut(node)) throw refusal(removed(node));
+    if (member().isRemoved(node)) throw refusal(removed(node));
     return member();
   };
   return {
@@ -30,9 +30,9 @@ export function metaHandlers({ member, admit, feed, clock }: HandlerOptions): Ha
     },
     BeginSession: async ({ session }, caller) => {
       checkSession(session, caller);
-      for (; ; await sleep({ clock }, BEGIN_MS)) {
+      for (; ; await sleep({ clock }, BEGIN_RETRY_MS)) {
         await memberFor(caller).get('');
-        // its process may be dead by now, and the session ended by the next one
+        // the caller's process may have died by now, and its successor may have ended the session
         if (caller.isGone() || memberFor(caller).beginSession(session)) return {};
       }
     },
@@ -44,7 +44,7 @@ export function metaHandlers({ member, admit, feed, clock }: HandlerOptions): Ha
       const outcomes = await memberFor(caller).commit(numbers, encodeMutations(mutations), session);
       const results = outcomes.map((result) => {
         if ('ok' in result) return result;
-        throw memberFor(caller).hasSession(session) ? result : runsTwice(caller.node);
+        throw memberFor(caller).hasSession(session) ? result : duplicateNodeError(caller.node);
       });
       return { results };
     },
@@ -57,13 +57,16 @@ export function metaHandlers({ member, admit, feed, clock }: HandlerOptions): Ha
   };
 }
 
-export function runsTwice(node: number): RobustError {
+export function duplicateNodeError(node: number): RobustError {
   return new RobustError('NODE_TWICE', `another process runs as node ${node}`, {
     hint: 'One data directory is a copy of the other. Stop this node, and let it join with an empty directory',
   });
 }
 
-/** What gets into the log is applied by every member, so it is checked before. @throws INVALID_ARGUMENT, META_LIMIT */
+/**
+ * Validates mutations before they enter the log, since every member applies them. Returns their session.
+ * @throws INVALID_ARGUMENT, META_LIMIT
+ */
 function sessionOf(mutations: readonly SentMutation[], caller: Caller): string {
   const [first] = mutations;
   if (first === undefined || mutations.length > MAX_GROUP)

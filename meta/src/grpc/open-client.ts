@@ -3,13 +3,13 @@ import type { LevelMeta } from '../level-meta.ts';
 import { joinWith, parseAddress, refuseOtherId, seedsOf, untilReady } from '../raft/begin.ts';
 import { removeMember } from '../raft/join.ts';
 import { type ClientIdentity, MemberDirectory, readToken } from '../raft/member-directory.ts';
-import { MEMBERS, memberCodec } from '../raft/member-rows.ts';
+import { MEMBER_PREFIX, memberCodec } from '../raft/member-rows.ts';
 import type { MetaMember, RaftMetaOptions } from '../raft/open.ts';
 import { Failover, RETRY_MS } from './failover.ts';
-import { runsTwice } from './handlers.ts';
+import { duplicateNodeError } from './handlers.ts';
 import { RemoteMeta } from './remote-meta.ts';
 
-/** What `openRaftMeta` does for a node without the role meta. */
+/** The implementation of `openRaftMeta` for a node without the role meta. */
 export async function openClient(options: RaftMetaOptions): Promise<LevelMeta & { readonly member: MetaMember }> {
   const { dir, alone, tls, begin, roles = NODE_ROLES, clock = systemClock, random = systemRandom, logger } = options;
   const directory = new MemberDirectory(dir, alone);
@@ -19,13 +19,14 @@ export async function openClient(options: RaftMetaOptions): Promise<LevelMeta & 
   const given = begin?.kind === 'join' ? begin : undefined;
   if (given !== undefined) parseAddress(given.at);
   const stored = await directory.token();
-  const token = given === undefined ? stored : await readToken(given.tokenFile).catch(() => stored); // it may be gone by now
+  // the token file may have been removed
+  const token = given === undefined ? stored : await readToken(given.tokenFile).catch(() => stored);
   const members = new Failover(addresses, { token, node: id, tls, clock, random }, seedsOf(options));
   const session = `${id}-${random.uuid()}`;
   let isOwnCluster = false;
   let saving = Promise.resolve();
   const save = (): Promise<void> => {
-    const write = (): Promise<void> => directory.noteClient({ id, disk, addresses: members.addresses }, token);
+    const write = (): Promise<void> => directory.saveClient({ id, disk, addresses: members.addresses }, token);
     if (isOwnCluster) saving = saving.then(write, write);
     return saving;
   };
@@ -36,10 +37,10 @@ export async function openClient(options: RaftMetaOptions): Promise<LevelMeta & 
     options.renewable?.((now) => members.useTls(now));
     options.opening?.(meta);
     await untilReady(options, async () => {
-      await refuseStranger(meta, id, disk);
-      // answered once the member's node has started, which a recovered one must do first
+      await refuseForeignDirectory(meta, id, disk);
+      // this returns once the member's node has started, which must happen first after a recovery
       await members.call('Join', { id, disk, address: '', roles });
-      if (await isBeating(meta, id, clock)) throw runsTwice(id);
+      if (await isBeating(meta, id, clock)) throw duplicateNodeError(id);
       await members.call('BeginSession', { session });
     });
     while (!meta.isFollowing && members.ended === undefined) await sleep({ clock }, RETRY_MS);
@@ -55,7 +56,7 @@ export async function openClient(options: RaftMetaOptions): Promise<LevelMeta & 
     nodeId: id,
     isFounder: false,
     isRecovered: false,
-    // only members are recovered, and let others in
+    // only members are recovered or admit other nodes
     passed: async () => {},
     letIn: () => {},
     useTls: (now) => members.useTls(now),
@@ -79,14 +80,14 @@ async function join(directory: MemberDirectory, options: RaftMetaOptions): Promi
     });
   const { id, disk, seeds, token } = await joinWith(directory, { ...begin, address: '' }, options);
   const identity = { id, disk, addresses: Object.values(seeds) };
-  await directory.noteClient(identity, token);
+  await directory.saveClient(identity, token);
   return identity;
 }
 
-async function refuseStranger(meta: RemoteMeta, id: number, disk: string): Promise<void> {
-  const found = await meta.get(`${MEMBERS}${id}`);
+async function refuseForeignDirectory(meta: RemoteMeta, id: number, disk: string): Promise<void> {
+  const found = await meta.get(`${MEMBER_PREFIX}${id}`);
   if (found !== undefined && memberCodec.decode(found.value, found.key).disk === disk) return;
-  throw new RobustError('DATA_FOREIGN', `this data directory is that of node ${id} of another cluster`, {
-    hint: 'Name an empty data directory to join this one, or leave out --join to go on in the other',
+  throw new RobustError('DATA_FOREIGN', `this data directory belongs to node ${id} of another cluster`, {
+    hint: 'Use an empty data directory to join this cluster, or omit --join to stay in the other one',
   });
 }

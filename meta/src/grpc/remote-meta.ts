@@ -20,22 +20,28 @@ import { eventsOf } from './change-feed.ts';
 import type { Channel } from './channel.ts';
 import { type Failover, RETRY_MS } from './failover.ts';
 
-/** A member that stands still is left before this node's missing beats make it look dead; the wait grows while all are slow. */
-const POLL_PATIENCE_MS = { first: 1000, most: 4000 };
+/**
+ * Short enough to fail over from a stalled member before missed heartbeats make this node look dead. The timeout grows
+ * while all members are slow.
+ */
+const POLL_TIMEOUT_MS = { first: 1000, most: 4000 };
 /** An election takes two seconds at most, unless something is wrong. */
-const SILENT_MS = 4000;
+const UNHEALTHY_AFTER_MS = 4000;
 
 export interface RemoteMetaOptions {
   readonly members: Failover;
-  /** Begun before the first commit. */
+  /** Must be begun before the first commit. */
   readonly session: string;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The members are others now, or elsewhere. */
+  /** Called when the members or their addresses have changed. */
   moved(addresses: readonly string[]): Promise<void>;
 }
 
-/** The port to Meta on a node that is no member. One poll brings the changes for all watchers, and shows whether the member in use is of use. */
+/**
+ * The Meta port on a node that is not a member. A single poll fetches the changes for all watchers and doubles as a
+ * health check of the current member.
+ */
 export class RemoteMeta implements Meta {
   readonly #options: RemoteMetaOptions;
   readonly #commits: NumberedCommits;
@@ -43,7 +49,7 @@ export class RemoteMeta implements Meta {
   readonly #following: Promise<void>;
   #revision = 0;
   #status: MemberStatus | undefined;
-  /** When a member that has a leader answered last. */
+  /** When a member that has a leader last responded. */
   #servedAt: number;
 
   constructor(options: RemoteMetaOptions) {
@@ -53,22 +59,22 @@ export class RemoteMeta implements Meta {
     this.#following = this.#follow();
   }
 
-  /** Watches begin where the first poll was answered. */
+  /** Whether the first poll has returned. Watches start at its revision. */
   get isFollowing(): boolean {
     return this.#revision > 0;
   }
 
   health(): MetaHealth {
     const { members } = this.#options;
-    const failure = members.ended ?? (this.#silentMs < SILENT_MS ? undefined : members.unavailable());
+    const failure = members.ended ?? (this.#silentMs < UNHEALTHY_AFTER_MS ? undefined : members.unavailable());
     if (failure === undefined) return { status: 'ok', detail: '' };
     return { status: 'failed', detail: messageWithHint(toldError(failure)) };
   }
 
-  /** As a member sees it; while none answers, as it was, without a leader. */
+  /** The status as seen by a member. While none responds, the last known status without a leader. */
   async status(): Promise<MemberStatus> {
     const { members } = this.#options;
-    if (this.#status !== undefined && this.#silentMs >= POLL_PATIENCE_MS.first)
+    if (this.#status !== undefined && this.#silentMs >= POLL_TIMEOUT_MS.first)
       return withKnownLag({ ...this.#status, role: 'follower', leader: 0, votersUp: 0, silentMs: this.#silentMs });
     return withKnownLag(await members.call('Members', {}));
   }
@@ -121,19 +127,19 @@ export class RemoteMeta implements Meta {
         else await this.#noteMembers(status);
       } catch (error) {
         if (members.ended !== undefined) return;
-        logger.error({ err: error }, 'following the changes of Meta failed, and is tried again');
-        await sleep({ clock }, POLL_PATIENCE_MS.first);
+        logger.error({ err: error }, 'polling Meta for changes failed; retrying');
+        await sleep({ clock }, POLL_TIMEOUT_MS.first);
       }
   }
 
   async #poll(channel: Channel): Promise<MemberStatus> {
-    const { first, most } = POLL_PATIENCE_MS;
-    const patienceMs = Math.round(Math.min(most, Math.max(first, this.#silentMs / 2)));
-    const { changes, skippedTo, status } = await channel.call('Watch', { after: this.#revision }, patienceMs);
+    const { first, most } = POLL_TIMEOUT_MS;
+    const timeoutMs = Math.round(Math.min(most, Math.max(first, this.#silentMs / 2)));
+    const { changes, skippedTo, status } = await channel.call('Watch', { after: this.#revision }, timeoutMs);
     if (skippedTo > this.#revision) this.#hub.skipTo(skippedTo);
     for (const change of changes) this.#hub.publish(change.revision, eventsOf(change));
     this.#revision = Math.max(this.#revision, skippedTo, changes.at(-1)?.revision ?? 0);
-    // it may be the one that is cut off
+    // this member may be the one that is partitioned
     if (status.leader === 0) throw new StorageError('META_UNAVAILABLE', 'it has no leader');
     this.#status = status;
     this.#servedAt = this.#options.clock.monotonic();
@@ -149,7 +155,7 @@ export class RemoteMeta implements Meta {
   }
 }
 
-/** Protobuf has 0 and false for what a follower does not know. */
+/** Removes the fields that a follower does not know, which Protobuf decodes as 0 and false. */
 function withKnownLag(status: MemberStatus): MemberStatus {
   if (status.role === 'leader') return status;
   return { ...status, members: status.members.map(({ lag, isActive, ...member }) => member) };

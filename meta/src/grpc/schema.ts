@@ -1,4 +1,4 @@
-/** The service of `proto/meta.proto`, and its messages as they are once decoded. */
+/** The service in `proto/meta.proto`, and the types of its decoded messages. */
 import { readFileSync } from 'node:fs';
 import { Metadata, type MethodDefinition, type ServiceError, type StatusObject, status } from '@grpc/grpc-js';
 import {
@@ -75,7 +75,7 @@ export function statusOfFailure(error: unknown): StatusObject {
   return { code: status.FAILED_PRECONDITION, details: failure.message, metadata };
 }
 
-/** `undefined`: it is no answer of a member. */
+/** Returns `undefined` if the error did not come from a member. */
 export function failureOf({ metadata }: ServiceError): RobustError | undefined {
   const [bytes] = metadata.get(FAILURE);
   if (!Buffer.isBuffer(bytes)) return undefined;

@@ -15,7 +15,7 @@ import { type CallName, HEADERS, METHODS, type Request, type Response, statusOfF
 const SETTINGS = {
   'grpc.enable_channelz': 0,
   'grpc.max_receive_message_length': 4 * 1024 * 1024,
-  // twice the open mutations of a session
+  // twice the maximum number of pending mutations per session
   'grpc.max_concurrent_streams': 8192,
   // a node polls four times a second
   'grpc.max_connection_idle_ms': 30_000,
@@ -23,7 +23,7 @@ const SETTINGS = {
 
 export interface Caller {
   readonly node: number;
-  /** Nobody waits for the answer any more. */
+  /** Whether the call was cancelled. */
   isGone(): boolean;
 }
 
@@ -31,7 +31,7 @@ export type Handlers = {
   readonly [Name in Exclude<CallName, 'Hello'>]: (request: Request<Name>, caller: Caller) => Promise<Response<Name>>;
 };
 
-/** Serves gRPC on connections that it is handed, to callers that know the cluster's token. */
+/** Serves gRPC on injected connections, to callers that know the cluster token. */
 export class GrpcServer {
   readonly #self: Required<Identity>;
   readonly #salt: string;
@@ -46,7 +46,7 @@ export class GrpcServer {
       ...Object.fromEntries(guarded),
       Hello: unary<Request<'Hello'>>(async (call) => this.#hello(call.request, call.getPeer())),
     });
-    // TLS is done by who listens
+    // the listener terminates TLS
     this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
   }
 
@@ -68,7 +68,7 @@ export class GrpcServer {
     return { nonce, proof, version: versionWith(hello) };
   }
 
-  /** Ties a proof to this process and the caller's address and port, with nothing to remember. */
+  /** Binds a proof to this process and to the caller's address and port, without keeping state. */
   #nonceFor(peer: string): string {
     return `${this.#salt} ${peer}`;
   }
@@ -86,9 +86,9 @@ export class GrpcServer {
   }
 }
 
-function unary<Asked>(
-  answer: (call: ServerUnaryCall<Asked, object>) => Promise<object>,
-): handleUnaryCall<Asked, object> {
+function unary<Input>(
+  answer: (call: ServerUnaryCall<Input, object>) => Promise<object>,
+): handleUnaryCall<Input, object> {
   return (call, done) => {
     answer(call).then(
       (response) => done(null, response),

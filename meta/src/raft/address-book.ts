@@ -1,10 +1,10 @@
 import type { Clock } from '@robustmq/core';
 
-/** Between two searches while there is a leader, and only some member is missing. */
+/** Interval between searches while there is a leader but some member is unreachable. */
 const SEARCH_MS = 5000;
 const MAX_HINTS = 64;
 
-/** What two members tell each other when one of them is looking for the others. */
+/** Exchanged by two members when one of them is searching for the others. */
 export interface Greeting {
   readonly id: number;
   readonly address: string;
@@ -25,8 +25,9 @@ export interface AddressBookOptions {
 }
 
 /**
- * Where the other members are. Meta stores their addresses, but changing one takes a leader, and there is none when most members have moved. So members also
- * greet each other directly. Only what a member says about itself overrides Meta; what it says about others is a hint where to look.
+ * Tracks the addresses of the other members. Meta stores them, but updating one needs a leader, and there is none when
+ * a majority has moved. So members also greet each other directly. Only a member's report of its own address overrides
+ * Meta; its reports about others are hints for where to search.
  */
 export class AddressBook {
   readonly #options: AddressBookOptions;
@@ -45,13 +46,13 @@ export class AddressBook {
     return this.#moved.get(id) ?? stored;
   }
 
-  /** Takes another member's greeting, and returns the answer. */
+  /** Processes another member's greeting and returns the response. */
   answer(greeting: Greeting): Greeting {
     this.#note(greeting);
     return this.#own();
   }
 
-  /** Greets every address at which one of `members` may be. Call it regularly while one of them is not reached. */
+  /** Greets every address at which one of `members` may be. Call it regularly while any of them is unreachable. */
   search(members: readonly number[], hasLeader: boolean): void {
     const { address: own, seeds, stored, greet, clock } = this.#options;
     if (hasLeader && clock.monotonic() - this.#searchedAt < SEARCH_MS) return;

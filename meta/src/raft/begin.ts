@@ -1,13 +1,16 @@
-/** Steps of a start that nodes with and without the role meta share. */
+/** Startup steps shared by nodes with and without the role meta. */
 import { RobustError, StorageError, sleep, systemClock, systemRandom } from '@robustmq/core';
 import type { Address } from '@robustmq/proto';
 import { type Identity, type MemberDirectory, readToken } from './member-directory.ts';
 import { addressOf } from './member-rows.ts';
 import type { RaftMetaOptions } from './open.ts';
 
-const LOOK_MS = 100;
+const RETRY_MS = 100;
 
-/** Asks the member `at`, or a seed, for an id for an empty data directory. @throws as `joinWhenUp`; TOKEN_INVALID, DATA_FOREIGN */
+/**
+ * Obtains a node id for an empty data directory from the member `at` or a seed.
+ * @throws the errors of `joinWhenUp`; TOKEN_INVALID, DATA_FOREIGN
+ */
 export async function joinWith(
   directory: MemberDirectory,
   how: { readonly at: string; readonly tokenFile: string; readonly address: string },
@@ -20,7 +23,8 @@ export async function joinWith(
   const token = await readToken(how.tokenFile);
   await directory.refuseOwnData();
   const disk = await directory.disk(random);
-  const { joinWhenUp } = await import('./join-when-up.ts'); // a member's main thread needs gRPC only once
+  // loaded lazily: a member's main thread needs gRPC only to join
+  const { joinWhenUp } = await import('./join-when-up.ts');
   const request = { disk, address, ...(roles && { roles }), ...(nodeId !== undefined && { id: nodeId }) };
   const { id, seeds } = await joinWhenUp(request, { members, token }, options);
   logger.info({ id }, 'this node has joined the cluster');
@@ -36,29 +40,29 @@ export function seedsOf({ begin, seeds = [] }: RaftMetaOptions): string[] {
 export function parseAddress(text: string): Address {
   const address = addressOf(text);
   if (address !== undefined && address.port <= 65_535) return address;
-  throw new RobustError('JOIN_REFUSED', `${JSON.stringify(text)} is no address`, {
+  throw new RobustError('JOIN_REFUSED', `${JSON.stringify(text)} is not a valid address`, {
     hint: 'Write HOST:PORT, with meta.host and meta.port of a member',
   });
 }
 
 export function refuseOtherId(id: number, { nodeId = id }: RaftMetaOptions): void {
   if (nodeId === id) return;
-  throw new RobustError('NODE_ID_CHANGED', `this data directory is that of node ${id}, and node.id is ${nodeId}`, {
+  throw new RobustError('NODE_ID_CHANGED', `this data directory belongs to node ${id}, but node.id is ${nodeId}`, {
     hint: `Set node.id to ${id}, or leave it out`,
   });
 }
 
-/** Nodes that all start at once wait for each other. */
-export async function untilReady(options: RaftMetaOptions, ask: () => Promise<unknown>): Promise<void> {
+/** Retries until the cluster is ready, so that nodes started together wait for each other. */
+export async function untilReady(options: RaftMetaOptions, attempt: () => Promise<unknown>): Promise<void> {
   const { clock = systemClock, signal, logger } = options;
   for (let isFirst = true; ; isFirst = false)
     try {
-      await ask();
+      await attempt();
       return;
     } catch (error) {
       signal?.throwIfAborted();
       if (!(error instanceof StorageError) || !error.retryable) throw error;
       if (isFirst) logger.warn({ err: error }, 'waiting for the other members of the cluster');
-      await sleep({ clock, ...(signal && { signal }) }, LOOK_MS);
+      await sleep({ clock, ...(signal && { signal }) }, RETRY_MS);
     }
 }

@@ -1,34 +1,34 @@
-/** Values one behind the other: little endian, texts and bytes with their length as u32 in front. */
+/** Serializes values in sequence, little-endian. Strings and byte arrays are prefixed with a u32 length. */
 export class ByteWriter {
   #bytes: Buffer = Buffer.allocUnsafeSlow(1024);
   #size = 0;
 
   u8(value: number): this {
-    this.#size = this.#room(1).writeUInt8(value, this.#size);
+    this.#size = this.#ensureCapacity(1).writeUInt8(value, this.#size);
     return this;
   }
 
   u32(value: number): this {
-    this.#size = this.#room(4).writeUInt32LE(value, this.#size);
+    this.#size = this.#ensureCapacity(4).writeUInt32LE(value, this.#size);
     return this;
   }
 
   /** Indexes, revisions and ids: exact up to 2^53. */
   f64(value: number): this {
-    this.#size = this.#room(8).writeDoubleLE(value, this.#size);
+    this.#size = this.#ensureCapacity(8).writeDoubleLE(value, this.#size);
     return this;
   }
 
   text(value: string): this {
     const length = Buffer.byteLength(value);
     this.u32(length);
-    this.#size += this.#room(length).write(value, this.#size);
+    this.#size += this.#ensureCapacity(length).write(value, this.#size);
     return this;
   }
 
   bytes(value: Uint8Array): this {
     this.u32(value.length);
-    this.#room(value.length).set(value, this.#size);
+    this.#ensureCapacity(value.length).set(value, this.#size);
     this.#size += value.length;
     return this;
   }
@@ -37,12 +37,15 @@ export class ByteWriter {
     return this.#size;
   }
 
-  /** In memory of its own, so that it can be handed to another thread. The writer is not used again. */
+  /**
+   * Returns the bytes in their own buffer, which can be transferred to another thread. The writer must not be used
+   * afterwards.
+   */
   done(): Uint8Array<ArrayBuffer> {
     return this.#bytes.subarray(0, this.#size) as Uint8Array<ArrayBuffer>;
   }
 
-  #room(more: number): Buffer {
+  #ensureCapacity(more: number): Buffer {
     if (this.#size + more > this.#bytes.length) {
       const larger = Buffer.allocUnsafeSlow(Math.max(2 * this.#bytes.length, this.#size + more));
       larger.set(this.#bytes.subarray(0, this.#size));
@@ -52,7 +55,7 @@ export class ByteWriter {
   }
 }
 
-/** Bytes that it gives are views. @throws RangeError where there is less than it was asked for */
+/** Returned bytes are views into the input. @throws RangeError if the input is too short */
 export class ByteReader {
   readonly #bytes: Buffer;
   #at = 0;
@@ -90,7 +93,7 @@ export class ByteReader {
   #skip(length: number): number {
     const at = this.#at;
     if (at + length > this.#bytes.length)
-      throw new RangeError(`${length} bytes more, and there are ${this.#bytes.length - at}`);
+      throw new RangeError(`expected ${length} more bytes, but only ${this.#bytes.length - at} are left`);
     this.#at += length;
     return at;
   }

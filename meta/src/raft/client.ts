@@ -25,7 +25,7 @@ interface Call {
   readonly reject: (error: RobustError) => void;
 }
 
-/** The port to Meta on the main thread of a node whose member runs in another one. */
+/** The Meta port on the main thread of a node whose member runs in a worker thread. */
 export class RaftClient implements Meta {
   readonly #port: MessagePort;
   readonly #commits: NumberedCommits;
@@ -34,10 +34,10 @@ export class RaftClient implements Meta {
   #count = 0;
   #revision = 0;
   #health = '';
-  /** Why there will be no answer any more. */
+  /** The terminal error, after which all calls fail. */
   #end: RobustError | undefined;
-  /** Who wants to join before anybody is let in. */
-  #askers: Extract<FromMember, { readonly kind: 'asked' }>[] = [];
+  /** Join requests received before admission was enabled. */
+  #pendingJoins: Extract<FromMember, { readonly kind: 'asked' }>[] = [];
   #admit: ((request: JoinRequest) => Promise<JoinAnswer>) | undefined;
   readonly #logger: Logger;
   #isClosed = false;
@@ -46,7 +46,7 @@ export class RaftClient implements Meta {
     this.#port = port;
     this.#logger = logger;
     this.#commits = new NumberedCommits(session, (sent) => this.#send(sent));
-    port.on('message', (message: FromMember) => this.#hear(message));
+    port.on('message', (message: FromMember) => this.#onMessage(message));
   }
 
   health(): MetaHealth {
@@ -57,15 +57,15 @@ export class RaftClient implements Meta {
     return this.#call('status');
   }
 
-  /** Lets another member lead. */
+  /** Transfers leadership to another member. */
   transfer(to?: number): Promise<void> {
     return this.#call('transfer', to);
   }
 
-  /** From now on others may join: `admit` decides. */
+  /** Starts accepting join requests, which `admit` decides on. */
   letIn(admit: (request: JoinRequest) => Promise<JoinAnswer>): void {
     this.#admit = admit;
-    for (const asked of this.#askers.splice(0)) this.#hear(asked);
+    for (const asked of this.#pendingJoins.splice(0)) this.#onMessage(asked);
   }
 
   async get(key: string): Promise<MetaEntry | undefined> {
@@ -89,7 +89,7 @@ export class RaftClient implements Meta {
     return this.#hub.watch(options);
   }
 
-  /** Nobody answers any more: the member was removed or must be, or its thread has ended. */
+  /** Fails all calls permanently: the member was removed or must be removed, or its thread has exited. */
   end(error: RobustError): void {
     this.#end = error;
     for (const { reject } of this.#calls.values()) reject(error);
@@ -116,12 +116,12 @@ export class RaftClient implements Meta {
       if (this.#end !== undefined) throw this.#end;
       const message: CallMessage = { kind: 'call', call: ++this.#count, name, args };
       this.#calls.set(message.call, { message, resolve, reject });
-      this.#tell(message);
+      this.#post(message);
     });
-    return answer as ReturnType<Calls[Name]>; // `MemberService` answers by the name
+    return answer as ReturnType<Calls[Name]>; // `MemberService` returns the result type that matches `name`
   }
 
-  #hear(message: FromMember): void {
+  #onMessage(message: FromMember): void {
     switch (message.kind) {
       case 'answer':
         this.#take(message.call)?.resolve(message.value as never);
@@ -131,11 +131,11 @@ export class RaftClient implements Meta {
         return;
       case 'opened':
         this.#skipTo(message.revision);
-        for (const call of this.#calls.values()) this.#tell(call.message);
+        for (const call of this.#calls.values()) this.#post(call.message);
         return;
       case 'committed':
         for (const { revision, events } of decodeCommits(message.commits)) {
-          if (revision <= this.#revision) continue; // of a member that was opened again, and repeats the end of its log
+          if (revision <= this.#revision) continue; // a reopened member replays the tail of its log
           this.#hub.publish(revision, events);
           this.#revision = revision;
         }
@@ -148,23 +148,23 @@ export class RaftClient implements Meta {
         if (message.ended !== undefined) this.end(unpackError({ ...message.ended, retryable: false }));
         return;
       case 'asked':
-        if (this.#admit === undefined) this.#askers.push(message);
-        else void this.#answer(message, this.#admit);
+        if (this.#admit === undefined) this.#pendingJoins.push(message);
+        else void this.#answerJoin(message, this.#admit);
         return;
       case 'log':
         this.#logger[message.level](message.fields, message.text);
     }
   }
 
-  async #answer(
+  async #answerJoin(
     { question, request }: Extract<FromMember, { readonly kind: 'asked' }>,
     admit: (request: JoinRequest) => Promise<JoinAnswer>,
   ): Promise<void> {
     const answer = await admit(request).catch((error: unknown) => ({ refused: packFailure(error) }));
-    this.#tell({ kind: 'told', question, answer });
+    this.#post({ kind: 'told', question, answer });
   }
 
-  #tell(message: ToMember): void {
+  #post(message: ToMember): void {
     if (!this.#isClosed) this.#port.postMessage(message);
   }
 

@@ -1,6 +1,6 @@
 /**
- * A whole copy of one member's rows for another: one that is new, or was away for longer than the log is kept. It is written beside the rows that are
- * there, and takes their place by a rename.
+ * Transfers a full copy of one member's rows to a member that is new or has fallen behind the retained log. The copy is
+ * written next to the existing rows and replaces them by a rename.
  */
 import { rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -12,10 +12,10 @@ import { ByteReader, ByteWriter } from './bytes.ts';
 
 const PART_BYTES: number = 1024 * 1024;
 const ROWS = 0;
-/** With Raft's own message about the copy. */
+/** The final part, which carries Raft's snapshot message. */
 const END = 1;
 
-/** One part after the other; `call` resolves when the other member has it on disk. */
+/** Sends the parts in sequence. `call` resolves when the other member has the part on disk. */
 export async function sendCopy(
   copy: RowsCopy,
   message: Uint8Array,
@@ -47,7 +47,7 @@ function begin(count: number): ByteWriter {
   return new ByteWriter().u8(ROWS).u32(count);
 }
 
-/** Where the rows of a member lie, and a copy that has come. */
+/** Manages the directories of a member's rows and of a received copy. */
 export class RowsDirectory {
   readonly path: string;
   readonly #copy: string;
@@ -62,19 +62,23 @@ export class RowsDirectory {
     this.#old = join(parent, 'rows.old');
   }
 
-  /** There are rows, so this directory is a member's. Ends what a crash has interrupted. */
-  async isThere(): Promise<boolean> {
-    if (!(await isThere(this.path))) {
-      if (!(await isThere(this.#old))) return false;
-      // the copy was whole before the rows made way for it
-      await rename((await isThere(this.#copy)) ? this.#copy : this.#old, this.path);
+  /** Whether rows exist, which means that this is a member's directory. Completes a swap that a crash interrupted. */
+  async exists(): Promise<boolean> {
+    if (!(await exists(this.path))) {
+      if (!(await exists(this.#old))) return false;
+      // the copy was complete before the old rows were moved aside
+      await rename((await exists(this.#copy)) ? this.#copy : this.#old, this.path);
       await nodeFileSystem.syncDirectory(this.#parent);
     }
     await this.#clean();
     return true;
   }
 
-  /** Takes one part. @returns Raft's message, once all is there: `swap` follows, or `drop`. @throws INVALID_ARGUMENT, CORRUPT */
+  /**
+   * Receives one part.
+   * @returns Raft's message after the last part; the caller then calls `swap` or `drop`.
+   * @throws INVALID_ARGUMENT, CORRUPT
+   */
   async take(from: number, bytes: Uint8Array): Promise<Uint8Array | undefined> {
     const reader = new ByteReader(bytes);
     const [kind, count] = [reader.u8(), reader.u32()];
@@ -97,21 +101,21 @@ export class RowsDirectory {
     const batch = receiving.db.batch();
     while (!reader.isAtEnd) {
       const [key, sealed]: SealedPair = [reader.text(), reader.bytes()];
-      if (unseal(key, sealed) === undefined) throw new StorageError('CORRUPT', `the row ${key} has come damaged`);
+      if (unseal(key, sealed) === undefined) throw new StorageError('CORRUPT', `the row ${key} arrived damaged`);
       batch.put(key, sealed);
     }
     await batch.write({ sync: true });
     return undefined;
   }
 
-  /** Forgets what has come. */
+  /** Discards the received parts. */
   async drop(): Promise<void> {
     await this.#receiving?.db.close();
     this.#receiving = undefined;
     await this.#clean();
   }
 
-  /** Puts the copy in place of the rows, which are closed. `prepare` may still write to it. */
+  /** Replaces the rows, which must be closed, with the copy. `prepare` may write to the copy first. */
   async swap(prepare: (path: string) => Promise<void>): Promise<void> {
     await prepare(this.#copy);
     await rename(this.path, this.#old);
@@ -125,7 +129,7 @@ export class RowsDirectory {
   }
 }
 
-async function isThere(path: string): Promise<boolean> {
+async function exists(path: string): Promise<boolean> {
   try {
     await stat(path);
     return true;

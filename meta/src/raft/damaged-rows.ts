@@ -1,4 +1,7 @@
-/** A member's promises are in its log. Its rows only follow from that, so damaged ones make way for a copy of another member's. */
+/**
+ * A member's durable Raft state is in its log. Its rows are derived from the log, so damaged rows can be replaced with
+ * a copy from another member.
+ */
 import { isStorageError, StorageError } from '@robustmq/core';
 import type { RowsDirectory } from './copy.ts';
 import type { MemberLog } from './member-log.ts';
@@ -8,13 +11,16 @@ export function isDamageOf(rows: RowsDirectory, error: unknown): boolean {
   return isStorageError(error, 'CORRUPT') && error.where === rows.path;
 }
 
-/** Before an entry is applied to them: a row that is missed would make this member decide otherwise than the others. @throws CORRUPT */
+/**
+ * Verifies the rows before any entry is applied: an unreadable row would make this member diverge from the others.
+ * @throws CORRUPT
+ */
 export async function checkRows(rows: RowsDirectory): Promise<void> {
   const replica = await Replica.open(rows.path);
   await replica.verify().finally(() => replica.close());
 }
 
-/** Puts the copy that has come in their place. @throws META_UNAVAILABLE: the log does not reach back to it */
+/** Replaces the rows with the received copy. @throws META_UNAVAILABLE if the copy is older than the start of the log */
 export function replaceRows(rows: RowsDirectory, log: MemberLog): Promise<void> {
   return rows.swap(async (path) => {
     const copy = await Replica.open(path);

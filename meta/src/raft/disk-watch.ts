@@ -6,12 +6,12 @@ const SAMPLES = 9;
 const SLOW_SYNC_MS = 50;
 const SLOW_FACTOR = 10;
 const STALL_MS = 3000;
-/** A process that was paused has seen time pass, but has not watched its disk. */
+/** A minimum number of checks, because time also passes while the process is paused and not observing its disk. */
 const STALL_CHECKS = 20;
 
 /**
- * Notices a disk that is slow, or on which the database hangs. A hanging log needs no watch: its writes block the member's thread, heartbeats stop, and the
- * followers elect another leader.
+ * Notices a disk that is slow, or on which the database hangs. A hanging log needs no watch: its writes block the
+ * member's thread, heartbeats stop, and the followers elect another leader.
  */
 export class DiskWatch {
   readonly #clock: Clock;
@@ -47,7 +47,10 @@ export class DiskWatch {
     else this.#waiting = { written, since: this.#clock.monotonic(), checks: 0 };
   }
 
-  /** Whether that member would make a clearly better leader. Disks that are all slow, as under overload, are no reason to change. */
+  /**
+   * Whether that member would make a clearly better leader. If all disks are slow, as under overload, there is no
+   * reason to change.
+   */
   isWorseThan({ isStalled, isCopy, syncMs }: Report): boolean {
     if (isStalled === true || isCopy === true) return false;
     const own = this.syncMs ?? 0;

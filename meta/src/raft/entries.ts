@@ -1,6 +1,6 @@
 /**
- * What Meta writes into its log, and what it tells watchers, as bytes. An entry begins with its kind; a member that does not know the kind must not go
- * on, so a new one is written only once every member reads it.
+ * Encodes Meta's log entries and the commits sent to watchers. An entry starts with its kind. A member must stop at an
+ * unknown kind, so a new kind may be written only once every member supports it.
  */
 import { type MetaCommit, type MetaEvent, type MetaLogEntry, type SentMutation, StorageError } from '@robustmq/core';
 import { ByteReader, ByteWriter } from './bytes.ts';
@@ -12,7 +12,7 @@ export function encodeEntry(entry: Exclude<MetaLogEntry, { readonly type: 'mutat
   return (entry.type === 'feature-level' ? writer.u32(entry.level) : writer.text(entry.session)).done();
 }
 
-/** Whoever batches puts such parts one behind the other: see {@link entryOfMutations}. */
+/** Encoded parts can be concatenated for batching: see {@link entryOfMutations}. */
 export function encodeMutations(mutations: readonly SentMutation[]): Uint8Array<ArrayBuffer> {
   const writer = new ByteWriter();
   for (const { session, number, seen, mutation } of mutations) {
@@ -29,7 +29,7 @@ export function entryOfMutations(parts: readonly Uint8Array[]): Uint8Array {
   return Buffer.concat([Uint8Array.of(KINDS.mutations), ...parts]);
 }
 
-/** @throws FORMAT_TOO_NEW; RangeError for bytes that are no entry */
+/** @throws FORMAT_TOO_NEW; RangeError if the bytes are not a valid entry */
 export function decodeEntry(bytes: Uint8Array): MetaLogEntry {
   const reader = new ByteReader(bytes);
   const kind = reader.u8();
@@ -61,9 +61,9 @@ function readMutation(reader: ByteReader): SentMutation {
   return { session, number, seen, mutation: { id, guards, puts, deletes } };
 }
 
-export type ToldCommit = Pick<MetaCommit, 'revision' | 'events'>;
+export type PublishedCommit = Pick<MetaCommit, 'revision' | 'events'>;
 
-export function encodeCommits(commits: readonly ToldCommit[]): Uint8Array<ArrayBuffer> {
+export function encodeCommits(commits: readonly PublishedCommit[]): Uint8Array<ArrayBuffer> {
   const writer = new ByteWriter();
   for (const { revision, events } of commits) {
     writer.f64(revision).u32(events.length);
@@ -75,9 +75,9 @@ export function encodeCommits(commits: readonly ToldCommit[]): Uint8Array<ArrayB
   return writer.done();
 }
 
-export function decodeCommits(bytes: Uint8Array): ToldCommit[] {
+export function decodeCommits(bytes: Uint8Array): PublishedCommit[] {
   const reader = new ByteReader(bytes);
-  const commits: ToldCommit[] = [];
+  const commits: PublishedCommit[] = [];
   while (!reader.isAtEnd) {
     const revision = reader.f64();
     const events = times(reader.u32(), (): MetaEvent => {

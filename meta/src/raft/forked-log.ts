@@ -1,6 +1,6 @@
 /**
- * Raft trusts that a leader has all that was committed. One that was elected with the vote of a member restored from a backup may not, and the core would
- * confirm entries to it that it has never seen.
+ * Raft assumes that a leader has every committed entry. A leader elected with the vote of a member restored from a
+ * backup may not, and the core would then acknowledge entries that it has never seen.
  */
 import { isStorageError, StorageError } from '@robustmq/core';
 import { readFrame } from '@robustmq/raft-core';
@@ -8,16 +8,16 @@ import { framesOf, type MemberLog } from './member-log.ts';
 import { decodeMessageEntry, MESSAGE_TYPES, type RaftMessage } from './raft-message.ts';
 
 const CHOOSE =
-  "Keep this node's data directory: it has acknowledged changes and records that the others have lost. To go on with these, stop all nodes and run `robust-server cluster recover --others-are-lost` here, which gives up what the others have stored since. To go on with theirs, replace this node";
+  "Keep this node's data directory: it has acknowledged changes and records that the others have lost. To continue with its data, stop all nodes and run `robust-server cluster recover --others-are-lost` here, which discards what the others have stored since. To continue with their data, replace this node";
 
-/** Does a leader send other entries than those that this member knows to be committed? */
+/** Whether a leader's message conflicts with entries that this member knows to be committed. */
 export function contradicts(log: MemberLog, message: RaftMessage): boolean {
   const { type, term, index, logTerm, entries } = message;
   const { hardState } = log;
   // a former leader may well have entries that were never committed
   if (type !== MESSAGE_TYPES.append || hardState === undefined || term < hardState.term || index > hardState.commit)
     return false;
-  // where two logs agree, they agree on all before: the last entry that can be compared tells
+  // logs that match at one entry match at all earlier ones, so comparing the last comparable entry is enough
   const at = Math.min(hardState.commit, index + entries.length);
   const sent = entries[at - index - 1];
   if (sent === undefined) {

@@ -1,4 +1,4 @@
-/** Keeps a node that has lost its disk from founding a second cluster beside the one it belonged to. */
+/** Prevents a node that has lost its disk from founding a second cluster next to the one it belonged to. */
 import { type Clock, type Random, RobustError, silentLogger, sleep } from '@robustmq/core';
 import { NodeLinks } from '@robustmq/proto';
 import type { Greeting } from './address-book.ts';
@@ -8,7 +8,9 @@ import { addressOf } from './member-rows.ts';
 import type { RaftMetaOptions } from './open.ts';
 import { fromJson, GREET, WHO } from './peer-calls.ts';
 
-/** Members redial a missing member at least twice a second. A caller that comes later is noticed by the member itself. */
+/**
+ * Members redial a missing member at least twice a second. A caller that comes later is noticed by the member itself.
+ */
 const LISTEN_MS = 600;
 const SEED_TIMEOUT_MS = 2000;
 
@@ -17,7 +19,10 @@ export interface FormerClusterOptions extends Pick<RaftMetaOptions, 'host' | 'po
   readonly random: Random;
 }
 
-/** Listens briefly for members that call this address, and asks the seeds. @throws CLUSTER_EXISTS, PORT_IN_USE, BIND_FAILED */
+/**
+ * Listens briefly for members that call this address, and asks the seeds.
+ * @throws CLUSTER_EXISTS, PORT_IN_USE, BIND_FAILED
+ */
 export async function refuseFormerCluster(options: FormerClusterOptions, token?: string): Promise<void> {
   const { host, port, tls, seeds = [], signal, clock, random } = options;
   const secret = token ?? random.uuid();
@@ -30,7 +35,7 @@ export async function refuseFormerCluster(options: FormerClusterOptions, token?:
     ...(tls && { tls }),
     logger: silentLogger,
     address: () => undefined,
-    // a node that is waiting to join asks for no particular node
+    // a node that is waiting to join does not address a particular node
     called: ({ cluster, node, to }) => {
       if (to !== undefined && isNameOfCluster(cluster))
         found = clusterExists(`node ${node} of a running cluster expects node ${to} at this address`, to);

@@ -1,4 +1,7 @@
-/** A member with its connections, in a thread of its own. One whose disk has failed is closed, and opened again until that works. */
+/**
+ * Runs a member and its connections in a dedicated thread. After a disk failure the member is closed, and reopening is
+ * retried until it succeeds.
+ */
 import type { SecureContextOptions } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
 import type { MessagePort } from 'node:worker_threads';
@@ -29,22 +32,22 @@ import { Member, type MemberStatus } from './member.ts';
 import { type Identity, type MemberDirectory, nameOfCluster } from './member-directory.ts';
 import type { MemberLog } from './member-log.ts';
 import { addressOf } from './member-rows.ts';
-import { isOlderLog, lastingFailure, olderLog } from './older-log.ts';
-import { askForReport, fromJson, GREET, greet, REPORT, toJson, WHO } from './peer-calls.ts';
+import { isOlderLog, olderLog, permanentFailure } from './older-log.ts';
+import { fromJson, GREET, greet, REPORT, requestReport, toJson, WHO } from './peer-calls.ts';
 import { MemberService } from './service.ts';
 
-const LOOK_MS = 500;
+const POLL_INTERVAL_MS = 500;
 /** An election takes two seconds at most, unless something is wrong. */
-const SILENT_MS = 4000;
+const NO_LEADER_MS = 4000;
 const FIRST_RETRY_MS = 100;
 const MAX_RETRY_MS = 5000;
-/** Of a part of a copy. */
-const COPY_MS = 30_000;
-/** Of a whole one. */
-const ROWS_MS = 600_000;
+/** Timeout for one part of a copy. */
+const COPY_PART_TIMEOUT_MS = 30_000;
+/** Timeout for a whole copy. */
+const COPY_TIMEOUT_MS = 600_000;
 const ANNOUNCE_MS = 2000;
-/** For the node at the former address to say that it runs. */
-const TWIN_MS = 5000;
+/** How long to wait for a node at the previous address to respond. */
+const DUPLICATE_CHECK_MS = 5000;
 /** A node with an empty disk listens only briefly for its former cluster before it founds a new one. */
 const REDIAL_MS = 250;
 
@@ -62,7 +65,7 @@ export interface HostOptions {
   readonly directory: MemberDirectory;
   /** Where it listens for the other members. */
   readonly listen: Address;
-  /** `host:port` where they reach it. */
+  /** The `host:port` at which the other members reach it. */
   readonly address: string;
   readonly tls?: SecureContextOptions | undefined;
   /** Where to look for other members that are not at their stored addresses. */
@@ -87,21 +90,21 @@ export class MemberHost {
   readonly #feed: ChangeFeed;
   readonly #grpc: GrpcServer;
   #member: Member | undefined;
-  /** Why there is none. */
+  /** Why the member is not open. */
   #failure: unknown;
-  /** Addresses of the others, as the directory has them. */
+  /** The other members' addresses, as stored in the directory. */
   #peers: Identity['seeds'] = {};
-  #noting: Promise<void> | undefined;
+  #savingPeers: Promise<void> | undefined;
   #hasDamagedRows = false;
   /** The member that was asked for its rows. */
   #source: number | undefined;
   readonly #closing = new AbortController();
-  /** Before a failed member is opened again. It grows while the stored revision stays the same, as on a full disk. */
+  /** Delay before reopening a failed member. It grows while the stored revision does not advance, as on a full disk. */
   #reopen = { revision: -1, delayMs: FIRST_RETRY_MS };
   #isRemoved = false;
   #isAnnouncing = false;
   #health = '';
-  #look: Timer;
+  #pollTimer: Timer;
   #opening: Promise<void> | undefined;
   #isClosed = false;
 
@@ -124,7 +127,7 @@ export class MemberHost {
     this.#feed = new ChangeFeed(clock);
     const handlers = metaHandlers({
       member: () => this.#serving(),
-      admit: (request) => this.#service.ask(request),
+      admit: (request) => this.#service.requestAdmission(request),
       feed: this.#feed,
       clock,
     });
@@ -132,42 +135,42 @@ export class MemberHost {
     this.#links = new NodeLinks({
       address: (id) => addressOf(this.#addresses.addressOf(id)),
       maxRedialMs: REDIAL_MS,
-      lost: (id) => this.#member?.hungUp(id),
+      lost: (id) => this.#member?.peerDisconnected(id),
       self,
       http2: (socket) => this.#grpc.accept(socket),
       ...{ clock, random, logger, ...(tls && { tls }) },
     });
-    this.#links.receive(RAFT, (bytes, from) => this.#take(from, 'raft', bytes));
-    this.#links.receive(PROPOSE, (bytes, from) => this.#take(from, 'propose', bytes));
+    this.#links.receive(RAFT, (bytes, from) => this.#receive(from, 'raft', bytes));
+    this.#links.receive(PROPOSE, (bytes, from) => this.#receive(from, 'propose', bytes));
     this.#links.receive(REMOVED, () => {
       this.#isRemoved = true;
-      this.#tellHealth();
+      this.#reportHealth();
     });
     this.#links.serve(COPY, async (part, from) => {
       if (from === this.#source) await options.directory.rows.take(from, part);
-      else await this.#there().takeCopy(from, part);
+      else await this.#requireMember().receiveCopy(from, part);
       return [];
     });
     this.#links.serve(ROWS, async (_, from) => {
-      await this.#there().sendRows(from);
+      await this.#requireMember().sendRows(from);
       return [];
     });
     this.#links.serve(WHO, async () => Buffer.from(`${identity.id}`));
     this.#links.serve(GREET, async (greeting) => toJson(this.#addresses.answer(fromJson(greeting))));
     this.#links.serve(REPORT, async (_, from) => {
-      // a restored copy sends no Raft messages, which would get it this answer
-      if (this.#there().isOut(from)) this.#links.send(from, REMOVED, []);
-      return toJson(this.#there().report());
+      // a restored member sends no Raft messages, so it would not otherwise learn of its removal
+      if (this.#requireMember().isRemoved(from)) this.#links.send(from, REMOVED, []);
+      return toJson(this.#requireMember().report());
     });
     this.#links.serve(TRANSFER, async (to) => {
-      await this.#there().resign(JSON.parse(Buffer.from(to).toString())[0]);
+      await this.#requireMember().resign(JSON.parse(Buffer.from(to).toString())[0]);
       return [];
     });
     this.#links.serve(JOIN, async (request) => {
-      const answer = await this.#service.ask(JSON.parse(Buffer.from(request).toString()) as JoinRequest);
+      const answer = await this.#service.requestAdmission(JSON.parse(Buffer.from(request).toString()) as JoinRequest);
       return Buffer.from(JSON.stringify(answer));
     });
-    this.#look = clock.timer(LOOK_MS, () => this.#onLook());
+    this.#pollTimer = clock.timer(POLL_INTERVAL_MS, () => this.#poll());
   }
 
   /** @throws CORRUPT, DIRECTORY_LOCKED, FORMAT_TOO_NEW, PORT_IN_USE, BIND_FAILED, ... */
@@ -179,7 +182,7 @@ export class MemberHost {
     const host = new MemberHost(options, identity, await directory.token());
     try {
       await host.#links.listen({ ...listen, setting: 'meta' });
-      await host.#refuseTwin();
+      await host.#refuseDuplicate();
       host.#peers = await directory.lastPeers();
       host.#marker = await directory.openMarker(restoreCheck, clock);
       await checkRows(directory.rows)
@@ -197,19 +200,19 @@ export class MemberHost {
   }
 
   /** A copy of a member's directory, started while the member runs, would vote twice. @throws NODE_TWICE */
-  async #refuseTwin(): Promise<void> {
+  async #refuseDuplicate(): Promise<void> {
     const { directory, address } = this.#options;
     const before = await directory.lastAddress();
     const at = addressOf(before);
     if (before === address) return;
     if (at !== undefined) {
-      const answer = await this.#links.callAt(at, WHO, [], { timeoutMs: TWIN_MS }).catch(() => undefined);
+      const answer = await this.#links.callAt(at, WHO, [], { timeoutMs: DUPLICATE_CHECK_MS }).catch(() => undefined);
       if (answer !== undefined && Buffer.from(answer).toString() === `${this.#identity.id}`)
         throw new RobustError('NODE_TWICE', `node ${this.#identity.id} runs already, at ${before}`, {
           hint: 'This is a copy of its data directory. Stop one of the two, or let this one join with an empty directory',
         });
     }
-    await directory.noteAddress(address);
+    await directory.saveAddress(address);
   }
 
   useTls(tls: SecureContextOptions): void {
@@ -220,11 +223,11 @@ export class MemberHost {
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#look.cancel();
+    this.#pollTimer.cancel();
     this.#closing.abort();
-    await this.#noting;
-    await this.#notePeers();
-    await this.#opening?.catch(() => {}); // told before
+    await this.#savingPeers;
+    await this.#savePeers();
+    await this.#opening?.catch(() => {}); // already logged
     await this.#member?.resign();
     await this.#member?.close();
     await this.#marker?.close();
@@ -243,9 +246,9 @@ export class MemberHost {
         marker: this.#marker,
         peers: {
           send: (to, kind, bytes) => this.#links.send(to, kind === 'raft' ? RAFT : PROPOSE, bytes),
-          copy: (to, part) => this.#links.call(to, COPY, part, { bulk: true, timeoutMs: COPY_MS }),
+          copy: (to, part) => this.#links.call(to, COPY, part, { bulk: true, timeoutMs: COPY_PART_TIMEOUT_MS }),
           transfer: (leader, to) => this.#links.call(leader, TRANSFER, Buffer.from(JSON.stringify([to]))),
-          report: (to) => askForReport(this.#links, to, () => this.#channelTo(to)),
+          report: (to) => requestReport(this.#links, to, () => this.#channelTo(to)),
         },
         committed: (commits) => {
           this.#feed.committed(commits);
@@ -282,12 +285,12 @@ export class MemberHost {
     const from = Number(others[Math.floor(random.next() * others.length)]);
     this.#source = from;
     try {
-      await this.#links.call(from, ROWS, [], { timeoutMs: ROWS_MS, signal: this.#closing.signal });
+      await this.#links.call(from, ROWS, [], { timeoutMs: COPY_TIMEOUT_MS, signal: this.#closing.signal });
       this.#source = undefined;
       await replaceRows(directory.rows, log);
     } catch (cause) {
       this.#source = undefined;
-      throw new StorageError('META_UNAVAILABLE', 'the metadata of this node is damaged, and no copy has come yet', {
+      throw new StorageError('META_UNAVAILABLE', 'the metadata of this node is damaged, and no copy has arrived yet', {
         cause,
         hint: `Start another member: ${Object.values(this.#peers).join(', ')}`,
       });
@@ -304,14 +307,14 @@ export class MemberHost {
     this.#hasDamagedRows = true;
   }
 
-  /** The log and the rows have all that was promised: a member that begins anew from them is as good as before. */
+  /** The log and the rows hold all durable state, so the member can safely be reopened from them. */
   #failed(error: unknown): void {
     const member = this.#member;
     if (member === undefined || this.#isClosed) return;
-    this.#options.logger.error({ err: error }, 'this member of Meta has failed, and is opened again if it can be');
+    this.#options.logger.error({ err: error }, 'this member of Meta has failed; it will be reopened if possible');
     this.#member = undefined;
     this.#noteFailure(error);
-    this.#tellHealth();
+    this.#reportHealth();
     this.#opening = this.#closeFailed(member, error).catch((err: unknown) => {
       this.#options.logger.error({ err }, 'closing this member of Meta failed');
     });
@@ -320,7 +323,7 @@ export class MemberHost {
 
   async #closeFailed(member: Member, error: unknown): Promise<void> {
     try {
-      // a supervisor starts the node again and again, until one start meets another leader
+      // persist the failure: otherwise a supervisor would keep restarting the node until it meets a different leader
       if (isOlderLog(error)) await this.#options.directory.renew({ ...this.#identity, hasOlderLog: true });
       if (isForkedLog(error)) await this.#options.directory.renew({ ...this.#identity, hasForkedLog: true });
     } finally {
@@ -330,7 +333,7 @@ export class MemberHost {
 
   #retryIn(delayMs: number): void {
     const isFinal =
-      lastingFailure(this.#failure) !== undefined || isStorageError(this.#failure, 'CORRUPT', 'FORMAT_TOO_NEW');
+      permanentFailure(this.#failure) !== undefined || isStorageError(this.#failure, 'CORRUPT', 'FORMAT_TOO_NEW');
     if (this.#isClosed || (!this.#hasDamagedRows && isFinal)) return;
     this.#options.clock.timer(delayMs, () => {
       if (this.#isClosed) return;
@@ -343,38 +346,38 @@ export class MemberHost {
     });
   }
 
-  #there(): Member {
+  #requireMember(): Member {
     if (this.#member !== undefined) return this.#member;
     throw new StorageError('META_UNAVAILABLE', 'this member of Meta is not open', { outcome: 'none' });
   }
 
-  /** For nodes without the role meta, which move on to another member when this one refuses. */
+  /** The member, for requests from nodes without the role meta. They fail over to another member if this throws. */
   #serving(): Member {
-    if (!this.#there().isStalled) return this.#there();
+    if (!this.#requireMember().isStalled) return this.#requireMember();
     throw new StorageError('META_UNAVAILABLE', 'the disk of this member of Meta hangs', { outcome: 'unknown' });
   }
 
-  #take(from: number, kind: 'raft' | 'propose', bytes: Uint8Array): void {
-    // it cannot know: nobody sends it the log any more
-    if (this.#member?.isOut(from) === true) this.#links.send(from, REMOVED, []);
+  #receive(from: number, kind: 'raft' | 'propose', bytes: Uint8Array): void {
+    // a removed member no longer receives the log, so it must be told explicitly
+    if (this.#member?.isRemoved(from) === true) this.#links.send(from, REMOVED, []);
     else this.#member?.take(from, kind, bytes);
   }
 
-  #onLook(): void {
-    this.#look = this.#options.clock.timer(LOOK_MS, () => this.#onLook());
-    this.#tellHealth();
-    this.#service.look(this.#options.clock.monotonic(), this.#health);
-    // followers say nothing to each other until an election, whose first messages would be dropped
+  #poll(): void {
+    this.#pollTimer = this.#options.clock.timer(POLL_INTERVAL_MS, () => this.#poll());
+    this.#reportHealth();
+    this.#service.expireCalls(this.#options.clock.monotonic(), this.#health);
+    // keep connections open: followers exchange nothing until an election, whose first messages would be dropped
     for (const { id } of this.#others()) this.#links.prepare(id);
-    this.#noting ??= this.#notePeers().finally(() => {
-      this.#noting = undefined;
+    this.#savingPeers ??= this.#savePeers().finally(() => {
+      this.#savingPeers = undefined;
     });
     this.#search();
     void this.#announce();
   }
 
   #search(): void {
-    if (this.#marker === undefined || this.#isRemoved) return; // not checked for a twin yet, or not wanted any more
+    if (this.#marker === undefined || this.#isRemoved) return; // not yet checked for a duplicate, or already removed
     const others = [...new Set([...this.#others().map(({ id }) => id), ...Object.keys(this.#peers).map(Number)])];
     const hasLeader = (this.#member?.status().leader ?? 0) !== 0;
     if (!hasLeader || others.some((id) => this.#links.troubleWith(id) !== undefined))
@@ -385,18 +388,18 @@ export class MemberHost {
     return this.#member?.status().members.filter(({ id }) => id !== this.#identity.id) ?? [];
   }
 
-  async #notePeers(): Promise<void> {
+  async #savePeers(): Promise<void> {
     const peers = Object.fromEntries(this.#others().flatMap(({ id, address }) => (address ? [[id, address]] : [])));
     if (this.#member?.addressOf(this.#identity.id) === undefined || isDeepStrictEqual(peers, this.#peers)) return;
     try {
-      await this.#options.directory.notePeers(peers);
+      await this.#options.directory.savePeers(peers);
       this.#peers = peers;
     } catch (error) {
       this.#options.logger.debug({ err: error }, 'the addresses of the other members could not be written yet');
     }
   }
 
-  /** A member that has moved is not reached by the leader: somebody whom it reaches has to write down its new address. */
+  /** The leader cannot reach a member that has moved, so the member asks another one to record its new address. */
   async #announce(): Promise<void> {
     const { address, random } = this.#options;
     const { id, disk } = this.#identity;
@@ -410,28 +413,28 @@ export class MemberHost {
       const request: JoinRequest = { id, disk, address };
       const said = await this.#links.call(any, JOIN, Buffer.from(JSON.stringify(request)), { timeoutMs: ANNOUNCE_MS });
       const answer: JoinAnswer = JSON.parse(Buffer.from(said).toString());
-      // the others send the news of its removal to its former address
+      // the others send the removal notice to its previous address
       if ('refused' in answer && answer.refused.code === removed(id).code) this.#isRemoved = true;
     } catch (error) {
-      this.#options.logger.debug({ err: error, to: any }, 'the address of this member could not be told');
+      this.#options.logger.debug({ err: error, to: any }, 'the address of this member could not be announced');
     }
     this.#isAnnouncing = false;
   }
 
-  #tellHealth(): void {
-    // it may have seen so itself, before the others stopped sending it the log
-    this.#isRemoved ||= this.#member?.isOut(this.#identity.id) === true;
+  #reportHealth(): void {
+    // it may have applied its own removal before the others stopped sending it the log
+    this.#isRemoved ||= this.#member?.isRemoved(this.#identity.id) === true;
     const detail = this.#detail();
     if (detail === this.#health) return;
     if (this.#health === '' && this.#member !== undefined) this.#options.logger.warn({}, detail);
     this.#health = detail;
-    const ended = this.#isRemoved ? removed(this.#identity.id) : lastingFailure(this.#failure);
+    const ended = this.#isRemoved ? removed(this.#identity.id) : permanentFailure(this.#failure);
     this.#service.tell({ kind: 'health', detail, ...(ended && { ended }) });
   }
 
-  #troubleWith(id: number): string {
+  #describeLinkError(id: number): string {
     const trouble = this.#links.troubleWith(id) ?? 'no error';
-    // anybody may read /readyz, and the name of the cluster is made from its token
+    // /readyz is public, and the cluster name is derived from the token
     return trouble.includes('is of cluster')
       ? 'it has another token: if its cluster was recovered, join it with an empty data directory'
       : trouble;
@@ -444,9 +447,9 @@ export class MemberHost {
     const { silentMs } = this.#member.status();
     if (this.#member.isStalled)
       return 'the disk has not completed a write of the metadata for seconds: check the disk and its mount';
-    if (silentMs < SILENT_MS) return '';
+    if (silentMs < NO_LEADER_MS) return '';
     const describe = (id: number): string =>
-      `${id} at ${this.#addresses.addressOf(id) ?? 'an unknown address'} (${this.#troubleWith(id)})`;
+      `${id} at ${this.#addresses.addressOf(id) ?? 'an unknown address'} (${this.#describeLinkError(id)})`;
     const { waitingFor } = this.#member;
     if (waitingFor !== undefined)
       return `the metadata of this node may be restored from a backup, so it does not vote until it has compared logs and caught up. It is waiting for ${waitingFor.map((id) => `node ${describe(id)}`).join(', ') || 'the other members'}. Start them. If they are lost for good, start this node once with \`--set node.restoreCheck=off\`: what was acknowledged after the backup may then be lost`;

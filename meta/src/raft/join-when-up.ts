@@ -1,17 +1,23 @@
 import { MessageChannel } from 'node:worker_threads';
 import { hasRole, isStorageError, messageWithHint, sleep, systemClock, systemRandom, toldError } from '@robustmq/core';
-import { type Asking, askToJoin, NoAnswer } from './ask-to-join.ts';
 import type { Admission, JoinRequest } from './join.ts';
 import type { RaftMetaOptions } from './open.ts';
+import { type JoinOptions, NoResponseError, requestJoin } from './request-join.ts';
 
 const RETRY_MS = 400;
-/** A node that is starting drops connections for a moment. One that keeps doing so has other TLS settings, or is not a member. */
+/**
+ * A node that is starting drops connections for a moment. One that keeps doing so has other TLS settings, or is not a
+ * member.
+ */
 const MAX_DROPPED = 4;
 
-/** Asks `members` in turn until one of them answers. Messages are about the first, which the operator has named. @throws as `askToJoin` */
+/**
+ * Tries `members` in turn until one responds. Messages refer to the first, which the operator specified.
+ * @throws the errors of `requestJoin`
+ */
 export async function joinWhenUp(
   request: JoinRequest,
-  { members, token }: { readonly members: readonly Pick<Asking, 'at' | 'where'>[]; readonly token: string },
+  { members, token }: { readonly members: readonly Pick<JoinOptions, 'at' | 'where'>[]; readonly token: string },
   options: RaftMetaOptions,
 ): Promise<Admission> {
   const { host, port, tls, signal, clock = systemClock, random = systemRandom, logger } = options;
@@ -28,12 +34,12 @@ export async function joinWhenUp(
       for (const member of members)
         try {
           signal?.throwIfAborted();
-          return await askToJoin(request, { ...member, ...asking });
+          return await requestJoin(request, { ...member, ...asking });
         } catch (error) {
           signal?.throwIfAborted();
-          if (!(error instanceof NoAnswer || (isStorageError(error) && error.retryable))) throw error;
+          if (!(error instanceof NoResponseError || (isStorageError(error) && error.retryable))) throw error;
           if (member !== members[0]) continue;
-          dropped = error instanceof NoAnswer && error.wasDropped ? dropped + 1 : 0;
+          dropped = error instanceof NoResponseError && error.wasDropped ? dropped + 1 : 0;
           if (dropped >= MAX_DROPPED) throw error;
           const isFirst = detail === '';
           detail = `waiting to join the cluster: ${messageWithHint(toldError(error))}`;

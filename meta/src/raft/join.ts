@@ -1,4 +1,4 @@
-/** How nodes come into the cluster and leave it. */
+/** Adds nodes to the cluster and removes them. */
 import {
   type Clock,
   isSplit,
@@ -13,15 +13,15 @@ import {
   unpackError,
 } from '@robustmq/core';
 import type { MemberStatus } from './member.ts';
-import { isInRaft, MEMBERS, type MemberRow, memberCodec } from './member-rows.ts';
+import { isInRaft, MEMBER_PREFIX, type MemberRow, memberCodec } from './member-rows.ts';
 
-/** Asked by who wants to become a member, and by a member that has moved to another address. */
+/** Sent by a node that wants to join, and by a member that has moved to another address. */
 export interface JoinRequest {
   readonly disk: string;
   /** Empty without the role meta. */
   readonly address: string;
   readonly roles?: readonly NodeRole[];
-  /** Any that is free, where it is not given. */
+  /** If omitted, a free id is assigned. */
   readonly id?: number;
 }
 
@@ -34,23 +34,23 @@ export interface Admission {
 export type JoinAnswer = Admission | { readonly refused: ToldError };
 
 export const JOIN = 'meta.join';
-const REMOVE_MS = 10_000;
-const LOOK_MS = 100;
-const TRIES = 10;
+const REMOVE_TIMEOUT_MS = 10_000;
+const POLL_INTERVAL_MS = 100;
+const MAX_ATTEMPTS = 10;
 
-/** The same directory gets the same id, however often it asks. */
+/** Idempotent: the same data directory always gets the same id. */
 export async function admit(meta: Meta, random: Random, request: JoinRequest): Promise<JoinAnswer> {
   const { disk, address } = request;
-  // an earlier release would give shards, replicas and Raft's log to every node
+  // an older release would assign shards, replicas and the Raft log to every node, regardless of roles
   const old = isSplit(request)
     ? (await registeredNodes(meta)).find(({ id, roles }) => roles === undefined && id !== request.id)
     : undefined;
-  if (old !== undefined) return { refused: knowsNoRoles(old.id) };
-  for (let tries = 0; tries < TRIES; tries++) {
+  if (old !== undefined) return { refused: rolesUnsupported(old.id) };
+  for (let tries = 0; tries < MAX_ATTEMPTS; tries++) {
     const members = new Map<number, MemberRow & { readonly revision: number }>();
-    const { entries } = await meta.list({ prefix: MEMBERS });
+    const { entries } = await meta.list({ prefix: MEMBER_PREFIX });
     for (const { key, value, revision } of entries)
-      members.set(Number(key.slice(MEMBERS.length)), { ...memberCodec.decode(value, key), revision });
+      members.set(Number(key.slice(MEMBER_PREFIX.length)), { ...memberCodec.decode(value, key), revision });
     const seeds = Object.fromEntries(
       [...members].filter(([, row]) => isInRaft(row)).map(([id, row]) => [id, row.address]),
     );
@@ -58,10 +58,10 @@ export async function admit(meta: Meta, random: Random, request: JoinRequest): P
     const id = known ?? request.id ?? 1 + Math.max(0, ...members.keys());
     const row = members.get(id);
     if (row?.isRemoved === true) return { refused: removed(id) };
-    if (row !== undefined && row.disk !== disk) return { refused: taken(id, row.address) };
-    if (row !== undefined && isInRaft(row) !== isInRaft(request)) return { refused: otherRoles(id) };
+    if (row !== undefined && row.disk !== disk) return { refused: idTaken(id, row.address) };
+    if (row !== undefined && isInRaft(row) !== isInRaft(request)) return { refused: rolesChanged(id) };
     if (row?.address === address) return { id, seeds };
-    const key = `${MEMBERS}${id}`;
+    const key = `${MEMBER_PREFIX}${id}`;
     const result = await meta.commit({
       id: random.uuid(),
       guards: [{ key, revision: row?.revision ?? 0 }],
@@ -69,22 +69,22 @@ export async function admit(meta: Meta, random: Random, request: JoinRequest): P
     });
     if (result.ok) return { id, seeds };
   }
-  throw new StorageError('META_UNAVAILABLE', 'the list of members changes all the time', { outcome: 'none' });
+  throw new StorageError('META_UNAVAILABLE', 'the list of members keeps changing', { outcome: 'none' });
 }
 
-/** @throws why not */
+/** @throws the reason for the refusal */
 export function admitted(answer: JoinAnswer): Admission {
   if ('refused' in answer) throw refusal(answer.refused);
   return answer;
 }
 
-/** What `MetaMember.remove` does. */
+/** Implements `MetaMember.remove`. */
 export async function removeMember(
   client: Meta & { status(): Promise<MemberStatus> },
   id: number,
   { clock, random }: { clock: Clock; random: Random },
 ): Promise<void> {
-  const key = `${MEMBERS}${id}`;
+  const key = `${MEMBER_PREFIX}${id}`;
   const found = await client.get(key);
   const { members } = await client.status();
   const isIn = members.some((member) => member.id === id);
@@ -104,11 +104,11 @@ export async function removeMember(
     puts: [{ key, value }],
   });
   if (!result.ok) return removeMember(client, id, { clock, random });
-  const until = clock.monotonic() + REMOVE_MS;
+  const until = clock.monotonic() + REMOVE_TIMEOUT_MS;
   while ((await client.status()).members.some((member) => member.id === id)) {
     if (clock.monotonic() > until)
-      throw new StorageError('TIMEOUT', `node ${id} is still a member: the leader takes it out as soon as it can`);
-    await sleep({ clock }, LOOK_MS);
+      throw new StorageError('TIMEOUT', `node ${id} is still a member: the leader will remove it as soon as it can`);
+    await sleep({ clock }, POLL_INTERVAL_MS);
   }
 }
 
@@ -130,7 +130,7 @@ export function removed(id: number): ToldError {
   };
 }
 
-/** @param id of the node that this machine was, if it is known */
+/** @param id this machine's former node id, if known */
 export function clusterExists(evidence: string, id?: number): RobustError {
   return new RobustError('CLUSTER_EXISTS', `this node must not start a second cluster: ${evidence}`, {
     hint: `If this node has lost its disk: ${replacement(id)}. To start a new cluster instead, first stop all nodes of the old one`,
@@ -141,7 +141,7 @@ function replacement(id: number | undefined): string {
   return `run \`robust-server cluster remove ${id ?? 'ID'} --machine-is-off\` on a running node, then start this one with \`robust-server cluster join HOST:PORT --token-file FILE\`, an empty data directory and no node.id. It gets a new id`;
 }
 
-function taken(id: number, address: string): ToldError {
+function idTaken(id: number, address: string): ToldError {
   return {
     code: 'JOIN_REFUSED',
     message: `the cluster has a node ${id} already${address === '' ? '' : `, at ${address}`}`,
@@ -149,15 +149,15 @@ function taken(id: number, address: string): ToldError {
   };
 }
 
-function knowsNoRoles(id: number): ToldError {
+function rolesUnsupported(id: number): ToldError {
   return {
     code: 'ROLES_INVALID',
-    message: `node ${id} runs a release that knows no roles`,
+    message: `node ${id} runs a release that does not support roles`,
     hint: 'Upgrade all nodes first, or leave out roles',
   };
 }
 
-function otherRoles(id: number): ToldError {
+function rolesChanged(id: number): ToldError {
   return {
     code: 'ROLES_INVALID',
     message: `this data directory has asked to join as node ${id} before, with other roles`,

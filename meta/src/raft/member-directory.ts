@@ -1,18 +1,19 @@
 /**
- * What makes a data directory that of a member:
+ * The files in a member's data directory:
  *
- *     raft/MEMBER   who it is
- *     raft/DISK     a name of its own, made before
- *     raft/TOKEN    by which members know each other, and new ones are let in
- *     raft/ADDRESS  where the others reached it last
- *     raft/PEERS    where it reached the others last, for when its rows cannot say
- *     raft/MARKER   tells the directory from a copy of it
+ *     raft/MEMBER   the member's identity
+ *     raft/DISK     the directory's unique id, created first
+ *     raft/TOKEN    the secret that authenticates members and admits new ones
+ *     raft/ADDRESS  this member's last advertised address
+ *     raft/PEERS    the last known addresses of the others, for when the rows are unreadable
+ *     raft/MARKER   distinguishes the directory from a copy of it
  *     raft/log/     the Raft log
- *     raft/rows/    the database; of a node that was alone it was `meta/` before
+ *     raft/rows/    the database; formerly `meta/` if the node was standalone
  *
- * `rows` is moved there last: until then the node is alone, or was never started.
+ * `rows` is moved into place last. Until then the node counts as standalone or new.
  *
- * A node without the role meta has `DISK`, `TOKEN` and, written last, `CLIENT`: who it is, and where the members are.
+ * A node without the role meta has `DISK`, `TOKEN` and, written last, `CLIENT` with its identity and the members'
+ * addresses.
  */
 import { createHash } from 'node:crypto';
 import { open, readdir, readFile, rename, rm } from 'node:fs/promises';
@@ -32,46 +33,54 @@ import { RaftLog } from './log/raft-log.ts';
 import { type Place, Replica } from './replica.ts';
 
 export interface Identity {
-  /** Of the node. */
+  /** The node id. */
   readonly id: number;
-  /** Of the directory: another one with the same id is another member. */
+  /** The directory's unique id. A different directory with the same node id is a different member. */
   readonly disk: string;
-  /** Addresses of the members that were there when this one joined, by id. */
+  /** Addresses of the members at the time this one joined, by id. */
   readonly seeds: Readonly<Record<string, string>>;
-  /** It went on alone after the others were lost, and has not yet passed what they may have known. */
+  /**
+   * It was recovered alone after the others were lost, and has not yet advanced past the state that they may have had.
+   */
   readonly isRecovered?: boolean;
-  /** A leader has counted on entries that the log lacks. The next leader would not notice. */
+  /** A leader relied on entries that this log lacks. Persisted because the next leader would not notice. */
   readonly hasOlderLog?: boolean;
-  /** A leader lacked entries that are committed in this log. A copy of its rows would replace them unnoticed. */
+  /**
+   * A leader lacked entries that are committed in this log. Persisted because a copy of its rows would silently replace
+   * them.
+   */
   readonly hasForkedLog?: boolean;
 }
 
-/** Of a node without the role meta. */
+/** Identity of a node without the role meta. */
 export interface ClientIdentity extends Pick<Identity, 'id' | 'disk'> {
-  /** Of the members, when it last heard of them. */
+  /** The last known addresses of the members. */
   readonly addresses: readonly string[];
 }
 
-const MIN_TOKEN = 16;
-/** What the log begins behind in a cluster that was founded on rows that were there: nobody can do without a copy of them. */
+const MIN_TOKEN_LENGTH = 16;
+/**
+ * In a cluster founded on existing rows, the log starts after this entry, which forces every new member to get a copy
+ * of the rows.
+ */
 const FIRST = { index: 1, term: 1 } as const;
 
 export class MemberDirectory {
   readonly rows: RowsDirectory;
   readonly tokenFile: string;
   readonly #dir: string;
-  readonly #alone: string;
+  readonly #standaloneDir: string;
 
-  /** @param dir `raft`; @param alone `meta`, of a node that is no member */
+  /** @param dir the `raft` directory @param alone the `meta` directory of a standalone node */
   constructor(dir: string, alone: string) {
     this.#dir = dir;
-    this.#alone = alone;
+    this.#standaloneDir = alone;
     this.rows = new RowsDirectory(dir);
     this.tokenFile = join(dir, 'TOKEN');
   }
 
   isMember(): Promise<boolean> {
-    return this.rows.isThere();
+    return this.rows.exists();
   }
 
   async identity(): Promise<Identity> {
@@ -83,7 +92,7 @@ export class MemberDirectory {
     }
   }
 
-  /** `undefined`: it has not joined without the role meta. */
+  /** `undefined` unless the node has joined without the role meta. */
   async client(): Promise<ClientIdentity | undefined> {
     const file = join(this.#dir, 'CLIENT');
     try {
@@ -94,19 +103,19 @@ export class MemberDirectory {
     }
   }
 
-  async noteClient(identity: ClientIdentity, token: string): Promise<void> {
+  async saveClient(identity: ClientIdentity, token: string): Promise<void> {
     for (const [name, text] of Object.entries({ TOKEN: token, CLIENT: JSON.stringify(identity) })) {
       await replace(join(this.#dir, name), `${text}\n`);
       await nodeFileSystem.syncDirectory(this.#dir);
     }
   }
 
-  /** Where the member was last reached, so that it is noticed when a copy of its directory is started elsewhere. */
+  /** The member's last address, used to detect a copy of its directory that is started elsewhere. */
   async lastAddress(): Promise<string | undefined> {
     return (await readFile(join(this.#dir, 'ADDRESS'), 'utf8').catch(() => undefined))?.trim();
   }
 
-  noteAddress(address: string): Promise<void> {
+  saveAddress(address: string): Promise<void> {
     return write(join(this.#dir, 'ADDRESS'), `${address}\n`);
   }
 
@@ -119,7 +128,7 @@ export class MemberDirectory {
     }
   }
 
-  async notePeers(peers: Identity['seeds']): Promise<void> {
+  async savePeers(peers: Identity['seeds']): Promise<void> {
     await replace(join(this.#dir, 'PEERS'), `${JSON.stringify(peers)}\n`);
     await nodeFileSystem.syncDirectory(this.#dir);
   }
@@ -136,7 +145,7 @@ export class MemberDirectory {
     return RaftLog.open({ dir: join(this.#dir, 'log'), fs: nodeFileSystem });
   }
 
-  /** What the directory will be known by: the same one also for who is interrupted and asks to join again. */
+  /** The directory's unique id. It is persisted, so an interrupted join is retried with the same id. */
   async disk(random: Random): Promise<string> {
     const file = join(this.#dir, 'DISK');
     try {
@@ -150,7 +159,7 @@ export class MemberDirectory {
     }
   }
 
-  /** @param token changes it, too */
+  /** @param token if given, replaces the token as well */
   async renew(identity: Identity, token?: string): Promise<void> {
     if (token !== undefined) await replace(this.tokenFile, `${token}\n`);
     await replace(join(this.#dir, 'MEMBER'), `${JSON.stringify(identity)}\n`);
@@ -164,11 +173,11 @@ export class MemberDirectory {
     const log = await this.openLog();
     log.restart(FIRST.index, FIRST.term, { term: FIRST.term, vote: 0, commit: FIRST.index });
     log.close();
-    await placeRows(this.#alone, { ...FIRST, members: { voters: [id], learners: [] } });
-    await this.#finish(this.#alone);
+    await placeRows(this.#standaloneDir, { ...FIRST, members: { voters: [id], learners: [] } });
+    await this.#finish(this.#standaloneDir);
   }
 
-  /** Makes it a member that has nothing yet. */
+  /** Makes this node a member with empty state. */
   async join(identity: Identity, token: string): Promise<void> {
     await this.#begin(identity, token);
     const rows = join(this.#dir, 'rows.new');
@@ -176,21 +185,21 @@ export class MemberDirectory {
     await this.#finish(rows);
   }
 
-  /** The node has run alone before. */
+  /** Whether the node has run standalone before. */
   async hasOwnData(): Promise<boolean> {
-    return (await readdir(this.#alone)).length > 0;
+    return (await readdir(this.#standaloneDir)).length > 0;
   }
 
   /** @throws DATA_FOREIGN: the node has metadata of its own */
   async refuseOwnData(): Promise<void> {
     if (!(await this.hasOwnData())) return;
-    throw new RobustError('DATA_FOREIGN', `${dirname(this.#alone)} holds a node with metadata of its own`, {
-      hint: 'Only a node with an empty data directory can join. Name a new one, or let the others join this node',
+    throw new RobustError('DATA_FOREIGN', `${dirname(this.#standaloneDir)} holds a node with metadata of its own`, {
+      hint: 'Only a node with an empty data directory can join. Use a new directory, or let the others join this node',
     });
   }
 
   async #begin(identity: Identity, token: string): Promise<void> {
-    // of an attempt that did not get to its end
+    // remove leftovers of an interrupted attempt
     for (const name of ['log', 'rows.new']) await rm(join(this.#dir, name), { recursive: true, force: true });
     await write(join(this.#dir, 'MEMBER'), `${JSON.stringify(identity)}\n`);
     await write(this.tokenFile, `${token}\n`);
@@ -206,19 +215,19 @@ export class MemberDirectory {
 
 /** @throws TOKEN_INVALID */
 export async function readToken(file: string): Promise<string> {
-  const hint = `Write a secret of at least ${MIN_TOKEN} letters into a file that this user may read, the same for all nodes of the cluster`;
+  const hint = `Write a secret of at least ${MIN_TOKEN_LENGTH} characters into a file that this user may read, the same for all nodes of the cluster`;
   let token: string;
   try {
     token = (await readFile(file, 'utf8')).trim();
   } catch (cause) {
     throw new RobustError('TOKEN_INVALID', `the token file ${file} cannot be read`, { hint, cause });
   }
-  if (token.length < MIN_TOKEN)
-    throw new RobustError('TOKEN_INVALID', `the token in ${file} has only ${token.length} letters`, { hint });
+  if (token.length < MIN_TOKEN_LENGTH)
+    throw new RobustError('TOKEN_INVALID', `the token in ${file} has only ${token.length} characters`, { hint });
   return token;
 }
 
-/** What members call their cluster when they greet each other: who does not have the token cannot know it. */
+/** The cluster name used in handshakes. It cannot be derived without the token. */
 export function nameOfCluster(token: string): string {
   return `meta-${createHash('sha256').update(`robustmq meta ${token}`).digest('hex').slice(0, 32)}`;
 }

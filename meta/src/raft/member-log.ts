@@ -4,23 +4,25 @@ import { corrupt } from '../level-errors.ts';
 import { damagedLog } from './log/raft-log.ts';
 import type { Place } from './replica.ts';
 
-/** The log on disk. A call that returns has done it; one that throws leaves a log that has to be opened again. */
+/** The log on disk. Calls are synchronous. After a call throws, the log must be reopened. */
 export interface MemberLog extends Omit<LogView, 'snapshot'> {
   readonly hardState: HardState | undefined;
-  /** From the first one's index on they replace what is there. */
+  /** The entries replace the log's entries from the first one's index on. */
   append(entries: readonly Frame[], hardState: HardState | undefined, mustSync: boolean): void;
-  /** Begins anew behind this entry, which came with a copy. */
+  /** Resets the log to start after this entry, which is the position of a received copy. */
   restart(index: number, term: number, hardState: HardState): void;
-  /** The rows have all up to this entry: what others may still need stays. */
+  /** Called when the rows include all entries up to `index`. Entries that other members may need are retained. */
   release(index: number): void;
   close(): void;
 }
 
-/** The log must reach as far as the rows. Behind a copy it may not yet have begun anew. */
-export function agree(log: MemberLog, { index, term, isCopy }: Place, where: string): void {
+/**
+ * Checks that the log reaches as far as the rows, and resets it if that was not yet done after a copy was installed.
+ */
+export function reconcileLog(log: MemberLog, { index, term, isCopy }: Place, where: string): void {
   const hardState = log.hardState ?? { term, vote: 0, commit: index };
   if (log.term(index) === term) {
-    // what is committed need not be synced, and the rows know better
+    // the commit index is not always synced, and the rows prove a higher one
     if (hardState.commit < index) log.append([], { ...hardState, commit: index }, true);
     return;
   }

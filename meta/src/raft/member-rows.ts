@@ -1,42 +1,46 @@
 /**
- * Who belongs to the cluster, as rows of Meta: `member/<id>`. The leader makes Raft's own list of members follow them, so an operator asks for a
- * change by one commit, at any member, and no later leader forgets it.
+ * Cluster membership, stored as the Meta rows `member/<id>`. The leader reconciles Raft's configuration with them, so
+ * an operator requests a change with one commit at any member, and it survives leader changes.
  */
 import { type RowCodec, rowCodec } from '@robustmq/core';
 import type { Address } from '@robustmq/proto';
-import type { ToldCommit } from './entries.ts';
+import type { PublishedCommit } from './entries.ts';
 import type { Members, Replica } from './replica.ts';
 
 export interface MemberRow {
-  /** `host:port` where the other members reach it. Empty: a node without the role meta, whose row only holds its id. */
+  /**
+   * The `host:port` at which the other members reach it. Empty for a node without the role meta, whose row only
+   * reserves its id.
+   */
   readonly address: string;
-  /** Of its data directory: another one with the same id is somebody else. */
+  /** The id of its data directory. A different directory with the same node id is a different node. */
   readonly disk: string;
-  /** For good: the id is never used again. */
+  /** Removal is permanent: the id is never reused. */
   readonly isRemoved?: boolean;
 }
 
-export const MEMBERS = 'member/';
+export const MEMBER_PREFIX = 'member/';
 
 export const memberCodec: RowCodec<MemberRow> = rowCodec('E', 1, ({ address, disk, isRemoved }) => {
   if (typeof address !== 'string' || typeof disk !== 'string') throw new Error('address or disk is missing');
   return { address, disk, ...(isRemoved === true && { isRemoved }) };
 });
 
-/** It belongs among Raft's members. */
+/** Whether the node should be in Raft's configuration. */
 export function isInRaft({ address, isRemoved }: MemberRow): boolean {
   return address !== '' && isRemoved !== true;
 }
 
 export type MemberChange = readonly [kind: 'add' | 'learner' | 'remove', id: number];
 
-/** More voters make each commit slower, and a cluster hardly safer. */
+/** More voters slow down each commit and add little safety. */
 const MAX_VOTERS = 5;
 
 /**
- * The next change of Raft's members, one at a time. A new member has no vote before it has the log; and since two voters survive no more failures than
- * one, the second one is let in when the third is ready, too. For the same reason, one of four voters becomes a learner again.
- * @param spare the voter to demote, if one has to be
+ * The next single change to Raft's configuration. A new member gets a vote only once it has caught up. Since two voters
+ * tolerate no more failures than one, the second is promoted only when the third is ready too. For the same reason, one
+ * of four voters is demoted to a learner.
+ * @param spare the voter to demote, if necessary
  */
 export function nextChange(
   rows: ReadonlyMap<number, MemberRow>,
@@ -56,7 +60,7 @@ export function nextChange(
   return ['add', first];
 }
 
-/** The rows as this member has them: they may be behind. */
+/** This member's view of the membership rows, which may be stale. */
 export class MemberRows {
   readonly #rows = new Map<number, MemberRow>();
 
@@ -70,18 +74,18 @@ export class MemberRows {
 
   async read(replica: Pick<Replica, 'list'>): Promise<void> {
     this.#rows.clear();
-    const { entries } = await replica.list({ prefix: MEMBERS });
+    const { entries } = await replica.list({ prefix: MEMBER_PREFIX });
     for (const { key, value } of entries) this.#take(key, value);
   }
 
-  follow(commits: readonly ToldCommit[]): void {
+  follow(commits: readonly PublishedCommit[]): void {
     for (const { events } of commits)
       for (const event of events)
-        if (event.type === 'put' && event.key.startsWith(MEMBERS)) this.#take(event.key, event.value);
+        if (event.type === 'put' && event.key.startsWith(MEMBER_PREFIX)) this.#take(event.key, event.value);
   }
 
   #take(key: string, value: Uint8Array): void {
-    this.#rows.set(Number(key.slice(MEMBERS.length)), memberCodec.decode(value, key));
+    this.#rows.set(Number(key.slice(MEMBER_PREFIX.length)), memberCodec.decode(value, key));
   }
 }
 

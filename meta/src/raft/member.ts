@@ -1,6 +1,7 @@
 /**
- * One member of the cluster's Meta: the loop around Raft's core. Everything between `ready` and `advance` happens in one turn, without an `await`: what
- * this member promises to others is on its disk before it is sent. The rows follow by themselves, and the log keeps what they do not have yet.
+ * One member of the cluster's Meta: the loop that drives the Raft core. Everything between `ready` and `advance` runs
+ * synchronously, so votes and acknowledgements are durable before they are sent. The rows are updated asynchronously,
+ * and the log retains what they do not have yet.
  */
 import {
   type Clock,
@@ -30,51 +31,57 @@ import { ByteReader, ByteWriter } from './bytes.ts';
 import { type RowsDirectory, sendCopy } from './copy.ts';
 import { isDamageOf } from './damaged-rows.ts';
 import { DiskWatch } from './disk-watch.ts';
-import { encodeEntry, type ToldCommit } from './entries.ts';
+import { encodeEntry, type PublishedCommit } from './entries.ts';
 import { contradicts, forkedLog } from './forked-log.ts';
 import { clusterExists } from './join.ts';
-import { agree, framesOf, type MemberLog } from './member-log.ts';
+import { framesOf, type MemberLog, reconcileLog } from './member-log.ts';
 import { MemberRows, nextChange } from './member-rows.ts';
 import { OfferedCopies } from './offered-copies.ts';
 import { explainOlderLog } from './older-log.ts';
 import { type LogEnd, PeerReports, type Report } from './peer-reports.ts';
-import { Proposals, unanswered } from './proposals.ts';
+import { noLeaderError, Proposals } from './proposals.ts';
 import { type Comparison, Quarantine } from './quarantine.ts';
 import { decodeMessage, enterTerm, isVoteRequest } from './raft-message.ts';
 import { Reads } from './reads.ts';
 import { Replica } from './replica.ts';
 
 const TICK_MS = 100;
-/** So long a follower trusts a silent leader; it asks for the lead within as many more. */
+/**
+ * Election timeout: a follower campaigns after between one and two times this many ticks without hearing from the
+ * leader.
+ */
 const ELECTION_TICKS = 10;
-/** Of committed entries that become rows in one batch. */
+/** Maximum bytes of committed entries applied in one batch. */
 const APPLY_BYTES: number = 4 * 1024 * 1024;
-/** So few entries behind, a new member counts as ready. */
-const CAUGHT_UP = 1000;
+/** A new member counts as caught up when it lags by at most this many entries. */
+const MAX_CAUGHT_UP_LAG = 1000;
 const RESEND_MS = 2000;
-/** Ticks until who was not elected tries again, and by chance as many more: two who asked at once must not do so for ever. */
+/**
+ * Ticks before a failed candidate retries, plus random jitter of up to as many, so that split votes do not repeat
+ * forever.
+ */
 const RETRY_TICKS = 3;
 const REPORT_MS = 1000;
-/** Between two attempts to hand over leadership because of the disk. */
+/** Minimum interval between leadership transfers caused by a slow disk. */
 const HANDOVER_MS = 5000;
 /** An even number of voters is normal for a moment, while two learners are promoted one after the other. */
 const DEMOTE_MS = 3000;
 
 /** The other members, as this one sees them. */
 export interface Peers {
-  /** @returns false: it was dropped. It may be lost all the same. */
+  /** @returns false if the message was dropped. It may be lost even if this returns true. */
   send(to: number, kind: 'raft' | 'propose', bytes: Uint8Array): boolean;
-  /** One part of a copy. */
+  /** Sends one part of a copy. */
   copy(to: number, part: Uint8Array): Promise<unknown>;
-  /** Asks the leader for `transfer`. */
+  /** Calls `transfer` on the leader. */
   transfer(leader: number, to: number | undefined): Promise<unknown>;
-  /** Asks for `report`. It must settle within seconds. */
+  /** Calls `report` on another member. It must settle within seconds. */
   report(to: number): Promise<Report>;
 }
 
 export interface MemberOptions {
   readonly id: number;
-  /** Of the client on this node: no other process has it. It begins with the id and `-`. */
+  /** The session of this node's client, unique to the process. It starts with the node id and `-`. */
   readonly session: string;
   readonly directory: RowsDirectory;
   readonly log: MemberLog;
@@ -85,10 +92,10 @@ export interface MemberOptions {
   readonly random: Random;
   readonly logger: Logger;
   readonly tickMs?: number;
-  committed(commits: readonly ToldCommit[]): void;
-  /** The rows are another member's now: what changed up to this revision is not told. */
+  committed(commits: readonly PublishedCommit[]): void;
+  /** Called when the rows were replaced by a copy. Changes up to this revision are not reported. */
   skipped(revision: number): void;
-  /** Nothing works any more: close this one, and open it again. */
+  /** Called on a fatal error. The member must be closed and reopened. */
   failed(error: unknown): void;
 }
 
@@ -98,13 +105,16 @@ export interface MemberStatus extends Omit<Status, 'progress'> {
   readonly silentMs: number;
   /** Voters that have answered in the last seconds, the reporting member included. */
   readonly votersUp?: number;
-  /** Entries that are known to be committed, and that this member has not applied. Absent on a node without the role meta. */
+  /**
+   * Entries that are known to be committed, and that this member has not applied. Absent on a node without the role
+   * meta.
+   */
   readonly lagEntries?: number;
   readonly members: readonly {
     readonly id: number;
     readonly address: string | undefined;
     readonly isVoter: boolean;
-    /** Entries that it lacks, and whether it answers: as the leader knows it. */
+    /** How many entries it lags by, and whether it responds, as seen by the leader. */
     readonly lag?: number;
     readonly isActive?: boolean;
   }[];
@@ -117,20 +127,20 @@ export class Member {
   #replica: Replica;
   readonly #proposals: Proposals;
   readonly #reads: Reads;
-  /** Entries in the log that change the members; with them, once they are committed. */
+  /** Membership changes in the log, by index. The value is the resulting members once the entry is committed. */
   readonly #changes = new Map<number, Members | undefined>();
   #members: Members;
   #lastChange: number;
   readonly #rows = new MemberRows();
   #status: Status;
-  #heardAt: number;
+  #leaderSeenAt: number;
   #committed: number;
   #applying: Promise<void> | undefined;
   #restoring: Promise<void> | undefined;
   readonly #copies: OfferedCopies;
-  /** Members to whom a message was lost. */
-  readonly #lost = new Set<number>();
-  #askedChange = { members: undefined as Members | undefined, at: 0 };
+  /** Members to which a message could not be sent. */
+  readonly #unreachable = new Set<number>();
+  #proposedChange = { members: undefined as Members | undefined, at: 0 };
   #changedAt: number;
   readonly #reports: PeerReports;
   readonly #disk: DiskWatch;
@@ -141,11 +151,11 @@ export class Member {
   /** Ticks until this candidate tries again. */
   #retryIn = 0;
   /** Members whose connection has ended since the last tick. */
-  readonly #hungUp = new Set<number>();
+  readonly #disconnected = new Set<number>();
   #tick: Timer;
   #isAwake = false;
   #isClosed = false;
-  /** What Raft has asked for was not done as a whole: this object must do nothing more. */
+  /** A `Ready` was only partly processed, so this object must do nothing more. */
   #hasFailed = false;
 
   private constructor(options: MemberOptions, replica: Replica) {
@@ -179,11 +189,11 @@ export class Member {
     });
     this.#core.start({ id, applied: index, members, hardState: log.hardState, electionTicks: ELECTION_TICKS });
     this.#status = this.#core.status();
-    this.#heardAt = clock.monotonic();
+    this.#leaderSeenAt = clock.monotonic();
     this.#tick = clock.timer(this.#tickMs, () => this.#onTick());
   }
 
-  /** @throws as `Replica.open`; CORRUPT: the log lacks what the rows have */
+  /** @throws the errors of `Replica.open`; CORRUPT if the log lacks entries that the rows include */
   static async open(options: MemberOptions): Promise<Member> {
     const { directory, log } = options;
     let member: Member | undefined;
@@ -197,11 +207,11 @@ export class Member {
       clock: options.clock,
     });
     try {
-      agree(log, replica.place, directory.path);
+      reconcileLog(log, replica.place, directory.path);
       member = new Member(options, replica);
       await member.#rows.read(replica);
       if (member.#quarantine !== undefined) member.#announceCopy();
-      // nobody else can lead
+      // no other member can become leader
       if (member.#isSoleVoter && member.#quarantine === undefined) member.#core.campaign();
       member.#wake();
       return member;
@@ -211,7 +221,7 @@ export class Member {
     }
   }
 
-  /** Of what this member's rows have now. */
+  /** The current revision of this member's rows. */
   get revision(): number {
     return this.#replica.revision;
   }
@@ -228,7 +238,10 @@ export class Member {
 
   // ---- the client
 
-  /** In one entry, in this order. @param bytes of `encodeMutations`, numbered in `session`, by default this member's */
+  /**
+   * Commits the mutations in order, in one entry.
+   * @param bytes output of `encodeMutations`, numbered in `session`, which defaults to this member's
+   */
   commit(numbers: readonly number[], bytes: Uint8Array, session?: string): ReturnType<Proposals['add']> {
     if (this.#isClosed) return Promise.reject(closed());
     this.#wake();
@@ -239,11 +252,15 @@ export class Member {
     return [...this.#replica.sessions()].includes(session);
   }
 
-  /** For a node that is no member. Proposed only once: a late copy would revive a session that has ended. @returns it has begun; else ask again */
+  /**
+   * Begins a session for a non-member node. The entry is not resent automatically, because a late duplicate would
+   * revive an ended session.
+   * @returns whether the session has begun; if not, call again
+   */
   beginSession(session: string): boolean {
     const hasBegun = this.hasSession(session);
     if (hasBegun) this.#endEarlierSessions(session);
-    else if (this.#leader !== '') this.#do(() => this.#propose([encodeEntry({ type: 'session-begun', session })]));
+    else if (this.#leader !== '') this.#run(() => this.#propose([encodeEntry({ type: 'session-begun', session })]));
     return hasBegun;
   }
 
@@ -264,19 +281,22 @@ export class Member {
 
   // ---- the other members
 
-  /** What another member has sent. Whatever comes at a bad moment may be lost. */
+  /** Handles a message from another member. It is dropped if this member cannot process it now. */
   take(from: number, kind: 'raft' | 'propose', bytes: Uint8Array): void {
-    if (kind === 'raft') this.#do(() => this.#step(from, bytes));
-    else if (this.#status.role === 'leader') this.#do(() => this.#propose(readParts(bytes)));
+    if (kind === 'raft') this.#run(() => this.#step(from, bytes));
+    else if (this.#status.role === 'leader') this.#run(() => this.#propose(readParts(bytes)));
   }
 
-  /** A part of a copy of the rows. Resolves when it is on disk; the last one, when this member goes on from there. */
-  async takeCopy(from: number, part: Uint8Array): Promise<void> {
+  /**
+   * Receives one part of a copy of the rows. Resolves when it is on disk or, for the last part, when the copy is
+   * installed.
+   */
+  async receiveCopy(from: number, part: Uint8Array): Promise<void> {
     const { directory } = this.#options;
-    if (this.#isIdle) throw closed();
+    if (this.#isInactive) throw closed();
     const message = await directory.take(from, part);
     if (message === undefined) return;
-    this.#do(() => {
+    this.#run(() => {
       this.#step(from, message);
       this.#pump();
     });
@@ -285,9 +305,9 @@ export class Member {
     else await restoring;
   }
 
-  /** To a member whose own are damaged. Resolves when it has them all. */
+  /** Sends the rows to a member whose own are damaged. Resolves when it has them all. */
   async sendRows(to: number): Promise<void> {
-    if (this.#isIdle) throw closed();
+    if (this.#isInactive) throw closed();
     await sendCopy(await this.#replica.nextCopy(), new Uint8Array(), (part) => this.#options.peers.copy(to, part));
   }
 
@@ -304,9 +324,9 @@ export class Member {
     };
   }
 
-  /** The connection to another member has ended. */
-  hungUp(id: number): void {
-    this.#hungUp.add(id);
+  /** Called when the connection to another member has closed. */
+  peerDisconnected(id: number): void {
+    this.#disconnected.add(id);
   }
 
   /** Where another member is reached. */
@@ -314,8 +334,11 @@ export class Member {
     return this.#rows.get(id)?.address;
   }
 
-  /** It was taken out, and Raft has let it go, too: until then it may even lead. */
-  isOut(id: number): boolean {
+  /**
+   * Whether the member is marked as removed and has also left Raft's configuration. Until then it may even be the
+   * leader.
+   */
+  isRemoved(id: number): boolean {
     const { voters, learners } = this.#members;
     return this.#rows.get(id)?.isRemoved === true && !voters.includes(id) && !learners.includes(id);
   }
@@ -329,7 +352,7 @@ export class Member {
       ...status,
       votersUp: voters.filter((id) => this.#isUp(id)).length,
       lagEntries: Math.max(0, commit - this.#replica.index),
-      silentMs: this.#options.clock.monotonic() - this.#heardAt,
+      silentMs: this.#options.clock.monotonic() - this.#leaderSeenAt,
       members: [...voters, ...learners]
         .sort((a, b) => a - b)
         .map((id) => {
@@ -340,15 +363,18 @@ export class Member {
     };
   }
 
-  /** Lets another voter lead, whoever leads now. @throws META_UNAVAILABLE: nobody does */
+  /** Transfers leadership from the current leader to another voter. @throws META_UNAVAILABLE if there is no leader */
   async transfer(to?: number): Promise<void> {
     const { role, leader } = this.#status;
     if (role === 'leader') return this.resign(to);
-    if (leader === 0) throw unanswered(false);
+    if (leader === 0) throw noLeaderError(false);
     await this.#options.peers.transfer(leader, to);
   }
 
-  /** Lets another voter lead, the named one or the one that has most of the log. Does nothing where this member does not lead. Resolves when it no longer does, or soon after. */
+  /**
+   * Transfers leadership to `to`, or to the most up-to-date voter. Does nothing unless this member is the leader.
+   * Resolves when it has stepped down, or after a short timeout.
+   */
   async resign(to?: number): Promise<void> {
     const others = this.#status.progress.filter(
       ({ id, isActive }) => id !== this.#options.id && isActive && this.#members.voters.includes(id),
@@ -362,7 +388,7 @@ export class Member {
         timer.cancel();
         resolve();
       };
-      this.#do(() => this.#core.transfer(target));
+      this.#run(() => this.#core.transfer(target));
     });
     this.#resigned = undefined;
   }
@@ -374,7 +400,7 @@ export class Member {
     this.#proposals.close(closed());
     this.#reads.close(closed());
     await this.#applying;
-    await this.#restoring?.catch(() => {}); // told to `failed`
+    await this.#restoring?.catch(() => {}); // already reported to `failed`
     await this.#copies.close();
     await this.#replica.close();
     this.#log.close();
@@ -389,28 +415,29 @@ export class Member {
   #onTick(): void {
     const { clock } = this.#options;
     this.#tick = clock.timer(this.#tickMs, () => this.#onTick());
-    this.#do(() => {
-      // A leader that hung up has had its time. If it lives, its next heartbeat undoes this, and pre-vote keeps it in office
-      const ticks = this.#hungUp.has(this.#status.leader) ? ELECTION_TICKS : 1;
-      this.#hungUp.clear();
+    this.#run(() => {
+      // If the leader disconnected, skip the election timeout. If it is alive, its next heartbeat undoes this, and
+      // pre-vote keeps it as leader
+      const ticks = this.#disconnected.has(this.#status.leader) ? ELECTION_TICKS : 1;
+      this.#disconnected.clear();
       // a sole voter would elect itself without a message that the quarantine could hold back
       const isHeld = this.#quarantine !== undefined && (this.#quarantine.isComparing || this.#isSoleVoter);
       if (!isHeld) {
         for (let tick = 0; tick < ticks; tick++) this.#core.tick();
-        this.#tryAgain();
+        this.#retryElection();
       }
       if (this.#quarantine?.isComparing === true) this.#compare(this.#quarantine);
       else this.#reports.poll(this.#others, REPORT_MS);
       this.#watchDisk();
-      this.#proposals.look(this.#leader);
-      this.#reads.look();
-      this.#copies.look();
+      this.#proposals.poll(this.#leader);
+      this.#reads.expire();
+      this.#copies.expire();
       this.#changeMembers();
     });
   }
 
-  /** Raft itself would wait for a whole election timeout, another one to two seconds. */
-  #tryAgain(): void {
+  /** Retries a failed election early. Raft itself would wait a full election timeout, another one to two seconds. */
+  #retryElection(): void {
     if (this.#status.role !== 'candidate') this.#retryIn = RETRY_TICKS + this.#options.random.next() * RETRY_TICKS;
     else if (--this.#retryIn <= 0) {
       this.#retryIn = RETRY_TICKS + this.#options.random.next() * RETRY_TICKS;
@@ -436,13 +463,13 @@ export class Member {
     return { index, term: Number(this.#log.term(index)) };
   }
 
-  get #isIdle(): boolean {
+  get #isInactive(): boolean {
     return this.#isClosed || this.#hasFailed || this.#restoring !== undefined;
   }
 
-  /** Something that gives Raft more to do. Whatever comes while it can do nothing is lost, as on the network. */
-  #do(run: () => void): void {
-    if (this.#isIdle) return;
+  /** Runs an action that gives Raft work. While the member is inactive the action is dropped, like a lost message. */
+  #run(run: () => void): void {
+    if (this.#isInactive) return;
     try {
       run();
     } catch (error) {
@@ -457,13 +484,13 @@ export class Member {
     this.#options.failed(error);
   }
 
-  /** What comes in one turn of the event loop is written at once. */
+  /** Schedules processing, so that everything from one event loop iteration shares a write. */
   #wake(): void {
     if (this.#isAwake) return;
     this.#isAwake = true;
     setImmediate(() => {
       this.#isAwake = false;
-      if (this.#isIdle) return;
+      if (this.#isInactive) return;
       try {
         this.#sendWaiting();
         this.#pump();
@@ -476,17 +503,20 @@ export class Member {
   #step(from: number, message: Uint8Array): void {
     try {
       const decoded = decodeMessage(message);
-      if (this.#quarantine?.admits(from, decoded) === false || this.#refusesStranger(from)) return;
+      if (this.#quarantine?.admits(from, decoded) === false || this.#rejectsUnknownSender(from)) return;
       if (contradicts(this.#log, decoded)) this.#fail(forkedLog());
       else this.#core.step(message);
     } catch (error) {
       if (error instanceof CoreFailed) throw explainOlderLog(error);
-      this.#options.logger.warn({ err: error, from }, 'another member sent what cannot be read');
+      this.#options.logger.warn({ err: error, from }, 'another member sent a message that cannot be decoded');
     }
   }
 
-  /** A sole voter has admitted every member itself. Any other sender with the token belongs to a cluster that this node has forgotten. */
-  #refusesStranger(from: number): boolean {
+  /**
+   * A sole voter has admitted every member itself. Any other sender with the token belongs to a cluster that this node
+   * has forgotten.
+   */
+  #rejectsUnknownSender(from: number): boolean {
     const { id } = this.#options;
     if (!this.#isSoleVoter || this.#quarantine !== undefined) return false;
     if (this.#members.learners.includes(from) || this.#rows.get(from) !== undefined) return false;
@@ -506,11 +536,11 @@ export class Member {
     if (leader === '') return;
     const entries = this.#proposals.take(leader);
     if (entries.length > 0 && !this.#propose(entries)) this.#proposals.dropped();
-    const question = this.#reads.next(leader);
-    if (question !== undefined) this.#core.readIndex(question);
+    const readContext = this.#reads.next(leader);
+    if (readContext !== undefined) this.#core.readIndex(readContext);
   }
 
-  /** At the leader, wherever it is. @returns false: it did not get there */
+  /** Proposes locally or forwards to the leader. @returns false if the proposal was dropped */
   #propose(entries: readonly Uint8Array[]): boolean {
     const { role, leader } = this.#status;
     if (role !== 'leader') {
@@ -542,19 +572,19 @@ export class Member {
       for (const { index, context } of todo.reads) this.#reads.answered(context, index);
       this.#core.advance();
     }
-    for (const id of this.#lost) this.#core.unreachable(id);
-    this.#lost.clear();
+    for (const id of this.#unreachable) this.#core.unreachable(id);
+    this.#unreachable.clear();
     if (this.#quarantine?.hasCaughtUp(this.#logEnd) === true) this.#endQuarantine();
     this.#status = this.#core.status();
     const { leader, role } = this.#status;
-    if (leader !== 0) this.#heardAt = this.#options.clock.monotonic();
+    if (leader !== 0) this.#leaderSeenAt = this.#options.clock.monotonic();
     if (role !== 'leader') this.#resigned?.();
     if (this.#leader === before) return;
     this.#options.logger.info(
       { leader, term: this.#status.term },
       leader === 0 ? 'Meta has no leader' : 'Meta has a leader',
     );
-    this.#proposals.look(this.#leader);
+    this.#proposals.poll(this.#leader);
     this.#wake();
   }
 
@@ -562,16 +592,16 @@ export class Member {
     const { peers, logger } = this.#options;
     if (this.#quarantine !== undefined && isVoteRequest(decodeMessage(bytes))) return;
     if (!isSnapshot) {
-      if (!peers.send(to, 'raft', bytes)) this.#lost.add(to);
+      if (!peers.send(to, 'raft', bytes)) this.#unreachable.add(to);
       return;
     }
     const copy = this.#copies.take();
-    logger.info({ to }, 'another member gets a copy of the rows');
-    const done = (ok: boolean): void => this.#do(() => this.#core.snapshotSent(to, ok));
+    logger.info({ to }, 'sending a copy of the rows to another member');
+    const done = (ok: boolean): void => this.#run(() => this.#core.snapshotSent(to, ok));
     sendCopy(copy, bytes, (part) => peers.copy(to, part)).then(
       () => done(true),
       (error: unknown) => {
-        logger.warn({ to, err: error }, 'another member did not get the copy of the rows, which is sent again');
+        logger.warn({ to, err: error }, 'sending a copy of the rows to another member failed; it will be sent again');
         done(false);
       },
     );
@@ -585,7 +615,10 @@ export class Member {
     for (const { index, isChange } of entries.map(readFrame)) if (isChange) this.#changes.set(index, undefined);
   }
 
-  /** Raft must know its new members before it goes on; the rows follow. */
+  /**
+   * Applies membership changes synchronously, since Raft needs them before it continues. The rows are updated
+   * asynchronously.
+   */
   #commit([first, last]: readonly [number, number]): void {
     for (const [index, known] of this.#changes) {
       if (index < first || index > last || known !== undefined) continue;
@@ -606,7 +639,7 @@ export class Member {
 
   async #apply(): Promise<void> {
     try {
-      while (this.#replica.index < this.#committed && !this.#isIdle) {
+      while (this.#replica.index < this.#committed && !this.#isInactive) {
         const frames = framesOf(this.#log, this.#replica.index + 1, this.#committed + 1, APPLY_BYTES);
         const entries = frames.map(readFrame).map(({ index, term, data, isChange }) => {
           const members = isChange ? this.#changes.get(index) : undefined;
@@ -630,9 +663,9 @@ export class Member {
     }
   }
 
-  /** The log is needed no more up to the place of the rows. */
+  /** Called after the rows were written. Releases the log up to their position. */
   #written(): void {
-    if (this.#isIdle) return;
+    if (this.#isInactive) return;
     this.#copies.written(this.#replica);
     try {
       this.#log.release(this.#replica.place.index);
@@ -641,13 +674,13 @@ export class Member {
     }
   }
 
-  /** Those of earlier processes of its node. */
+  /** Ends the sessions of earlier processes of the same node. */
   #endEarlierSessions(session: string): void {
     const id = Number.parseInt(session, 10);
-    this.#do(() => this.#endSessions((other, node) => node === id && other !== session));
+    this.#run(() => this.#endSessions((other, node) => node === id && other !== session));
   }
 
-  /** What came from them, and may still be on its way, counts no more. */
+  /** Ends the matching sessions, which voids their mutations that are still in flight. */
   #endSessions(isOver: (name: string, node: number) => boolean): void {
     const over = [...this.#replica.sessions()].filter((name) => isOver(name, Number.parseInt(name, 10)));
     if (over.length === 0 || this.#status.leader === 0) return;
@@ -661,7 +694,7 @@ export class Member {
     await this.#restoring;
   }
 
-  /** A copy has come, and takes the place of rows and log. Until then nothing else is done or sent. */
+  /** Replaces the rows and the log with a received copy. Nothing else is processed or sent until that is done. */
   async #restore(todo: Ready, { index, term, members }: Snapshot): Promise<void> {
     const { directory, logger } = this.#options;
     await this.#applying;
@@ -689,14 +722,14 @@ export class Member {
     this.#members = members;
     this.#lastChange = index;
     await this.#rows.read(this.#replica);
-    logger.info({ index, revision: this.#replica.revision }, 'this member goes on from a copy of the rows');
+    logger.info({ index, revision: this.#replica.revision }, 'this member continues from a copy of the rows');
     if (this.#isClosed) return;
     for (const message of todo.messages) if (!message.early) this.#send(message);
     this.#core.advance();
     this.#options.skipped(this.#replica.revision);
     this.#reads.applied(index);
-    // some of them may be in the copy: sent again, they get their results
-    this.#proposals.look('');
+    // pending proposals may be included in the copy; resending them fetches their results
+    this.#proposals.poll('');
   }
 
   // ---- a restored copy
@@ -725,8 +758,8 @@ export class Member {
       (id) => id !== leader && this.#reports.fresh(id)?.isCopy !== true && this.#reports.latest.has(id),
     );
     if (leader !== undefined && successor !== undefined)
-      await this.#options.peers.transfer(leader, successor).catch(() => {}); // then there is an election
-    this.#do(() => {
+      await this.#options.peers.transfer(leader, successor).catch(() => {}); // if this fails, an election follows
+    this.#run(() => {
       this.#core.step(enterTerm(comparison.term));
       quarantine.startCatchingUp(comparison);
     });
@@ -763,32 +796,32 @@ export class Member {
     return this.#others.sort((a, b) => Number(this.#isUp(b)) - Number(this.#isUp(a)) || matchOf(b) - matchOf(a));
   }
 
-  /** The leader makes Raft's members those of the rows, step by step. */
+  /** On the leader, reconciles Raft's configuration with the membership rows, one change at a time. */
   #changeMembers(): void {
     const { role, progress, commit } = this.#status;
     if (role !== 'leader') return;
     const now = this.#options.clock.monotonic();
-    const asked = this.#askedChange;
+    const asked = this.#proposedChange;
     if (asked.members === this.#members && now - asked.at < RESEND_MS) return;
     const hasCaughtUp = (id: number): boolean =>
-      progress.some((one) => one.id === id && one.isActive && one.match > 0 && one.match + CAUGHT_UP >= commit);
+      progress.some((one) => one.id === id && one.isActive && one.match > 0 && one.match + MAX_CAUGHT_UP_LAG >= commit);
     const spare = now - this.#changedAt < DEMOTE_MS ? undefined : this.#byHealth().at(-1);
     const change = nextChange(this.#rows.all, this.#members, hasCaughtUp, spare);
     if (change === undefined) {
-      this.#endSessions((_, node) => this.isOut(node));
+      this.#endSessions((_, node) => this.isRemoved(node));
       return;
     }
-    this.#askedChange = { members: this.#members, at: now };
+    this.#proposedChange = { members: this.#members, at: now };
     const [kind, id] = change;
     if (kind === 'remove' && id === this.#options.id) {
-      void this.resign(); // who leads then removes this one
+      void this.resign(); // the next leader removes this member
       return;
     }
     unlessDropped(() => this.#core.change(kind, id));
   }
 }
 
-/** @returns false: Raft does not take it now */
+/** @returns false if Raft dropped the proposal */
 function unlessDropped(propose: () => void): boolean {
   try {
     propose();
@@ -807,5 +840,5 @@ function readParts(bytes: Uint8Array): Uint8Array[] {
 }
 
 export function closed(): StorageError {
-  return new StorageError('CLOSED', 'Meta is closed, or takes over a copy');
+  return new StorageError('CLOSED', 'Meta is closed, or is installing a copy of the rows');
 }

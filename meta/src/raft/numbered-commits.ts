@@ -8,9 +8,12 @@ import {
   type SentMutation,
 } from '@robustmq/core';
 
-/** Mutations that go into the log together. */
+/** Maximum number of mutations in one log entry. */
 export const MAX_GROUP = 1000;
-/** Numbers between the oldest mutation without a result and the newest: further on, the result of the oldest would be forgotten. */
+/**
+ * Maximum distance between the numbers of the oldest pending mutation and the newest. Beyond it, Meta would forget the
+ * oldest one's result.
+ */
 const WINDOW = META_OPEN_MUTATIONS - MAX_GROUP;
 
 interface Group {
@@ -18,18 +21,21 @@ interface Group {
   readonly resolve: (results: Promise<MetaCommitResult[]>) => void;
 }
 
-/** Brings mutations into the log as one entry. */
+/** Commits mutations as one log entry. */
 type Deliver = (mutations: readonly SentMutation[]) => Promise<MetaCommitResult[]>;
 
-/** The commits of one session: numbered, so that a copy counts once, and no more at a time than Meta keeps results for. */
+/**
+ * The commits of one session. They are numbered so that duplicates apply once, and no more are in flight than Meta
+ * retains results for.
+ */
 export class NumberedCommits {
   readonly #session: MetaClientSession;
   readonly #deliver: Deliver;
-  /** Until there is room in the window. */
+  /** Groups waiting for capacity in the window. */
   readonly #waiting: Group[] = [];
-  /** First numbers of groups without a result. */
+  /** The first mutation number of each pending group. */
   readonly #open = new Map<Group, number>();
-  /** None of them is below. */
+  /** A lower bound of the numbers in `#open`. */
   #floor = 1;
   #last = 0;
 
@@ -41,10 +47,10 @@ export class NumberedCommits {
   async commit(mutation: MetaMutation): Promise<MetaCommitResult> {
     checkMutation(mutation);
     const [result] = await this.#send([mutation]);
-    return result as MetaCommitResult; // one for each
+    return result as MetaCommitResult; // there is one result per mutation
   }
 
-  /** One entry of the log, or one after the other where that is too much for one. */
+  /** Commits in one log entry, or in several consecutive ones if the mutations exceed the limits of an entry. */
   async commitEach(mutations: readonly MetaMutation[]): Promise<MetaCommitResult[]> {
     const groups: MetaMutation[][] = [];
     let bytes = 0;
@@ -72,14 +78,14 @@ export class NumberedCommits {
   }
 
   #launch(): void {
-    for (let next = this.#waiting[0]; next !== undefined && this.#hasRoom(next); next = this.#waiting[0]) {
+    for (let next = this.#waiting[0]; next !== undefined && this.#hasCapacity(next); next = this.#waiting[0]) {
       this.#waiting.shift();
       const group = next;
       const sent = group.mutations.map((mutation) => this.#session.send(mutation));
       const numbers = sent.map(({ number }) => number);
       const first = Math.min(...numbers);
       this.#last = Math.max(this.#last, ...numbers);
-      this.#floor = Math.min(this.#floor, first); // one that is sent again has its old number
+      this.#floor = Math.min(this.#floor, first); // a resent mutation keeps its old number
       this.#open.set(group, first);
       const done = this.#deliver(sent).finally(() => {
         this.#open.delete(group);
@@ -89,7 +95,7 @@ export class NumberedCommits {
     }
   }
 
-  #hasRoom({ mutations }: Group): boolean {
+  #hasCapacity({ mutations }: Group): boolean {
     const end = this.#last + mutations.length;
     if (end - this.#floor >= WINDOW) this.#floor = Math.min(this.#last + 1, ...this.#open.values());
     return end - this.#floor < WINDOW || this.#open.size === 0;

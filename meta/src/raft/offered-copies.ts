@@ -7,19 +7,25 @@ import type { Place, Replica } from './replica.ts';
 const KEEP_MS = 5000;
 const NO_BYTES = new Uint8Array();
 
-/** Copies of the rows for members that need entries which the log no longer has: on demand, of now, with the members of now. */
+/**
+ * Snapshots of the rows for members that need entries which the log no longer has. They are taken on demand, with the
+ * current state and members.
+ */
 export class OfferedCopies {
   readonly #clock: Clock;
   #prepared: { readonly place: Place; readonly copy: RowsCopy; readonly at: number } | undefined;
   #isWanted = false;
-  /** Named in messages that Raft will give, in this order. */
+  /** Copies for the snapshot messages that Raft will emit, in order. */
   readonly #offered: RowsCopy[] = [];
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Asked by Raft, which asks again where there is none. @param since a member that has joined there would refuse an older one */
+  /**
+   * Called by Raft, which retries if there is no snapshot yet.
+   * @param since index of the last membership change; a member that joined there would reject an older snapshot
+   */
   offer(replica: Replica, since: number): Snapshot | undefined {
     if (this.#prepared === undefined && !replica.isWriting) this.#prepare(replica);
     const prepared = this.#prepared;
@@ -34,20 +40,20 @@ export class OfferedCopies {
     return { index, term, members, data: NO_BYTES };
   }
 
-  /** The rows are those of their place now, between two batches. */
+  /** Called between two batches, when the stored rows match their log position. */
   written(replica: Replica): void {
     if (this.#isWanted) this.#prepare(replica);
   }
 
-  /** For the next message that names one. */
+  /** The copy for the next snapshot message. */
   take(): RowsCopy {
     const copy = this.#offered.shift();
     if (copy === undefined) throw new Error('a copy of the rows is missing'); // one is offered for each message
     return copy;
   }
 
-  /** Gives up what nobody has come for. */
-  look(): void {
+  /** Discards a prepared copy that was not used in time. */
+  expire(): void {
     if (this.#prepared === undefined || this.#clock.monotonic() - this.#prepared.at < KEEP_MS) return;
     void this.#prepared.copy.close();
     this.#prepared = undefined;

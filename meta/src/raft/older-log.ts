@@ -1,29 +1,32 @@
 import { isStorageError, RobustError, StorageError, type ToldError, toldError } from '@robustmq/core';
 import type { CoreFailed } from '@robustmq/raft-core';
 import { isForkedLog } from './forked-log.ts';
-import { REPLACE } from './log/raft-log.ts';
+import { REPLACE_MEMBER_HINT } from './log/raft-log.ts';
 
-/** The core has only these words for a leader that counts on entries which are not here. */
+/** This message is the core's only signal that a leader relies on entries which this log lacks. */
 const LACKS_ENTRIES = /tocommit\(\d+\) is out of range/;
 const OLDER = 'the log of this member lacks entries that it once had, as after a restore from a backup';
 
-/** A log that is whole but older than what it once promised is CORRUPT: opened again, it would vote again. */
+/**
+ * An intact log that lacks entries it once acknowledged is reported as CORRUPT, because reopening it would let it vote
+ * again.
+ */
 export function explainOlderLog(error: CoreFailed): Error {
   return LACKS_ENTRIES.test(error.message) ? olderLog() : error;
 }
 
 export function olderLog(): StorageError {
-  return new StorageError('CORRUPT', OLDER, { hint: REPLACE });
+  return new StorageError('CORRUPT', OLDER, { hint: REPLACE_MEMBER_HINT });
 }
 
 export function isOlderLog(failure: unknown): boolean {
   return isStorageError(failure, 'CORRUPT') && failure.message.includes(OLDER);
 }
 
-/** What to tell the node of a failure that no waiting mends. */
-export function lastingFailure(failure: unknown): ToldError | undefined {
+/** The error to report to the node if the failure is permanent. */
+export function permanentFailure(failure: unknown): ToldError | undefined {
   if (failure instanceof RobustError && failure.code === 'CLUSTER_EXISTS') return toldError(failure);
   if (!isStorageError(failure, 'CORRUPT') || failure.hint === undefined) return undefined;
   const { code, message, hint } = failure;
-  return hint === REPLACE || isForkedLog(failure) ? { code, message, hint } : undefined;
+  return hint === REPLACE_MEMBER_HINT || isForkedLog(failure) ? { code, message, hint } : undefined;
 }

@@ -22,76 +22,84 @@ import { MemberDirectory, readToken } from './member-directory.ts';
 import { ThreadWatch } from './thread-watch.ts';
 import type { ThreadMessage, ToThread, WorkerStart } from './worker.ts';
 
-/** How long the thread may take to end by itself. */
-const STOP_MS = 5000;
+/** How long to wait for the thread to exit before terminating it. */
+const STOP_TIMEOUT_MS = 5000;
 const BLOCKED = 'the thread of Meta has been blocked for seconds, most likely by a write: check the disk and its mount';
 
-/** How a data directory becomes that of a member. One that is one already stays what it is. */
+/** How a data directory becomes a member. It has no effect on an existing member. */
 export type Beginning =
-  /** The first one, with all the metadata it has. Without a token it makes one up. */
+  /** Found a cluster with this node's metadata. A token is generated if none is given. */
   | { readonly kind: 'init'; readonly tokenFile?: string | undefined }
-  /** One more, with nothing. `at`: `host:port` of a member. */
+  /** Join a cluster with an empty directory. `at` is the `host:port` of a member. */
   | { readonly kind: 'join'; readonly at: string; readonly tokenFile: string };
 
 export interface RaftMetaOptions {
-  /** Of the member: `raft` in the data directory. */
+  /** The member's directory: `raft` in the data directory. */
   readonly dir: string;
-  /** Of the database of a node that is no member: `meta` there. */
+  /** The database directory of a standalone node: `meta` in the data directory. */
   readonly alone: string;
   readonly host: string;
   readonly port: number;
-  /** `host:port` where the other members reach this one, if not that. */
+  /** The `host:port` at which other members reach this one, if it differs from `host` and `port`. */
   readonly advertised?: string | undefined;
   /** `host:port` of members, tried when the stored addresses do not answer. */
   readonly seeds?: readonly string[] | undefined;
   /** When `dir` is suspected of being restored from a backup; `copies` by default. */
   readonly restoreCheck?: RestoreCheck | undefined;
-  /** Both ends show a certificate; the authorities sign nodes of the cluster and nothing else. */
+  /** Mutual TLS. The CAs must sign only this cluster's nodes. */
   readonly tls?: SecureContextOptions | undefined;
-  /** Only where somebody has chosen it. */
+  /** Set only if the id is configured explicitly. */
   readonly nodeId?: number | undefined;
-  /** All by default. Without `meta` the node is no member, listens nowhere, and asks the members by gRPC. */
+  /**
+   * All roles by default. Without `meta` the node is not a member, does not listen, and calls the members over gRPC.
+   */
   readonly roles?: readonly NodeRole[];
   readonly begin?: Beginning | undefined;
   readonly clock?: Clock;
   readonly random?: Random;
   readonly logger: Logger;
-  /** Told whom to ask how it goes, while it waits for the other members. */
+  /** Receives an object that reports health while the node waits for the other members. */
   readonly opening?: ((meta: Pick<LevelMeta, 'health'>) => void) | undefined;
-  /** Told how to give it other certificates, before it waits: an expired one may be what it waits for. */
+  /**
+   * Receives a function that replaces the certificates. Called before the wait, since an expired certificate may be its
+   * cause.
+   */
   readonly renewable?: (useTls: MetaMember['useTls']) => void;
   /** Ends the wait for the other members. */
   readonly signal?: AbortSignal;
 }
 
-/** This node as a member of a cluster, and what an operator does with the others. */
+/** This node's cluster membership, and the operator's commands for managing members. */
 export interface MetaMember {
-  /** Of the node: the cluster may have chosen it. */
+  /** The node id, which the cluster may have assigned. */
   readonly nodeId: number;
-  /** It was the first one. */
+  /** Whether this node founded the cluster. */
   readonly isFounder: boolean;
-  /** It went on alone after most others were lost: Meta may lack the last commits. Until `passed` is called, at each start. */
+  /**
+   * It was recovered alone after a majority was lost, so Meta may lack the last commits. Stays set across restarts
+   * until `passed` is called.
+   */
   readonly isRecovered: boolean;
   passed(): Promise<void>;
-  /** From now on others may join. */
+  /** Starts accepting join requests. */
   letIn(): void;
-  /** For connections from now on; where it began without TLS nothing changes. */
+  /** Applies to new connections. Has no effect if the member was started without TLS. */
   useTls(tls: SecureContextOptions): void;
   status(): Promise<MemberStatus>;
-  /** For good. @throws INVALID_ARGUMENT: there is no such member, or no other one */
+  /** Removes a member permanently. @throws INVALID_ARGUMENT if there is no such member, or no other one */
   remove(id: number): Promise<void>;
-  /** Lets another member lead: the named one, or the one that has most of the log. */
+  /** Transfers leadership to `to`, or to the most up-to-date member. */
   transfer(to?: number): Promise<void>;
-  /** Who has what is in this file can join. */
+  /** Anyone with the token in this file can join. */
   readonly tokenFile: string;
 }
 
-/** What `openRaftMeta` does. */
+/** Implements `openRaftMeta`. */
 export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & { readonly member: MetaMember }> {
   const { dir, alone, host, port, tls, roles, clock = systemClock, random = systemRandom, logger } = options;
   const { advertised: address = host.includes(':') ? `[${host}]:${port}` : `${host}:${port}` } = options;
   const directory = new MemberDirectory(dir, alone);
-  if (await directory.isMember()) await refuseOther(directory, options.begin);
+  if (await directory.isMember()) await refuseOtherCluster(directory, options.begin);
   else await begin(directory, address, options);
   const identity = await directory.identity();
   const { id, disk, seeds } = identity;
@@ -123,7 +131,7 @@ export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & 
     options.renewable?.((now) => thread.useTls(now));
     options.opening?.({ health: () => thread.health ?? client.health() });
     await untilReady(options, () => client.get(''));
-    // the first member has no row yet; before it has one nobody may be let in
+    // the founding member has no row yet, and no node may be admitted before it has one
     admitted(await admit(client, random, { id, disk, address, ...(roles && { roles }) }));
   } catch (error) {
     await close();
@@ -154,13 +162,13 @@ export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & 
   };
 }
 
-/** Flags that made it a member may stay; those that name another cluster are a mistake. */
-async function refuseOther(directory: MemberDirectory, begin: Beginning | undefined): Promise<void> {
+/** The flags that it joined with may stay on the command line, but flags for another cluster are an error. */
+async function refuseOtherCluster(directory: MemberDirectory, begin: Beginning | undefined): Promise<void> {
   if (begin?.kind !== 'join') return;
-  const asked = await readToken(begin.tokenFile).catch(() => undefined); // it may be gone by now
+  const asked = await readToken(begin.tokenFile).catch(() => undefined); // the token file may have been removed
   if (asked === undefined || asked === (await directory.token())) return;
   throw new RobustError('DATA_FOREIGN', 'this node is a member of another cluster: it has another token', {
-    hint: 'Name an empty data directory to join this one, or leave out --join to go on in the other',
+    hint: 'Use an empty data directory to join this cluster, or omit --join to stay in the other one',
   });
 }
 
@@ -187,7 +195,7 @@ async function begin(directory: MemberDirectory, address: string, options: RaftM
 
 /** The member's thread. */
 class MemberThread {
-  /** Told when it ends though nobody has asked for it. */
+  /** Called if the thread exits unexpectedly. */
   ended: (error: StorageError) => void = () => {};
   readonly opened: Promise<void>;
   readonly #worker: Worker;
@@ -199,7 +207,7 @@ class MemberThread {
   constructor(start: WorkerStart) {
     this.#worker = new Worker(
       new URL(import.meta.url.endsWith('.ts') ? './worker.ts' : './worker.js', import.meta.url),
-      // flags of the main thread (a test runner's, a debugger's) are not for it
+      // do not inherit the main thread's flags, such as those of a test runner or debugger
       { name: 'robustmq-meta', workerData: start, transferList: [start.port], execArgv: [] },
     );
     this.#exited = new Promise((resolve) => this.#worker.once('exit', () => resolve()));
@@ -212,14 +220,14 @@ class MemberThread {
       const died = (error: Error): void => {
         if (this.#failure !== undefined) return;
         this.#failure = `the thread of Meta has ended: ${error.message}`;
-        const told = new StorageError('META_UNAVAILABLE', this.#failure, { cause: error, hint: 'Restart the node' });
-        reject(told);
-        if (!this.#isStopping) this.ended(told);
+        const failure = new StorageError('META_UNAVAILABLE', this.#failure, { cause: error, hint: 'Restart the node' });
+        reject(failure);
+        if (!this.#isStopping) this.ended(failure);
       };
       this.#worker.once('error', died);
-      this.#worker.once('exit', () => died(new Error('nobody has asked for it')));
+      this.#worker.once('exit', () => died(new Error('unexpected exit')));
     });
-    this.opened.catch(() => {}); // whoever waits is told
+    this.opened.catch(() => {}); // callers that await it still get the error
   }
 
   get health(): ReturnType<LevelMeta['health']> | undefined {
@@ -234,7 +242,7 @@ class MemberThread {
   async stop(clock: Clock): Promise<void> {
     if (this.#isStopping) return this.#exited;
     this.#isStopping = true;
-    const timer = clock.timer(STOP_MS, () => void this.#worker.terminate());
+    const timer = clock.timer(STOP_TIMEOUT_MS, () => void this.#worker.terminate());
     this.#worker.postMessage({ kind: 'stop' } satisfies ToThread);
     await this.#exited;
     timer.cancel();

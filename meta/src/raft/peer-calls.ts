@@ -1,4 +1,4 @@
-/** Calls between members that release 015ad3f6 lacks, each with the nearest thing that it does answer. */
+/** Calls between members that release 015ad3f6 lacks, each with a fallback to the closest call that it supports. */
 import { isStorageError, StorageError } from '@robustmq/core';
 import type { NodeLinks } from '@robustmq/proto';
 import type { Channel } from '../grpc/channel.ts';
@@ -24,7 +24,7 @@ export async function greet(links: NodeLinks, address: string, greeting: Greetin
 }
 
 /** @param connect opens a gRPC channel to the same member */
-export async function askForReport(links: NodeLinks, id: number, connect: () => Channel): Promise<Report> {
+export async function requestReport(links: NodeLinks, id: number, connect: () => Channel): Promise<Report> {
   try {
     return fromJson(await links.call(id, REPORT, [], { timeoutMs: TIMEOUT_MS }));
   } catch (error) {
@@ -45,7 +45,7 @@ export function toJson(value: unknown): Uint8Array {
   return Buffer.from(JSON.stringify(value));
 }
 
-/** For what an authenticated member has written with {@link toJson}. */
+/** Parses what an authenticated member wrote with {@link toJson}. */
 export function fromJson<T>(bytes: Uint8Array): T {
   return JSON.parse(Buffer.from(bytes).toString());
 }

@@ -26,15 +26,15 @@ export interface Report {
 
 /** Polls the other members. Raft itself tells only the leader who is up, and tells nobody about logs and disks. */
 export class PeerReports {
-  readonly #ask: (id: number) => Promise<Report>;
+  readonly #request: (id: number) => Promise<Report>;
   readonly #clock: Clock;
   readonly #latest = new Map<number, Report>();
   readonly #answeredAt = new Map<number, number>();
   /** Infinite while a request is in flight. */
-  readonly #askedAt = new Map<number, number>();
+  readonly #requestedAt = new Map<number, number>();
 
   constructor(ask: (id: number) => Promise<Report>, clock: Clock) {
-    this.#ask = ask;
+    this.#request = ask;
     this.#clock = clock;
   }
 
@@ -53,15 +53,15 @@ export class PeerReports {
   poll(ids: Iterable<number>, intervalMs: number): void {
     const now = this.#clock.monotonic();
     for (const id of ids) {
-      if (now - (this.#askedAt.get(id) ?? Number.NEGATIVE_INFINITY) < intervalMs) continue;
-      this.#askedAt.set(id, Number.POSITIVE_INFINITY);
-      this.#ask(id)
+      if (now - (this.#requestedAt.get(id) ?? Number.NEGATIVE_INFINITY) < intervalMs) continue;
+      this.#requestedAt.set(id, Number.POSITIVE_INFINITY);
+      this.#request(id)
         .then((report) => {
           this.#latest.set(id, report);
           this.#answeredAt.set(id, this.#clock.monotonic());
         })
         .catch(() => {}) // its report becomes stale
-        .finally(() => this.#askedAt.set(id, now));
+        .finally(() => this.#requestedAt.set(id, now));
     }
   }
 }

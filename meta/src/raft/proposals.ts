@@ -3,15 +3,17 @@ import { encodeEntry, entryOfMutations } from './entries.ts';
 import type { Applied } from './replica.ts';
 
 /** An election takes one to two seconds. */
-const PATIENCE_MS = 10_000;
-/** Then it may have been lost on its way. A copy changes nothing, and gets the same result. */
+const TIMEOUT_MS = 10_000;
+/**
+ * Resend after this long, since the proposal may have been lost. A duplicate changes nothing and gets the same result.
+ */
 const RESEND_MS = 2000;
 
 interface Job {
   readonly numbers: readonly number[];
   readonly bytes: Uint8Array;
   readonly until: number;
-  /** Which leader got it last, and when. */
+  /** The leader that it was last sent to, and when. */
   sentTo: string;
   sentAt: number;
   wasSent: boolean;
@@ -19,7 +21,10 @@ interface Job {
   readonly reject: (error: StorageError) => void;
 }
 
-/** What clients have on their way into the log, first the beginning of this node's session: whoever leads gets it, until it comes back as applied. */
+/**
+ * Tracks the clients' pending proposals, preceded by the entry that begins this node's session. Each is sent to the
+ * current leader until it is applied.
+ */
 export class Proposals {
   readonly #session: string;
   readonly #clock: Clock;
@@ -35,14 +40,14 @@ export class Proposals {
     this.#hasBegun = hasBegun;
   }
 
-  /** All in one entry, in this order. @param bytes of `encodeMutations` */
+  /** Proposes the mutations in order, in one entry. @param bytes output of `encodeMutations` */
   add(
     numbers: readonly number[],
     bytes: Uint8Array,
     session: string = this.#session,
   ): Promise<readonly (MetaCommitResult | StorageError)[]> {
     return new Promise((resolve, reject) => {
-      const until = this.#clock.monotonic() + PATIENCE_MS;
+      const until = this.#clock.monotonic() + TIMEOUT_MS;
       const job = { numbers, bytes, until, sentTo: '', sentAt: 0, wasSent: false, resolve, reject };
       const first = `${session}/${numbers[0]}`;
       this.#open.set(first, [...(this.#open.get(first) ?? []), job]);
@@ -50,7 +55,7 @@ export class Proposals {
     });
   }
 
-  /** Entries for this leader. */
+  /** Takes the entries to send to this leader. */
   take(leader: string): Uint8Array[] {
     const sentAt = this.#clock.monotonic();
     if (!this.#hasBegun) {
@@ -76,19 +81,19 @@ export class Proposals {
     return entries;
   }
 
-  /** What was taken last did not get there: it is sent again soon. */
+  /** Reports that the entries last taken were dropped, so that they are resent soon. */
   dropped(): void {
     this.#begunAt = undefined;
     for (const jobs of this.#open.values()) for (const job of jobs) job.sentTo = '';
   }
 
-  /** Finds what has to be sent again, and what has waited for too long. */
-  look(leader: string): void {
+  /** Queues proposals that need resending, and rejects those that have timed out. */
+  poll(leader: string): void {
     const now = this.#clock.monotonic();
     this.#unsent = [];
     for (const [first, jobs] of this.#open) {
       for (const job of jobs) {
-        if (job.until <= now) this.#close(first, job).reject(unanswered(job.wasSent));
+        if (job.until <= now) this.#close(first, job).reject(noLeaderError(job.wasSent));
         else if (job.sentTo !== leader || now - job.sentAt >= RESEND_MS) this.#unsent.push(job);
       }
     }
@@ -101,7 +106,7 @@ export class Proposals {
     for (const [at, { session, number }] of mutations.entries()) {
       const first = `${session}/${number}`;
       for (const job of this.#open.get(first) ?? []) {
-        // an earlier copy may have had other neighbours
+        // an earlier send may have grouped this mutation with different ones
         const isSame = (each: number, i: number): boolean =>
           mutations[at + i]?.number === each && mutations[at + i]?.session === session;
         if (!job.numbers.every(isSame)) continue;
@@ -123,7 +128,7 @@ export class Proposals {
   }
 }
 
-export function unanswered(wasSent: boolean): StorageError {
+export function noLeaderError(wasSent: boolean): StorageError {
   return new StorageError('META_UNAVAILABLE', 'the members of the cluster have no leader, or it does not answer', {
     outcome: wasSent ? 'unknown' : 'none',
     hint: 'More than half of the members must run and reach each other: see `robust-server cluster status`',

@@ -1,9 +1,12 @@
 /**
- * The rules for a member whose directory is a copy. It may have forgotten terms, votes and entries that the others count on, so it goes through two phases:
+ * The rules for a member whose directory is a copy. It may have forgotten terms, votes and entries that the others
+ * count on, so it goes through two phases:
  *
- * 1. Comparing. It takes no part in Raft until it has reports from all voters, or from a majority of voters that are not copies.
- * 2. Catching up. It moves to a term above all reported ones, which rejects deposed leaders and makes the next leader forget what this member once
- *    acknowledged. It follows that leader, does not campaign, and votes only for a log that reaches the target. Once its own log does, it is trusted again.
+ * 1. Comparing. It takes no part in Raft until it has reports from all voters, or from a majority of voters that are
+ *    not copies.
+ * 2. Catching up. It moves to a term above all reported ones, which rejects deposed leaders and makes the next leader
+ *    forget what this member once acknowledged. It follows that leader, does not campaign, and votes only for a log
+ *    that reaches the target. Once its own log does, it is trusted again.
  */
 import type { LogEnd, Report } from './peer-reports.ts';
 import { isVoteRequest, MESSAGE_TYPES, type RaftMessage } from './raft-message.ts';

@@ -17,14 +17,14 @@ export interface RaftMessage {
   readonly entries: readonly Buffer[];
 }
 
-/** @throws RangeError: the bytes are not a message */
+/** @throws RangeError if the bytes are not a valid message */
 export function decodeMessage(message: Uint8Array): RaftMessage {
   const bytes = Buffer.from(message.buffer, message.byteOffset, message.length);
-  return RAFT.decode('Message', bytes) as unknown as RaftMessage; // as the schema says
+  return RAFT.decode('Message', bytes) as unknown as RaftMessage; // the type matches the schema
 }
 
 export function decodeMessageEntry(entry: Buffer): { readonly term: number; readonly data: Buffer } {
-  return RAFT.decode('Entry', entry) as { term: number; data: Buffer }; // as the schema says
+  return RAFT.decode('Entry', entry) as { term: number; data: Buffer }; // the type matches the schema
 }
 
 export function isVoteRequest({ type }: RaftMessage): boolean {

@@ -1,31 +1,34 @@
 import type { Clock } from '@robustmq/core';
-import { unanswered } from './proposals.ts';
+import { noLeaderError } from './proposals.ts';
 
-const PATIENCE_MS = 10_000;
-/** Then the question or its answer may have been lost. */
-const ASK_AGAIN_MS = 300;
+const TIMEOUT_MS = 10_000;
+/** Retry after this long, since the request or its response may have been lost. */
+const RETRY_MS = 300;
 
-interface Waiting {
+interface PendingRead {
   readonly until: number;
   readonly resolve: () => void;
   readonly reject: (error: Error) => void;
 }
 
 /**
- * Reads that must see all that was committed before they began. The leader is asked for the end of the log, once for all that wait; then they wait
- * until this member has applied it.
+ * Linearizable reads using Raft's ReadIndex. One request to the leader serves all waiting reads, which then wait until
+ * this member has applied the returned index.
  */
 export class Reads {
   readonly #name: string;
   readonly #clock: Clock;
-  #waiting: Waiting[] = [];
-  /** For whom the leader is asked. The answer to any of the questions will do: all came after the reads. */
-  #asked: { readonly questions: string[]; readonly reads: Waiting[]; leader: string; at: number } | undefined;
-  #known: { readonly index: number; readonly reads: readonly Waiting[] }[] = [];
+  #waiting: PendingRead[] = [];
+  /**
+   * The reads whose index is being requested. A response to any of the requests will do, since all were sent after the
+   * reads began.
+   */
+  #inFlight: { readonly questions: string[]; readonly reads: PendingRead[]; leader: string; at: number } | undefined;
+  #awaitingApply: { readonly index: number; readonly reads: readonly PendingRead[] }[] = [];
   #applied: number;
   #count = 0;
 
-  /** @param name no other member, and no earlier process of this one, has it */
+  /** @param name unique across members and across restarts of this member */
   constructor(name: string, clock: Clock, applied: number) {
     this.#name = name;
     this.#clock = clock;
@@ -34,63 +37,68 @@ export class Reads {
 
   wait(): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ until: this.#clock.monotonic() + PATIENCE_MS, resolve, reject });
+      this.#waiting.push({ until: this.#clock.monotonic() + TIMEOUT_MS, resolve, reject });
     });
   }
 
-  /** What this leader should be asked now. */
+  /** The context of the ReadIndex request to send to this leader now, if any. */
   next(leader: string): Uint8Array | undefined {
     const now = this.#clock.monotonic();
-    if (this.#asked === undefined) {
+    if (this.#inFlight === undefined) {
       if (this.#waiting.length === 0) return undefined;
-      this.#asked = { questions: [], reads: this.#waiting, leader, at: now };
+      this.#inFlight = { questions: [], reads: this.#waiting, leader, at: now };
       this.#waiting = [];
-    } else if (this.#asked.leader === leader && now - this.#asked.at < ASK_AGAIN_MS) {
+    } else if (this.#inFlight.leader === leader && now - this.#inFlight.at < RETRY_MS) {
       return undefined;
     }
-    const question = `${this.#name}/${++this.#count}`;
-    this.#asked.questions.push(question);
-    Object.assign(this.#asked, { leader, at: now });
-    return Buffer.from(question);
+    const context = `${this.#name}/${++this.#count}`;
+    this.#inFlight.questions.push(context);
+    Object.assign(this.#inFlight, { leader, at: now });
+    return Buffer.from(context);
   }
 
   answered(context: Uint8Array, index: number): void {
-    if (this.#asked?.questions.includes(Buffer.from(context).toString()) !== true) return;
-    this.#known.push({ index, reads: this.#asked.reads });
-    this.#asked = undefined;
+    if (this.#inFlight?.questions.includes(Buffer.from(context).toString()) !== true) return;
+    this.#awaitingApply.push({ index, reads: this.#inFlight.reads });
+    this.#inFlight = undefined;
     this.applied(this.#applied);
   }
 
   applied(index: number): void {
     this.#applied = index;
-    this.#known = this.#known.filter((known) => {
+    this.#awaitingApply = this.#awaitingApply.filter((known) => {
       if (known.index > index) return true;
       for (const { resolve } of known.reads) resolve();
       return false;
     });
   }
 
-  /** Gives up those that have waited for too long. */
-  look(): void {
+  /** Rejects reads that have timed out. */
+  expire(): void {
     const now = this.#clock.monotonic();
-    const isOpen = ({ until, reject }: Waiting): boolean => {
+    const isOpen = ({ until, reject }: PendingRead): boolean => {
       if (until > now) return true;
-      reject(unanswered(false));
+      reject(noLeaderError(false));
       return false;
     };
     this.#waiting = this.#waiting.filter(isOpen);
-    // the leader may have died between its answer and the entries that it named
-    this.#known = this.#known
+    // the leader may have died after responding but before sending the entries up to that index
+    this.#awaitingApply = this.#awaitingApply
       .map(({ index, reads }) => ({ index, reads: reads.filter(isOpen) }))
       .filter(({ reads }) => reads.length > 0);
-    if (this.#asked !== undefined) this.#asked = { ...this.#asked, reads: this.#asked.reads.filter(isOpen) };
+    if (this.#inFlight !== undefined)
+      this.#inFlight = { ...this.#inFlight, reads: this.#inFlight.reads.filter(isOpen) };
   }
 
   close(error: Error): void {
-    const all = [...this.#waiting, ...(this.#asked?.reads ?? []), ...this.#known.flatMap(({ reads }) => reads)];
+    const all = [
+      ...this.#waiting,
+      ...(this.#inFlight?.reads ?? []),
+      ...this.#awaitingApply.flatMap(({ reads }) => reads),
+    ];
     this.#waiting = [];
-    this.#asked = undefined;
-    this.#known = [];
+    this.#inFlight = undefined;
+    this.#awaitingApply = [];
     for (const { reject } of all) reject(error);
   }
 }

@@ -2,30 +2,33 @@ import { type Random, RobustError } from '@robustmq/core';
 import { readFrame } from '@robustmq/raft-core';
 import { encodeEntry, encodeMutations, entryOfMutations } from './entries.ts';
 import { MemberDirectory } from './member-directory.ts';
-import { isInRaft, MEMBERS, memberCodec } from './member-rows.ts';
+import { isInRaft, MEMBER_PREFIX, memberCodec } from './member-rows.ts';
 import { type CommittedEntry, Replica } from './replica.ts';
 
 const READ_BYTES: number = 4 * 1024 * 1024;
 
 export interface Recovery {
   readonly id: number;
-  /** Of the last entry in its log: the member with the highest term, and among those with the highest index, has the most. */
+  /**
+   * Term and index of the last entry in its log. The member with the highest term, then the highest index, is the most
+   * up to date.
+   */
   readonly term: number;
   readonly index: number;
-  /** Members that are out now. */
+  /** The members that were removed. */
   readonly lost: readonly number[];
   readonly tokenFile: string;
 }
 
-/** What `recoverRaftMember` does. */
+/** Implements `recoverRaftMember`. */
 export async function recoverMember(
   paths: { readonly dir: string; readonly alone: string },
   { random, dryRun = false }: { readonly random: Random; readonly dryRun?: boolean },
 ): Promise<Recovery> {
   const directory = new MemberDirectory(paths.dir, paths.alone);
   if (!(await directory.isMember()))
-    throw new RobustError('NOT_A_MEMBER', 'this data directory is not that of a member of a cluster', {
-      hint: 'Name the data directory of one of the nodes with the role meta that are left',
+    throw new RobustError('NOT_A_MEMBER', 'this data directory does not belong to a member of a cluster', {
+      hint: 'Specify the data directory of a surviving node with the role meta',
     });
   const identity = await directory.identity();
   const { id } = identity;
@@ -34,13 +37,13 @@ export async function recoverMember(
   const { tokenFile } = directory;
   try {
     const lastTerm = log.term(log.last());
-    const isAhead = rows.index > log.last(); // a copy came, and the log did not begin anew yet
+    const isAhead = rows.index > log.last(); // a copy was installed, but the log was not reset yet
     const term = isAhead || typeof lastTerm === 'string' ? rows.place.term : lastTerm;
     const index = Math.max(rows.index, log.last());
     const { voters, learners } = rows.place.members;
     const lost = [...voters, ...learners].filter((other) => other !== id);
     if (dryRun) return { id, term, index, lost, tokenFile };
-    // first: from here on the others cannot reach it, whatever happens next
+    // change the token first, so that the others cannot reach this member even if the rest fails
     await directory.renew(
       { id, disk: identity.disk, seeds: {}, isRecovered: true },
       `${random.uuid()}${random.uuid()}`,
@@ -65,11 +68,11 @@ export async function recoverMember(
   }
 }
 
-/** Entries that take all other members out. Nodes without the role meta stay, with the records that they have. */
+/** Entries that remove all other members. Nodes without the role meta stay in the cluster with their records. */
 async function withoutOthers(rows: Replica, id: number, term: number, random: Random): Promise<CommittedEntry[]> {
-  const { entries } = await rows.list({ prefix: MEMBERS });
+  const { entries } = await rows.list({ prefix: MEMBER_PREFIX });
   const puts = entries
-    .filter(({ key, value }) => key !== `${MEMBERS}${id}` && isInRaft(memberCodec.decode(value, key)))
+    .filter(({ key, value }) => key !== `${MEMBER_PREFIX}${id}` && isInRaft(memberCodec.decode(value, key)))
     .map(({ key, value }) => ({
       key,
       value: memberCodec.encode({ ...memberCodec.decode(value, key), isRemoved: true }),

@@ -1,7 +1,8 @@
 /**
- * What a member has made of the log so far: the rows of Meta in a database, the results that clients may ask for again, and the place in the log
- * that all this belongs to. The database follows in synchronous batches, each with its place: after a crash the member goes on behind the last one, from the
- * log. So nobody has to wait for it: what is committed is on the disks of most members.
+ * A member's state machine: the rows of Meta in a database, the results that clients may request again, and the log
+ * position that they correspond to. The database is updated in synced batches, each with its position, and after a
+ * crash the member replays the log from the last one. Commits do not wait for the database, since they are already on
+ * the disks of a majority.
  */
 import {
   applyMeta,
@@ -35,12 +36,12 @@ export interface Members {
   readonly learners: readonly number[];
 }
 
-/** A place in the log, and who the members are there. */
+/** A log position and the members at that position. */
 export interface Place {
   readonly index: number;
   readonly term: number;
   readonly members: Members;
-  /** The rows were taken from another member; its log up to here is not on this disk. */
+  /** The rows were copied from another member, so the log up to here is not on this disk. */
   readonly isCopy?: boolean;
 }
 
@@ -48,7 +49,7 @@ export interface CommittedEntry {
   readonly index: number;
   readonly term: number;
   readonly data: Uint8Array;
-  /** Of an entry that changes them: from here on. */
+  /** The new members, if the entry is a membership change. */
   readonly members: Members | undefined;
 }
 
@@ -57,14 +58,14 @@ export interface Applied {
   readonly outcome: MetaOutcome;
 }
 
-/** So long the database may be behind: what comes meanwhile is one batch, and the disk has time for the log. */
-const BEHIND_MS = 50;
-/** Commits that it may lack. */
-const MAX_BEHIND = 10_000;
+/** How long the database may lag. Changes made meanwhile share one batch, which leaves the disk free for the log. */
+const FLUSH_DELAY_MS = 50;
+/** Maximum number of commits not yet in the database. */
+const MAX_UNFLUSHED_COMMITS = 10_000;
 export interface ReplicaListener {
-  /** {@link Replica.place} has moved, and nothing is being written at this moment. */
+  /** Called when {@link Replica.place} has advanced and no write is in progress. */
   written(): void;
-  /** The database takes no more: this object is of no use. */
+  /** Called when a database write has failed. The replica is unusable afterwards. */
   failed(error: unknown): void;
   readonly clock: Clock;
 }
@@ -77,19 +78,19 @@ export class Replica {
   readonly #dir: string;
   readonly #rows: LevelRows;
   readonly #state: MetaState = emptyMetaState();
-  /** Of the database, and of what is in memory. */
+  /** `#place` is the database's log position, `#next` that of the in-memory state. */
   #place: Place = { index: 0, term: 0, members: { voters: [], learners: [] } };
   #next: Place = this.#place;
-  /** Of the newest commit in the database. */
+  /** Revision of the latest commit in the database. */
   #revision = 0;
-  /** What the database lacks. */
+  /** Changes not yet written to the database. */
   #commits: MetaCommit[] = [];
-  #beside = new Map<string, Uint8Array | undefined>();
+  #auxiliary = new Map<string, Uint8Array | undefined>();
   /** The newest event of each row that may not be in the database yet. */
   readonly #changed = new Map<string, MetaEvent>();
   #writing: Promise<void> | undefined;
   readonly #clock: Clock;
-  #soon: Timer | undefined;
+  #flushTimer: Timer | undefined;
   #isStopped = false;
   readonly #written: () => void;
   readonly #failed: (error: unknown) => void;
@@ -125,27 +126,27 @@ export class Replica {
     }
   }
 
-  /** Of the last entry that is in the database. */
+  /** Position of the last entry in the database. */
   get place(): Place {
     return this.#place;
   }
 
-  /** Of the last entry. */
+  /** Index of the last applied entry. */
   get index(): number {
     return this.#next.index;
   }
 
-  /** Of the newest commit. */
+  /** Revision of the latest commit. */
   get revision(): number {
     return this.#state.revision;
   }
 
-  /** The database is not that of {@link place} now. */
+  /** While true, the database may not match {@link place}. */
   get isWriting(): boolean {
     return this.#writing !== undefined;
   }
 
-  /** Names of those that have begun and not ended. */
+  /** Names of the open sessions. */
   sessions(): IterableIterator<string> {
     return this.#state.sessions.keys();
   }
@@ -158,12 +159,15 @@ export class Replica {
 
   async list(options: Parameters<Meta['list']>[0]): ReturnType<Meta['list']> {
     await this.#untilWritten();
-    // read first: what the page shows is at least that new, and a watch from there repeats, never skips
+    // read the revision first: the page is then at least that new, so a watch from it may repeat changes but never
+    // skips any
     const revision = this.#revision;
     return { revision, ...(await this.#rows.list(options)) };
   }
 
-  /** In order, each once: the next one is behind {@link index}. When it rejects this object is of no use any more: open it again. */
+  /**
+   * Applies entries in order, exactly once, starting after {@link index}. If it rejects, the replica must be reopened.
+   */
   async apply(entries: readonly CommittedEntry[]): Promise<Applied[]> {
     const decoded = entries.map(({ data, members }) =>
       data.length === 0 || members !== undefined ? undefined : decodeEntry(data),
@@ -180,43 +184,43 @@ export class Replica {
           this.#changed.set(event.key, event);
         }
       }
-      this.#settle(entry, outcome, this.#beside);
+      this.#settle(entry, outcome, this.#auxiliary);
       applied.push({ entry, outcome });
     }
     let { index, term, members } = this.#next;
     for (const entry of entries) ({ index, term, members = members } = entry);
     this.#next = { index, term, members };
-    if (this.#commits.length > MAX_BEHIND) await this.#untilWritten();
-    else this.#followSoon();
+    if (this.#commits.length > MAX_UNFLUSHED_COMMITS) await this.#untilWritten();
+    else this.#scheduleFlush();
     return applied;
   }
 
-  /** The rows as they are where the log stands at `place`. */
+  /** Records that the current rows correspond to the log position `place`. */
   async moveTo(place: Place): Promise<void> {
     await this.#untilWritten();
     this.#next = place;
     await this.#write();
   }
 
-  /** Of {@link place}, while nothing {@link isWriting}. */
+  /** A snapshot at {@link place}. Call only while {@link isWriting} is false. */
   copy(): RowsCopy {
     return this.#rows.copy();
   }
 
-  /** As soon as the database is between two batches. */
+  /** Takes a snapshot as soon as the database is between two batches. */
   async nextCopy(): Promise<RowsCopy> {
     while (this.#writing !== undefined) await this.#writing;
     return this.copy();
   }
 
-  /** As {@link LevelRows.verify}. */
+  /** See {@link LevelRows.verify}. */
   verify(): Promise<void> {
     return this.#rows.verify();
   }
 
   async close(): Promise<void> {
     this.#isStopped = true;
-    this.#soon?.cancel();
+    this.#flushTimer?.cancel();
     await this.#writing;
     await this.#rows.close();
   }
@@ -225,16 +229,16 @@ export class Replica {
     const { revision } = await this.#rows.load();
     this.#revision = revision;
     this.#state.revision = revision;
-    const place = await this.#rows.beside(PLACE);
+    const place = await this.#rows.auxiliary(PLACE);
     if (place !== undefined) {
       const { featureLevel, ...rest } = JSON.parse(Buffer.from(place).toString()) as Place & { featureLevel: number };
       this.#place = rest;
       this.#next = rest;
       this.#state.featureLevel = featureLevel;
     }
-    for await (const [name, value] of this.#rows.allBeside(SESSIONS))
+    for await (const [name, value] of this.#rows.listAuxiliary(SESSIONS))
       this.#state.sessions.set(name.slice(SESSIONS.length), { seen: new ByteReader(value).f64(), results: new Map() });
-    for await (const [name, value] of this.#rows.allBeside(RESULTS)) {
+    for await (const [name, value] of this.#rows.listAuxiliary(RESULTS)) {
       const [, session = '', number] = name.split('/');
       const known = this.#state.sessions.get(session);
       if (known === undefined) throw corrupt(this.#dir, `the session ${session} is missing`);
@@ -251,52 +255,52 @@ export class Replica {
     return new Map(found.flatMap((row) => (row === undefined ? [] : [[row.key, row.revision]])));
   }
 
-  /** Takes over what an entry has decided, and notes in `beside` what of that has to be stored. */
-  #settle(entry: MetaLogEntry, outcome: MetaOutcome, beside: Map<string, Uint8Array | undefined>): void {
+  /** Applies an entry's outcome to the state, and adds the parts that must be persisted to `auxiliary`. */
+  #settle(entry: MetaLogEntry, outcome: MetaOutcome, auxiliary: Map<string, Uint8Array | undefined>): void {
     const { sessions } = this.#state;
     if (entry.type === 'session-ended') {
       for (const number of sessions.get(entry.session)?.results.keys() ?? [])
-        beside.set(resultKey(entry.session, number), undefined);
-      beside.set(SESSIONS + entry.session, undefined);
+        auxiliary.set(resultKey(entry.session, number), undefined);
+      auxiliary.set(SESSIONS + entry.session, undefined);
     }
     const before = new Map<string, number>();
     if (entry.type === 'mutations')
       for (const { session } of entry.mutations) before.set(session, sessions.get(session)?.seen ?? 0);
     settleMeta(entry, outcome, this.#state);
-    if (entry.type === 'session-begun') this.#noteSession(entry.session, beside);
+    if (entry.type === 'session-begun') this.#noteSession(entry.session, auxiliary);
     if (entry.type !== 'mutations') return;
     for (const [name, from] of before) {
       const session = sessions.get(name);
       if (session === undefined) continue;
-      this.#noteSession(name, beside);
-      // results lie at most that far above what has been seen
+      this.#noteSession(name, auxiliary);
+      // results exist at most this far above `seen`
       const end = Math.min(session.seen, from + META_OPEN_MUTATIONS);
-      for (let number = from + 1; number <= end; number++) beside.set(resultKey(name, number), undefined);
+      for (let number = from + 1; number <= end; number++) auxiliary.set(resultKey(name, number), undefined);
     }
     for (const { session, number } of entry.mutations) {
       const result = sessions.get(session)?.results.get(number);
-      if (result !== undefined) beside.set(resultKey(session, number), writeResult(result));
+      if (result !== undefined) auxiliary.set(resultKey(session, number), writeResult(result));
     }
   }
 
-  #noteSession(name: string, beside: Map<string, Uint8Array | undefined>): void {
-    beside.set(SESSIONS + name, new ByteWriter().f64(this.#state.sessions.get(name)?.seen ?? 0).done());
+  #noteSession(name: string, auxiliary: Map<string, Uint8Array | undefined>): void {
+    auxiliary.set(SESSIONS + name, new ByteWriter().f64(this.#state.sessions.get(name)?.seen ?? 0).done());
   }
 
-  #followSoon(): void {
-    this.#soon ??= this.#clock.timer(BEHIND_MS, () => this.#follow());
+  #scheduleFlush(): void {
+    this.#flushTimer ??= this.#clock.timer(FLUSH_DELAY_MS, () => this.#flush());
   }
 
-  /** Brings the database up to what is in memory. */
-  #follow(): void {
-    this.#soon?.cancel();
-    this.#soon = undefined;
+  /** Writes the in-memory changes to the database. */
+  #flush(): void {
+    this.#flushTimer?.cancel();
+    this.#flushTimer = undefined;
     if (this.#isStopped || this.#writing !== undefined || this.#next === this.#place) return;
     this.#writing = this.#write().then(
       () => {
         this.#writing = undefined;
-        this.#written(); // only here, between two batches, is the database that of its place
-        this.#followSoon();
+        this.#written(); // the database matches its position only here, between two batches
+        this.#scheduleFlush();
       },
       (error: unknown) => {
         this.#writing = undefined;
@@ -308,11 +312,11 @@ export class Replica {
 
   async #write(): Promise<void> {
     const { featureLevel, revision } = this.#state;
-    const [place, commits, beside] = [this.#next, this.#commits, this.#beside];
+    const [place, commits, auxiliary] = [this.#next, this.#commits, this.#auxiliary];
     this.#commits = [];
-    this.#beside = new Map();
-    beside.set(PLACE, Buffer.from(JSON.stringify({ ...place, featureLevel })));
-    await this.#rows.write(commits, beside);
+    this.#auxiliary = new Map();
+    auxiliary.set(PLACE, Buffer.from(JSON.stringify({ ...place, featureLevel })));
+    await this.#rows.write(commits, auxiliary);
     this.#place = place;
     this.#revision = revision;
     for (const { events } of commits)
@@ -322,7 +326,7 @@ export class Replica {
   async #untilWritten(): Promise<void> {
     const { index } = this.#next;
     while (this.#place.index < index) {
-      this.#follow();
+      this.#flush();
       if (this.#writing === undefined)
         throw new StorageError('META_UNAVAILABLE', 'this member of Meta is closed', { outcome: 'none' });
       await this.#writing;

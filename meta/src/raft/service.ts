@@ -1,4 +1,6 @@
-/** A member as the main thread talks to it: calls with a number, answers with the same, and what nobody has asked for. */
+/**
+ * The protocol between the main thread and a member: numbered calls, their responses, and unsolicited notifications.
+ */
 import type { MessagePort } from 'node:worker_threads';
 import {
   type Logger,
@@ -9,19 +11,19 @@ import {
   type ToldError,
   type TravellingError,
 } from '@robustmq/core';
-import { encodeCommits, type ToldCommit } from './entries.ts';
+import { encodeCommits, type PublishedCommit } from './entries.ts';
 import type { JoinAnswer, JoinRequest } from './join.ts';
 import type { Member, MemberStatus } from './member.ts';
 
-/** A little more than a member itself waits for a leader. */
-const PATIENCE_MS = 11_000;
+/** Slightly longer than a member itself waits for a leader. */
+const TIMEOUT_MS = 11_000;
 
 export interface Calls {
   commit(
     numbers: readonly number[],
     mutations: Uint8Array,
   ): Promise<readonly (MetaCommitResult | { readonly error: TravellingError })[]>;
-  /** As the only event of one commit; nothing where there is no such row. */
+  /** Returns the row encoded as the only event of one commit, or no commit if the row does not exist. */
   get(key: string): Promise<Uint8Array>;
   list(options: { prefix: string; after?: string; limit?: number }): Promise<{
     readonly entries: Uint8Array;
@@ -44,13 +46,13 @@ export type ToMember = CallMessage | { readonly kind: 'told'; readonly question:
 export type FromMember =
   | { readonly kind: 'answer'; readonly call: number; readonly value: unknown }
   | { readonly kind: 'refused'; readonly call: number; readonly error: TravellingError }
-  /** The member is there, at this revision: calls that have no answer yet are to be sent again. */
+  /** The member is open at this revision. Unanswered calls must be resent. */
   | { readonly kind: 'opened'; readonly revision: number }
   | { readonly kind: 'committed'; readonly commits: Uint8Array }
   | { readonly kind: 'skipped'; readonly revision: number }
-  /** `detail` is empty when all is well; `ended`: it never will be again. */
+  /** `detail` is empty when the member is healthy. `ended` is set if the failure is permanent. */
   | { readonly kind: 'health'; readonly detail: string; readonly ended?: ToldError }
-  /** Somebody wants to join: `told` answers. */
+  /** A node wants to join. The main thread responds with `told`. */
   | { readonly kind: 'asked'; readonly question: number; readonly request: JoinRequest }
   | {
       readonly kind: 'log';
@@ -59,20 +61,20 @@ export type FromMember =
       readonly text: string;
     };
 
-/** Whatever it is, its caller hears that Meta has failed. */
+/** Serializes an error for the caller. Unknown errors become META_UNAVAILABLE. */
 export function packFailure(error: unknown): TravellingError {
   return packError(
     error instanceof RobustError ? error : new StorageError('META_UNAVAILABLE', `Meta has failed: ${error}`),
   );
 }
 
-/** Answers what comes through the port. `member` is the one of now, if there is one. */
+/** Handles calls from the message port. `member` returns the current member, if one is open. */
 export class MemberService {
   readonly #port: MessagePort;
   readonly #member: () => Member | undefined;
-  /** What the main thread was asked. */
-  readonly #questions = new Map<number, (answer: JoinAnswer) => void>();
-  /** Calls without an answer, and when {@link look} saw them first. */
+  /** Join requests waiting for the main thread's response. */
+  readonly #pendingJoins = new Map<number, (answer: JoinAnswer) => void>();
+  /** Unanswered calls, and when {@link expireCalls} first saw them. */
   readonly #open = new Map<number, number | undefined>();
   #count = 0;
 
@@ -80,24 +82,24 @@ export class MemberService {
     this.#port = port;
     this.#member = member;
     port.on('message', (message: ToMember) => {
-      if (message.kind === 'call') void this.#answer(message);
-      else this.#questions.get(message.question)?.(message.answer);
+      if (message.kind === 'call') void this.#handleCall(message);
+      else this.#pendingJoins.get(message.question)?.(message.answer);
     });
   }
 
-  /** The main thread lets members in: it can change rows. */
-  ask(request: JoinRequest): Promise<JoinAnswer> {
+  /** Forwards a join request to the main thread, which admits members because it can change rows. */
+  requestAdmission(request: JoinRequest): Promise<JoinAnswer> {
     const question = ++this.#count;
-    const answer = new Promise<JoinAnswer>((resolve) => this.#questions.set(question, resolve));
+    const answer = new Promise<JoinAnswer>((resolve) => this.#pendingJoins.set(question, resolve));
     this.tell({ kind: 'asked', question, request });
-    return answer.finally(() => this.#questions.delete(question));
+    return answer.finally(() => this.#pendingJoins.delete(question));
   }
 
-  /** Ends calls that no member has answered: there may be none, or one after the other fails, as on a full disk. */
-  look(now: number, why: string): void {
+  /** Fails calls that have timed out. No member may be open, or each may fail in turn, as on a full disk. */
+  expireCalls(now: number, why: string): void {
     for (const [call, since = now] of this.#open) {
       this.#open.set(call, since);
-      if (now - since < PATIENCE_MS) continue;
+      if (now - since < TIMEOUT_MS) continue;
       const error = new StorageError('META_UNAVAILABLE', `this member of Meta does not answer. ${why}`.trim(), {
         outcome: 'unknown',
       });
@@ -110,20 +112,20 @@ export class MemberService {
     this.#port.postMessage(message);
   }
 
-  committed(commits: readonly ToldCommit[]): void {
+  committed(commits: readonly PublishedCommit[]): void {
     const bytes = encodeCommits(commits);
     this.#port.postMessage({ kind: 'committed', commits: bytes } satisfies FromMember, [bytes.buffer]);
   }
 
-  async #answer({ call, name, args }: CallMessage): Promise<void> {
+  async #handleCall({ call, name, args }: CallMessage): Promise<void> {
     if (!this.#open.has(call)) this.#open.set(call, undefined);
     const member = this.#member();
-    if (member === undefined) return; // it is sent again when there is one
+    if (member === undefined) return; // the call is resent once a member is open
     try {
       const value = await this.#call(member, name, args);
       this.tell({ kind: 'answer', call, value });
     } catch (error) {
-      // of one that has made way for another
+      // ignore errors of a member that has been replaced
       if (member === this.#member()) this.tell({ kind: 'refused', call, error: packFailure(error) });
     }
   }

@@ -1,9 +1,12 @@
 import type { Clock, Timer } from '@robustmq/core';
 
-export const BEAT_MS = 1000;
+export const HEARTBEAT_MS = 1000;
 const MAX_MISSED = 5;
 
-/** Notices that a member's thread is blocked, which it cannot report itself. Counts rounds instead of time, so a pause of the whole process does not count. */
+/**
+ * Notices that a member's thread is blocked, which it cannot report itself. Counts rounds instead of time, so a pause
+ * of the whole process does not count.
+ */
 export class ThreadWatch {
   readonly #clock: Clock;
   #missed = 0;
@@ -28,7 +31,7 @@ export class ThreadWatch {
   }
 
   #count(): void {
-    this.#timer = this.#clock.timer(BEAT_MS, () => {
+    this.#timer = this.#clock.timer(HEARTBEAT_MS, () => {
       this.#missed++;
       this.#count();
     });

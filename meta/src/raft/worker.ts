@@ -1,11 +1,11 @@
-/** The thread of a member: a busy event loop of the node delays no heartbeat. */
+/** Entry point of a member's thread. It has its own thread so that a busy main event loop does not delay heartbeats. */
 import type { SecureContextOptions } from 'node:tls';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { type Logger, systemClock, systemRandom, type TravellingError } from '@robustmq/core';
 import { type HostOptions, MemberHost } from './host.ts';
 import { MemberDirectory } from './member-directory.ts';
 import { type FromMember, packFailure } from './service.ts';
-import { BEAT_MS } from './thread-watch.ts';
+import { HEARTBEAT_MS } from './thread-watch.ts';
 
 export interface WorkerStart
   extends Pick<HostOptions, 'listen' | 'address' | 'tls' | 'seeds' | 'restoreCheck' | 'session' | 'port'> {
@@ -15,7 +15,7 @@ export interface WorkerStart
 
 export type ToThread = { readonly kind: 'stop' } | { readonly kind: 'tls'; readonly tls: SecureContextOptions };
 
-/** What the thread says of itself; the rest goes through the port. */
+/** Lifecycle messages of the thread. Everything else goes through the port. */
 export type ThreadMessage =
   | { readonly kind: 'open' }
   | { readonly kind: 'beat' }
@@ -24,19 +24,19 @@ export type ThreadMessage =
 const { dir, alone, ...start } = workerData as WorkerStart;
 
 function loggerTo(port: MessagePort, more: object = {}): Logger {
-  const say =
+  const logAt =
     (level: Extract<FromMember, { readonly kind: 'log' }>['level']) =>
     (fields: object, text: string): void =>
       port.postMessage({ kind: 'log', level, fields: { ...more, ...fields }, text } satisfies FromMember);
   return {
-    ...{ debug: say('debug'), info: say('info'), warn: say('warn'), error: say('error') },
+    ...{ debug: logAt('debug'), info: logAt('info'), warn: logAt('warn'), error: logAt('error') },
     child: (fields) => loggerTo(port, { ...more, ...fields }),
   };
 }
 
-function beat(): void {
+function sendHeartbeat(): void {
   parentPort?.postMessage({ kind: 'beat' } satisfies ThreadMessage);
-  systemClock.timer(BEAT_MS, beat);
+  systemClock.timer(HEARTBEAT_MS, sendHeartbeat);
 }
 
 try {
@@ -56,7 +56,7 @@ try {
     });
   });
   parentPort?.postMessage({ kind: 'open' } satisfies ThreadMessage);
-  beat();
+  sendHeartbeat();
 } catch (error) {
   parentPort?.postMessage({ kind: 'failed', error: packFailure(error) } satisfies ThreadMessage);
 }

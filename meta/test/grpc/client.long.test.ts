@@ -85,7 +85,7 @@ it('joins a release without gRPC by frames, and splits no roles while one runs',
   await expect(open(await node({ begin, roles }))).rejects.toMatchObject({ hint: expect.stringMatching(/upgrade/) });
   way.isOld = false;
   await one.commit({ id: 'a', puts: [{ key: 'node/2', value: nodeCodec.encode({ session: 's', state: 'up' }) }] });
-  await expect(open(await node({ begin, roles }))).rejects.toThrow('node 2 runs a release that knows no roles');
+  await expect(open(await node({ begin, roles }))).rejects.toThrow('node 2 runs a release that does not support roles');
 });
 
 it('needs the token, and a certificate of the same authority', async () => {

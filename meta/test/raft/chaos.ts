@@ -1,4 +1,7 @@
-/** Clients commit through three members while messages are lost, ways are cut and members stop: `node meta/test/raft/chaos.ts SECONDS SEED`. */
+/**
+ * Clients commit through three members while messages are lost, ways are cut and members stop: `node
+ * meta/test/raft/chaos.ts SECONDS SEED`.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SeededRandom } from '@robustmq/core/testing';
 import { put } from '../port-suite.ts';

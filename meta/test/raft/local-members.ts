@@ -51,7 +51,7 @@ export class LocalMembers {
       },
       copy: async (to, part) => {
         if (this.lose(id, to)) throw new Error('lost');
-        await this.members.get(to).member.takeCopy(id, Uint8Array.from(part));
+        await this.members.get(to).member.receiveCopy(id, Uint8Array.from(part));
       },
     };
     one.member = await Member.open({

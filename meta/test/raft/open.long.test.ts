@@ -70,9 +70,9 @@ it('says what to do to who cannot join', async () => {
   expect(await refused({ tokenFile: await token('a secret of another one') })).toMatch(
     /^JOIN_REFUSED: .*another token.*TOKEN/,
   );
-  expect(await refused({ tokenFile: await token('short') })).toMatch(/^TOKEN_INVALID: .* 5 letters/);
+  expect(await refused({ tokenFile: await token('short') })).toMatch(/^TOKEN_INVALID: .* 5 characters/);
   expect(await refused({ tokenFile: 'nowhere' })).toMatch(/^TOKEN_INVALID: .*cannot be read/);
-  expect(await refused({ at: 'here' })).toMatch(/^JOIN_REFUSED: "here" is no address/);
+  expect(await refused({ at: 'here' })).toMatch(/^JOIN_REFUSED: "here" is not a valid address/);
   expect(await refused({}, { port: first.port })).toMatch(/^PORT_IN_USE: /);
   expect((await one.member.status()).members).toHaveLength(1);
   expect(await refused({}, { nodeId: 1 })).toMatch(

@@ -13,7 +13,7 @@ it('a read ends when the leader has named entries that never come', async () => 
   const read = reads.wait();
   reads.answered(reads.next('1/2'), 6);
   now += 10_000;
-  reads.look();
+  reads.expire();
   await expect(read).rejects.toMatchObject({ code: 'META_UNAVAILABLE' });
 });
 
@@ -23,7 +23,7 @@ it('a call ends when the member cannot be opened again, and says why', async () 
   const client = new RaftClient(port1, '1-a', silentLogger);
   const commit = client.commit(put('a', 'k', 'v'));
   await new Promise((resolve) => port2.once('message', resolve));
-  for (const now of [0, 11_000]) service.look(now, 'DISK_FULL');
+  for (const now of [0, 11_000]) service.expireCalls(now, 'DISK_FULL');
   await expect(commit).rejects.toMatchObject({ outcome: 'unknown', message: expect.stringContaining('DISK_FULL') });
   client.close();
 });

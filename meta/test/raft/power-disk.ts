@@ -5,7 +5,10 @@ const ZEROS = Buffer.alloc(1024 * 1024);
 const isZero = (bytes) => bytes[0] === 0 && ZEROS.compare(bytes, 0, bytes.length, 0, bytes.length) === 0;
 const coded = (code) => Object.assign(new Error(code), { code });
 
-/** Files in memory that a power cut may undo as far as they were not synced: `left` makes the disk that the next start finds. */
+/**
+ * Files in memory that a power cut may undo as far as they were not synced: `left` makes the disk that the next start
+ * finds.
+ */
 export class PowerDisk {
   files = new Map();
   /** Power goes at this change of the disk, the first being 1: it has begun, and nobody hears its end. */

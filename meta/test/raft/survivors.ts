@@ -1,6 +1,8 @@
 import { SeededRandom } from '@robustmq/core/testing';
 
-/** Some of what a power cut may undo: a write whole, not at all, or a part of its sectors. The same for the same seed. */
+/**
+ * Some of what a power cut may undo: a write whole, not at all, or a part of its sectors. The same for the same seed.
+ */
 export function survivors(seed) {
   const draw = (a, b) => {
     const random = new SeededRandom(

@@ -1,4 +1,4 @@
-/** The fields of what shards are asked and answer, checked. */
+/** Validates the fields of shard requests and responses. */
 import { decodeNodeMessage, type NodeMessage, StorageError } from '@robustmq/core';
 
 export type Json = Readonly<Record<string, unknown>>;
@@ -7,7 +7,7 @@ export type Json = Readonly<Record<string, unknown>>;
 export function decodeMessage(bytes: Uint8Array): NodeMessage<Json> {
   const message = decodeNodeMessage<Json>(bytes);
   if (typeof message.json === 'object' && message.json !== null) return message;
-  throw new StorageError('INVALID_ARGUMENT', 'what another node has sent cannot be read: it has no fields');
+  throw new StorageError('INVALID_ARGUMENT', 'a message from another node cannot be read: it has no fields');
 }
 
 /** @throws INVALID_ARGUMENT */

@@ -14,11 +14,11 @@ import { WAIT } from './services.ts';
 
 type Wait = Parameters<StorageAdapter['wait']>;
 
-/** How long the answer may take once the wait is over. */
+/** Extra time allowed for the response after `maxWaitMs`. */
 const GRACE_MS = 10_000;
 const NEVER_MOVES: Way = { epoch: -1, moved: new AbortController().signal };
 
-/** Another node, for the storage layer of this one. */
+/** Another node, as seen by this node's storage layer. */
 export class RemotePeer implements Peer {
   readonly #links: NodeLinks;
   readonly #node: number;
@@ -36,10 +36,10 @@ export class RemotePeer implements Peer {
     return openRemoteSegment(this.#links, this.#node, { instance, id });
   }
 
-  /** By one request, however many shards it is about: all of them are this node's. */
+  /** Waits on any number of shards with one request. All must be owned by this peer. */
   async wait(positions: Wait[0], { maxWaitMs, signal }: Wait[1]): Promise<void> {
     const asked = positions.map(({ shard, from, isolation }) => ({
-      ...(shard as RemoteShard).name, // `ownShard` has made it
+      ...(shard as RemoteShard).name, // created by `ownShard`
       ...{ from, isolation },
     }));
     const timeoutMs = maxWaitMs + GRACE_MS;

@@ -17,10 +17,13 @@ import { decodeMessage, type Json } from './message.ts';
 import { APPEND, ASK, READ } from './services.ts';
 
 const TIMEOUT_MS = 30_000;
-/** For an owner that reads every segment of the shard. */
-const READ_ALL_MS = 10 * 60_000;
+/** Timeout for calls in which the owner reads every segment of the shard. */
+const FULL_SCAN_TIMEOUT_MS = 10 * 60_000;
 
-/** A shard on the node that owns it. Whoever holds it deals with a move: it ends with NOT_OWNER. */
+/**
+ * Proxy for a shard on the node that owns it. If the shard moves, calls fail with NOT_OWNER, which the caller must
+ * handle.
+ */
 export class RemoteShard implements Shard {
   readonly topic: Topic;
   readonly index: number;
@@ -37,7 +40,7 @@ export class RemoteShard implements Shard {
     this.#way = way;
   }
 
-  /** For requests about it. */
+  /** The fields that identify the shard in requests. */
   get name(): Json {
     return { topic: this.topic.id, shard: this.index, epoch: this.#way.epoch };
   }
@@ -48,12 +51,12 @@ export class RemoteShard implements Shard {
       ...options,
       bulk: true,
     });
-    return json as unknown as AppendResult; // of the same version of the protocol
+    return json as unknown as AppendResult; // the peer uses the same protocol version
   }
 
-  /** Bytes of a request go as far as the other node has room, and wait here else. */
+  /** Requests are sent as far as the other node's credit allows, and wait here otherwise. */
   ready(bytes: number): Promise<void> | undefined {
-    // what went wrong with the connection the append will tell
+    // the append itself reports connection errors
     return this.#links.ready(this.owner, bytes, { bulk: true })?.catch(() => {});
   }
 
@@ -65,39 +68,42 @@ export class RemoteShard implements Shard {
     return { chunks: data.length === 0 ? [] : [data], bytes: data.length, next, offsets, aborted };
   }
 
-  /** Whether it gives way to others there the owner decides. */
+  /** The owner decides whether the read yields to others. */
   isNear(): boolean {
     return true;
   }
 
   async offsets(): Promise<ShardOffsets> {
-    return (await this.#ask('offsets')) as ShardOffsets;
+    return (await this.#query('offsets')) as ShardOffsets;
   }
 
   async offsetForTimestamp(
     timestamp: number,
   ): Promise<{ readonly offset: number; readonly timestamp: number } | undefined> {
-    return (await this.#ask('offsetForTimestamp', timestamp)) as { offset: number; timestamp: number } | undefined;
+    return (await this.#query('offsetForTimestamp', timestamp)) as { offset: number; timestamp: number } | undefined;
   }
 
   async endOffsetForEpoch(epoch: number): Promise<{ readonly epoch: number; readonly end: number }> {
-    return (await this.#ask('endOffsetForEpoch', epoch)) as { epoch: number; end: number };
+    return (await this.#query('endOffsetForEpoch', epoch)) as { epoch: number; end: number };
   }
 
   async trim(before: number): Promise<number> {
-    return (await this.#ask('trim', before)) as number;
+    return (await this.#query('trim', before)) as number;
   }
 
   async segments(): Promise<readonly SegmentInfo[]> {
-    return (await this.#ask('segments')) as readonly SegmentInfo[];
+    return (await this.#query('segments')) as readonly SegmentInfo[];
   }
 
   async acceptLosses(): Promise<readonly { readonly base: number; readonly end: number }[]> {
-    return (await this.#ask('acceptLosses', undefined, { timeoutMs: READ_ALL_MS })) as { base: number; end: number }[];
+    return (await this.#query('acceptLosses', undefined, { timeoutMs: FULL_SCAN_TIMEOUT_MS })) as {
+      base: number;
+      end: number;
+    }[];
   }
 
   async endTransaction(end: TransactionEnd): Promise<void> {
-    await this.#ask('endTransaction', end);
+    await this.#query('endTransaction', end);
   }
 
   async own(): Promise<void> {
@@ -108,12 +114,15 @@ export class RemoteShard implements Shard {
     return `${this.topic.name}/${this.index}`;
   }
 
-  async #ask(what: string, with_?: unknown, options: LinkCallOptions = {}): Promise<unknown> {
+  async #query(what: string, with_?: unknown, options: LinkCallOptions = {}): Promise<unknown> {
     const { json } = await this.#call(ASK, encodeNodeMessage({ ...this.name, what, with: with_ }), options);
     return json.answer;
   }
 
-  /** Ends when its caller gives up, and when the shard moves: the other node may be gone, and nobody would hear of it for long. */
+  /**
+   * Aborts when the caller does, or when the shard moves: the other node may be dead, and that could otherwise take
+   * long to detect.
+   */
   async #call(
     service: string,
     request: Body,

@@ -13,7 +13,7 @@ import type { Call } from '../services.ts';
 import { decodeMessage, type Json, numberIn, textIn } from './message.ts';
 import { APPEND, ASK, READ, SEGMENT_ASK, SEGMENT_READ, WAIT } from './services.ts';
 
-/** Of one answer. A single batch may be larger. */
+/** Maximum size of one response. A single batch may exceed it. */
 const MAX_READ_BYTES = 16 * 1024 * 1024;
 const MAX_WAIT_MS = 10 * 60_000;
 
@@ -36,7 +36,7 @@ export function serveStorage(links: Pick<NodeLinks, 'serve'>, storage: Storage):
   links.serve(ASK, async (request) => {
     const { json } = decodeMessage(request);
     const shard = await shardIn(json);
-    return encodeNodeMessage({ answer: await ask(shard, textIn(json, 'what'), json.with) });
+    return encodeNodeMessage({ answer: await handleQuery(shard, textIn(json, 'what'), json.with) });
   });
 
   links.serve(WAIT, async (request, _from, { signal }) => {
@@ -57,7 +57,7 @@ async function read(storage: Storage, shard: Shard, json: Json, { signal, room }
   const maxBytes = Math.min(numberIn(json, 'maxBytes'), MAX_READ_BYTES);
   const maxWaitMs = waitIn(json);
   const isolation = isolationIn(json);
-  // who waits holds no memory: thousands may
+  // wait before reserving memory, since thousands of reads may be waiting
   if (maxWaitMs > 0 && from <= (await shard.offsets()).committed)
     await storage.wait([{ shard, from, ...isolation }], { maxWaitMs, signal });
   await room(maxBytes);
@@ -65,8 +65,8 @@ async function read(storage: Storage, shard: Shard, json: Json, { signal, room }
   return encodeNodeMessage({ next, offsets, aborted }, chunks);
 }
 
-/** What is small both ways. */
-function ask(shard: Shard, what: string, with_: unknown): Promise<unknown> | undefined {
+/** Handles the shard calls whose request and response are both small. */
+function handleQuery(shard: Shard, what: string, with_: unknown): Promise<unknown> | undefined {
   switch (what) {
     case 'offsets':
       return shard.offsets();
@@ -81,9 +81,9 @@ function ask(shard: Shard, what: string, with_: unknown): Promise<unknown> | und
     case 'trim':
       return shard.trim(Number(with_));
     case 'endTransaction':
-      return shard.endTransaction(with_ as TransactionEnd); // core checks what it says
+      return shard.endTransaction(with_ as TransactionEnd); // core validates it
     default:
-      throw new StorageError('NOT_SUPPORTED', `this node does not know ${what} of a shard`);
+      throw new StorageError('NOT_SUPPORTED', `this node does not support the shard operation ${what}`);
   }
 }
 
@@ -93,7 +93,7 @@ function serveSegments(links: Pick<NodeLinks, 'serve'>, storage: Storage): void 
     try {
       return await use(reader);
     } finally {
-      reader.close().catch(() => {}); // it was only read
+      reader.close().catch(() => {}); // it was only read, so a failed close is harmless
     }
   };
 
@@ -126,7 +126,8 @@ function batchesIn(json: Json, data: Uint8Array): readonly Uint8Array[] {
     at += length;
     return batch;
   });
-  if (at !== data.length) throw new StorageError('INVALID_ARGUMENT', 'batches that do not fill the request');
+  if (at !== data.length)
+    throw new StorageError('INVALID_ARGUMENT', 'the batch lengths do not match the size of the request');
   return batches;
 }
 

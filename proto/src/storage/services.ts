@@ -1,4 +1,4 @@
-/** Names of what a node answers about shards and segments; what goes along stands in {@link serveStorage}. */
+/** Service names for shards and segments. See {@link serveStorage} for their payloads. */
 export const APPEND = 'shard.append';
 export const READ = 'shard.read';
 export const ASK = 'shard.ask';

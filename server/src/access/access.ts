@@ -4,7 +4,10 @@ import type { Config } from '@robustmq/core/config';
 import type { Problem } from '../node/readiness.ts';
 import type { AuditLog } from './audit-log.ts';
 
-/** What the settings say; users and rules of the cluster come with `open`. @throws TOKEN_KEYS_INVALID */
+/**
+ * Builds access control from the settings. The cluster's users and rules are loaded later by `open`.
+ * @throws TOKEN_KEYS_INVALID
+ */
 export async function accessOf(
   { access: { rules, tokens, hook, auditFile: _, ...settings } }: Config,
   world: {
@@ -17,7 +20,7 @@ export async function accessOf(
   const { audit, ...rest } = world;
   const isAdmin = (user: string): boolean =>
     access.hasUser(user) && access.roleOf({ name: user, tenant: DEFAULT_TENANT }) === 'admin';
-  // few nodes need what is behind these
+  // imported lazily, since few nodes need them
   const byToken = tokens && (await (await import('./tokens.ts')).openTokens(tokens, world.logger, world.clock));
   const byHook = hook && new (await import('./http-hook.ts')).HttpHook(hook, { ...rest, isAdmin });
   const access: Access = new Access(
@@ -31,7 +34,7 @@ export async function accessOf(
   return { access, warnings: () => [...(byHook?.warnings() ?? []), ...(audit?.warnings() ?? [])] };
 }
 
-/** For callers that report each change once it is made: permission to make one is not audited. */
+/** For callers that report each change after making it: the permission check itself is not audited. */
 export function reportingAuthorizer(access: Access): Authorizer {
   return {
     authorize: (principal, operation, resource) => access.check(principal, operation, resource),

@@ -5,10 +5,12 @@ import type { Problem } from '../node/readiness.ts';
 import { whyFailed } from './why-failed.ts';
 
 const RETRY_MS = 1000;
-/** What waits for a disk that takes nothing; more is counted. */
+/** Maximum lines buffered while writes fail; further lines are dropped and counted. */
 const MAX_WAITING = 10_000;
 
-/** Who did what, one JSON object a line. The file is opened for each write, so it can be moved away at any time. */
+/**
+ * Records who did what, one JSON object per line. The file is opened for each write, so it can be rotated at any time.
+ */
 export class AuditLog {
   readonly #file: string;
   readonly #clock: Clock;
@@ -28,14 +30,16 @@ export class AuditLog {
     this.#limit = new LogLimit(clock);
   }
 
-  /** Of the same refusal one line a minute is written, which counts the others. */
+  /** Identical refusals are written once a minute, with a count of the suppressed ones. */
   record(event: AuditEvent): void {
     const { event: kind, user = '', host = '', resource = '', name = '' } = event;
-    const told = event.allowed ? {} : this.#limit.admit(`${kind} ${resource} ${name}`, `${user} ${host}`);
-    if (told === undefined) return;
+    const admitted = event.allowed ? {} : this.#limit.admit(`${kind} ${resource} ${name}`, `${user} ${host}`);
+    if (admitted === undefined) return;
     if (this.#lines.length >= MAX_WAITING) this.#lost++;
     else
-      this.#lines.push(`${JSON.stringify({ time: new Date(this.#clock.wall()).toISOString(), ...event, ...told })}\n`);
+      this.#lines.push(
+        `${JSON.stringify({ time: new Date(this.#clock.wall()).toISOString(), ...event, ...admitted })}\n`,
+      );
     this.#writing ??= this.#writeAll();
   }
 
@@ -46,7 +50,7 @@ export class AuditLog {
       : [{ code: 'AUDIT_FILE_FAILING', where: 'access.auditFile', detail: this.#failure }];
   }
 
-  /** Writes what is left. */
+  /** Flushes the remaining lines. */
   async close(): Promise<void> {
     this.#closed.abort();
     await this.#writing;
@@ -61,7 +65,7 @@ export class AuditLog {
     this.#writing = undefined;
   }
 
-  /** @returns false if it has failed */
+  /** @returns false if the write failed */
   async #write(): Promise<boolean> {
     const lines = this.#lines;
     if (lines.length === 0) return true;

@@ -3,7 +3,8 @@ import type { Config } from '@robustmq/core/config';
 import type { Problem } from '../node/readiness.ts';
 
 /**
- * Creates the user `admin` at the first start that requires logins. With `access.adminPassword` it also restores that user when no admin is left.
+ * Creates the user `admin` at the first start that requires logins. With `access.adminPassword` it also restores that
+ * user when no admin is left.
  * @returns the password, if it was generated
  */
 export async function makeFirstAdmin(access: Access, config: Config): Promise<string | undefined> {
@@ -30,7 +31,7 @@ export function watchAdmins(access: Access, config: Config): () => readonly Prob
 }
 
 function lacksAdmin(access: Access, { access: { anonymous, external, tokens, hook } }: Config): boolean {
-  // these can give the role to clients that are not users
+  // these can grant the admin role to clients that are not stored users
   if (anonymous === 'admin' || external === 'admin' || tokens !== undefined || hook !== undefined) return false;
   for (const { role } of access.users()) if (role === 'admin') return false;
   return true;

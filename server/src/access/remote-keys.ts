@@ -4,11 +4,14 @@ import { whyFailed } from './why-failed.ts';
 
 /** Keys are fetched again when they are this old. */
 const MAX_AGE_MS = 600_000;
-/** The least time between two fetches, after one that succeeded and after one that failed. */
+/** Minimum time between two fetches: after a success, and after a failure. */
 const PAUSE_MS = 30_000;
 const RETRY_MS = 5000;
 
-/** The keys of a JWKS URL. Unlike with jose alone, known keys keep working while the server is down, and failed fetches are rate-limited. */
+/**
+ * The keys of a JWKS URL. Unlike with jose alone, known keys keep working while the server is down, and failed fetches
+ * are rate-limited.
+ */
 export function remoteKeys(url: URL, jose: typeof import('jose'), clock: Clock, logger: Logger): JWTVerifyGetKey {
   const never = Number.POSITIVE_INFINITY;
   const keys = jose.createRemoteJWKSet(url, { cacheMaxAge: never, cooldownDuration: never });
@@ -31,7 +34,7 @@ export function remoteKeys(url: URL, jose: typeof import('jose'), clock: Clock, 
       nextFetchAt = clock.monotonic() + (isDown ? RETRY_MS : PAUSE_MS);
     }
   };
-  /** Within the pause it gives the result of the last fetch. */
+  /** During the pause, returns the result of the last fetch. */
   const refresh = (): Promise<void> => {
     if (clock.monotonic() >= nextFetchAt) lastFetch = fetchNow();
     return lastFetch;

@@ -1,6 +1,6 @@
 /**
- * A warning for the user of an access rule that looks like a pattern or a Kafka principal. Such a rule is valid, because a
- * certificate, a token or the login hook can give a client any name.
+ * A warning for the user of an access rule that looks like a pattern or a Kafka principal. Such a rule is valid,
+ * because a certificate, a token or the login hook can give a client any name.
  */
 export function ruleUserWarning(user: string): string | undefined {
   const literally = `the user ${JSON.stringify(user)} is taken literally`;

@@ -3,7 +3,10 @@ import type { Logger } from '@robustmq/core';
 import type { Problem } from '../node/readiness.ts';
 import { ruleProblem } from './rule-problem.ts';
 
-/** Logs each stored rule that can never match, which earlier releases accepted. @returns the current warnings for `/readyz` */
+/**
+ * Logs each stored rule that can never match, which earlier releases accepted.
+ * @returns the current warnings for `/readyz`
+ */
 export function watchStoredRules(access: Access, logger: Logger): () => Problem[] {
   let reported = new Set<string>();
   const check = (): void => {

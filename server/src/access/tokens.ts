@@ -18,7 +18,7 @@ import { whyFailed } from './why-failed.ts';
 
 type Jose = typeof import('jose');
 
-/** Seconds: clocks of two machines differ. */
+/** Allowed clock skew between machines, in seconds. */
 const TOLERANCE = 30;
 
 /**
@@ -38,7 +38,7 @@ export async function openTokens(
     try {
       return (await jose.jwtVerify(token, key, { ...expected, requiredClaims: ['exp'] })).payload;
     } catch (error) {
-      // a token without a key id, while keys are rotated: jose leaves it to its caller to try each
+      // a token without a key id during key rotation: jose leaves it to the caller to try each key
       if (!(error instanceof jose.errors.JWKSMultipleMatchingKeys)) throw error;
       for await (const candidate of error)
         try {
@@ -57,7 +57,7 @@ export async function openTokens(
         const payload = await verify(token, keys);
         return principalOf(payload, settings);
       } catch (error) {
-        // of the token only what is wrong with it is told
+        // log only the reason, never the token
         logger.info({ protocol: login.protocol, host: login.host, why: whyFailed(error) }, 'refused a token');
         return 'refused';
       }
@@ -76,11 +76,14 @@ function principalOf(payload: JWTPayload, { userClaim, roleClaim }: TokenValues)
   if (typeof name !== 'string' || name === '') throw new Error(`it has no claim ${userClaim}`);
   const claim = roleClaim === undefined ? undefined : claimIn(payload, roleClaim);
   const role = strongestRole([claim].flat());
-  if (claim !== undefined && role === undefined) throw new Error(`its claim ${roleClaim} names no role`);
+  if (claim !== undefined && role === undefined) throw new Error(`its claim ${roleClaim} contains no known role`);
   return { name, ...(role !== undefined && { role }), until: ((payload.exp ?? 0) + TOLERANCE) * 1000 };
 }
 
-/** By its name, which may be a URL with dots, or else by a path such as Keycloak's `realm_access.roles`. */
+/**
+ * Looks up a claim by its full name, which may be a URL with dots, or else by a path such as Keycloak's
+ * `realm_access.roles`.
+ */
 function claimIn(payload: JWTPayload, name: string): unknown {
   if (Object.hasOwn(payload, name)) return payload[name];
   let found: unknown = payload;
@@ -89,12 +92,14 @@ function claimIn(payload: JWTPayload, name: string): unknown {
   return found;
 }
 
-/** OAuth servers list all roles of a user, also those that mean nothing here. */
+/** OAuth servers list all of a user's roles, including those that mean nothing here. */
 function strongestRole(names: readonly unknown[]): Role | undefined {
   return ROLES.findLast((role) => names.includes(role));
 }
 
-/** A URL whose keys are fetched again when there are new ones; a file with a set of keys (JWKS) or one public key or certificate (PEM). */
+/**
+ * `from` is a JWKS URL, refetched when there are new keys, or a file with a JWKS or one PEM public key or certificate.
+ */
 async function keysOf(from: string, jose: Jose, clock: Clock, logger: Logger): Promise<JWTVerifyGetKey> {
   try {
     if (/^https?:\/\//.test(from)) return remoteKeys(new URL(from), jose, clock, logger);
@@ -109,7 +114,7 @@ async function keysOf(from: string, jose: Jose, clock: Clock, logger: Logger): P
   } catch (cause) {
     throw new RobustError('TOKEN_KEYS_INVALID', `access.tokens.keys: ${(cause as Error).message}`, {
       cause,
-      hint: 'Name a file with a JWKS or a public key in PEM, or the URL of a JWKS',
+      hint: 'Specify a file with a JWKS or a PEM public key, or the URL of a JWKS',
     });
   }
 }

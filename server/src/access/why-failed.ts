@@ -10,6 +10,6 @@ function withCause(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   const { cause } = error;
   if (!(cause instanceof Error)) return error.message;
-  // of several addresses that all failed there is a code and no message
+  // when several addresses all fail, the cause has a code but no message
   return `${error.message}: ${cause.message || ('code' in cause ? cause.code : cause.name)}`;
 }

@@ -1,4 +1,4 @@
-/** Users and rules as the Admin HTTP has them. */
+/** Users and rules as the Admin API represents them. */
 import type { Rule } from '@robustmq/broker-common';
 import { type JsonSchema, ROLES, type Role } from '@robustmq/core';
 
@@ -25,7 +25,7 @@ export const SET_USER: JsonSchema = {
   properties: {
     role: { type: 'string', enum: ROLES },
     password: { type: 'string', minLength: 1, maxLength: 1024 },
-    exists: { type: 'boolean', description: 'false: refuse if there is such a user; true: refuse if there is none' },
+    exists: { type: 'boolean', description: 'false: fail if the user exists; true: fail if it does not' },
   },
 };
 
@@ -36,7 +36,7 @@ export interface UserJson {
 }
 
 export interface RuleJson extends Rule {
-  /** `settings` for those that only the configuration can change. */
+  /** `settings` for rules that only the configuration can change. */
   readonly from: 'settings' | 'cluster';
 }
 

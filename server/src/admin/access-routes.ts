@@ -19,7 +19,7 @@ import { checkBody } from './topic-routes.ts';
 
 type ByName = { Params: { name: string } };
 
-/** Users, and what they may do. */
+/** Routes for users, access rules and quotas. */
 export function accessRoutes(app: FastifyInstance, { access }: AdminContext): void {
   app.get(USERS, async (request): Promise<{ users: readonly UserJson[] }> => {
     allow(request, 'alter');
@@ -33,7 +33,7 @@ export function accessRoutes(app: FastifyInstance, { access }: AdminContext): vo
   app.put<ByName>(`${USERS}/:name`, async (request, reply) => {
     const { name } = request.params;
     const change = checkBody<UserChange>(request.body, SET_USER);
-    // everybody may choose another password
+    // any user may change their own password
     const isOwnPassword = request.client?.name === name && change.role === undefined && access.hasUser(name);
     allow(request, isOwnPassword ? 'connect' : 'alter');
     await access.setUser(name, change);
@@ -100,9 +100,12 @@ function explain(access: Access, query: Readonly<Record<string, string>>): Verdi
   const { user = 'anonymous', host, operation = 'read', resource = 'topic', name = '', clientId } = query;
   const problems = validateData({ effect: 'allow', user, operations: [operation], resource, name }, RULE_SCHEMA);
   if (problems.length > 0 || operation === 'all')
-    throw invalidRequest(problems[0]?.message ?? 'name one operation', 'As ?user=alice&operation=read&name=orders');
+    throw invalidRequest(
+      problems[0]?.message ?? 'specify one operation',
+      'For example ?user=alice&operation=read&name=orders',
+    );
   const principal = { name: user, tenant: 'default', ...(host && { host }), ...(clientId && { clientId }) };
-  // the schema of rules has just said so
+  // validated by the rule schema above
   const about = { type: resource, name } as Resource;
   const { allowed, rule } = access.explain(principal, operation as Operation, about);
   return { allowed, role: access.roleOf(principal), rule: rule ?? null };

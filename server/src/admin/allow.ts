@@ -6,7 +6,10 @@ export interface Permission {
   readonly resource: Resource;
 }
 
-/** Asked by every handler before it acts: about a topic by its name, about the cluster without one. @throws NOT_AUTHORIZED */
+/**
+ * Every handler calls this before it acts. `on` is a topic name or a resource, and defaults to the cluster.
+ * @throws NOT_AUTHORIZED
+ */
 export function allow(request: FastifyRequest, operation: Operation, on?: string | Resource): void {
   const { client, server, method, url } = request;
   const cluster: Resource = { type: 'cluster', about: `${method} ${url}` };
@@ -16,7 +19,7 @@ export function allow(request: FastifyRequest, operation: Operation, on?: string
   request.granted.push({ operation, resource });
 }
 
-/** For listings, which leave out what one may not see. */
+/** For listings, which omit what the client may not see. */
 export function mayDo({ client, server }: FastifyRequest, operation: Operation, resource: Resource): boolean {
   return client !== undefined && server.access.wouldAllow(client, operation, resource);
 }

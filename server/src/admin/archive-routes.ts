@@ -8,11 +8,11 @@ import { findTopic } from './topic-routes.ts';
 export const ARCHIVE: string = '/api/v1/archive';
 
 export interface ArchiveJson extends ArchiveStatus {
-  /** Nodes whose shards are missing here, since they did not answer. */
+  /** Nodes that did not respond; their shards are missing from the result. */
   readonly silent?: readonly number[];
 }
 
-/** What waits for an archive, is on its way, has failed, lies there. */
+/** Reports segments that are waiting to be archived, in transfer, failed, or archived. */
 export function archiveRoutes(app: FastifyInstance, context: AdminContext): void {
   app.get<{ Querystring: { topic?: string } }>(ARCHIVE, async (request): Promise<ArchiveJson> => {
     const { topic } = request.query;
@@ -21,7 +21,7 @@ export function archiveRoutes(app: FastifyInstance, context: AdminContext): void
     const storage = context.storage();
     const topics = topic === undefined ? storage.topics() : [findTopic(context, topic)];
     const { answers, ...silent } = withAbsentOwners(gathered, storage, topics);
-    // the node that writes an instance's manifests knows the newest
+    // the node that writes an instance's manifests has the latest one
     const manifests = answers.flatMap(({ answer }) => answer.manifests).sort((a, b) => a.number - b.number);
     return {
       shards: answers.flatMap(({ answer }) => answer.shards),

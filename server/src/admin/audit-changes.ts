@@ -3,12 +3,12 @@ import type { FastifyInstance, FastifyRequest } from 'fastify';
 
 declare module 'fastify' {
   interface FastifyContextConfig {
-    /** The route changes nothing but records, or it reports its changes itself. */
+    /** The route changes only records, or it reports its changes itself. */
     readonly isUnaudited?: boolean;
   }
 }
 
-/** Options of such a route. */
+/** Route options that opt out of auditing. */
 export const UNAUDITED = { config: { isUnaudited: true } } as const;
 
 /** Writes an audit line for each request that has changed something. A new route is audited unless it opts out. */

@@ -9,20 +9,20 @@ declare module 'fastify' {
     access: Access;
   }
   interface FastifyRequest {
-    /** Who asks. Undefined only where everybody may. */
+    /** The authenticated client. Undefined only on routes that need no login. */
     client: Principal | undefined;
-    /** What `allow` has let it do so far. */
+    /** The permissions that `allow` has granted to this request so far. */
     granted: Permission[];
   }
   interface FastifyContextConfig {
-    /** Nobody has to say who they are. */
+    /** The route needs no authentication. */
     readonly isPublic?: boolean;
-    /** Everybody gets an answer, and `client` is set for those who are identified. */
+    /** The route responds to everyone, and `client` is set if the caller is authenticated. */
     readonly isLoginOptional?: boolean;
   }
 }
 
-/** Finds out who sends each request, from HTTP's basic or bearer authorization or the client's certificate. */
+/** Authenticates each request by HTTP basic or bearer authorization, or by the client certificate. */
 export function authenticateClients(app: FastifyInstance, access: Access, guard: BrowserGuard): void {
   app.decorate('access', access);
   app.decorateRequest('client', undefined);
@@ -69,15 +69,15 @@ function certificateOf({ socket }: FastifyRequest): { certificate?: string } {
 function notIdentified(request: FastifyRequest, reply: FastifyReply): RobustError {
   reply.header('www-authenticate', 'Basic realm="RobustMQ", charset="UTF-8"');
   if (credentialsIn(request.headers.authorization).token !== undefined)
-    return new RobustError('NOT_AUTHENTICATED', 'the token is refused', {
-      hint: 'It may have expired. If the node has access.tokens, its log says why',
+    return new RobustError('NOT_AUTHENTICATED', 'the token was rejected', {
+      hint: 'It may have expired. If access.tokens is configured, the node logs the reason',
     });
   const isWrong = request.headers.authorization !== undefined;
   return new RobustError(
     'NOT_AUTHENTICATED',
     isWrong ? 'wrong user name or password' : 'this node requires authentication',
     {
-      hint: 'Send user name and password; robust-server reads them from ROBUST_USER and ROBUST_PASSWORD',
+      hint: 'Send a user name and password; robust-server reads them from ROBUST_USER and ROBUST_PASSWORD',
     },
   );
 }

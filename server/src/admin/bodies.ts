@@ -1,15 +1,18 @@
-/** Limits on the bodies of requests. None is read before its sender has been authenticated. */
+/** Limits on request bodies. No body is read before its sender has been authenticated. */
 import { PacketRoom } from '@robustmq/broker-common';
 import type { Clock, MemoryShare } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { invalidRequest } from './errors.ts';
 
-/** A value takes two bytes of JSON and some fifty in memory. This is room for 10,000 records with seven headers each. */
+/**
+ * A value can take two bytes as JSON but about fifty in memory. This limit allows 10,000 records with seven headers
+ * each.
+ */
 const MAX_JSON_VALUES = 250_000;
 
 const [QUOTE, BACKSLASH, COMMA, OPEN_ARRAY, OPEN_OBJECT] = Buffer.from('"\\,[{');
 
-/** Large bodies count against the node's memory while they arrive, and are not read while there is no room. */
+/** Large bodies count against the node's memory limit while they arrive, and are not read until memory is available. */
 export function limitBodies(app: FastifyInstance, memory: MemoryShare, clock: Clock): void {
   app.addHook('preParsing', async (request, reply) => {
     const bytes = expectedBytes(request);
@@ -27,7 +30,7 @@ export function limitBodies(app: FastifyInstance, memory: MemoryShare, clock: Cl
   });
 }
 
-/** To be asked before a JSON text is parsed. An empty array or object counts twice. */
+/** Call before parsing JSON. An empty array or object counts twice. */
 export function tooManyValues(json: string, limit: number = MAX_JSON_VALUES): Error | undefined {
   if (json.length <= limit) return undefined;
   let values = 1;
@@ -35,7 +38,7 @@ export function tooManyValues(json: string, limit: number = MAX_JSON_VALUES): Er
     const code = json.charCodeAt(at);
     if (code === QUOTE) at = stringEnd(json, at);
     else if ((code === COMMA || code === OPEN_ARRAY || code === OPEN_OBJECT) && ++values > limit)
-      return invalidRequest(`the body has more than ${limit} JSON values`, 'Send it in several requests');
+      return invalidRequest(`the body has more than ${limit} JSON values`, 'Split it into several requests');
   }
   return undefined;
 }
@@ -50,7 +53,7 @@ function stringEnd(json: string, start: number): number {
   return json.length;
 }
 
-/** 0 also for a body that is refused by its declared length. */
+/** Also 0 for a body that will be rejected because of its declared length. */
 function expectedBytes({ headers, routeOptions: { bodyLimit } }: FastifyRequest): number {
   if (headers['transfer-encoding'] !== undefined) return bodyLimit;
   const declared = Number(headers['content-length'] ?? 0);

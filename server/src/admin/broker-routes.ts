@@ -5,14 +5,17 @@ import { tooManyValues } from './bodies.ts';
 import { invalidRequest, notFound } from './errors.ts';
 import type { AdminContext } from './server.ts';
 
-/** A broker's definitions with 100,000 bindings fit. */
+/** Large enough for a broker's definitions with 100,000 bindings. */
 const BODY_LIMIT = 16 * 1024 * 1024;
 const MAX_JSON_VALUES = 1_500_000;
 
-/** What brokers add below /api. They open after the server listens, so their routes are looked up with each request. */
+/**
+ * Routes that brokers add under /api. Brokers open after the server starts listening, so their routes are looked up per
+ * request.
+ */
 export function brokerRoutes(parent: FastifyInstance, { brokerRoutes: routes }: AdminContext): void {
   void parent.register((app, _options, registered) => {
-    // the tools of other brokers send JSON under any type, and empty bodies under that of JSON
+    // other brokers' tools send JSON with any content type, and empty bodies as application/json
     app.removeAllContentTypeParsers();
     app.addContentTypeParser('*', { parseAs: 'string' }, (_, text, done) => done(null, text));
     app.all<{ Querystring: Record<string, string> }>(
@@ -38,7 +41,7 @@ export function brokerRoutes(parent: FastifyInstance, { brokerRoutes: routes }: 
   });
 }
 
-/** Their part of the OpenAPI document. */
+/** The brokers' part of the OpenAPI document. */
 export function brokerPaths(routes: readonly HttpRoute[]): object {
   const paths: Record<string, object> = {};
   for (const { method, path, summary } of routes) {
@@ -50,7 +53,7 @@ export function brokerPaths(routes: readonly HttpRoute[]): object {
       [method.toLowerCase()]: {
         summary,
         ...((method === 'PUT' || method === 'POST') && { requestBody: { content } }),
-        responses: { '2XX': { description: 'done' }, default: { description: 'why not' } },
+        responses: { '2XX': { description: 'done' }, default: { description: 'error' } },
       },
     };
   }
@@ -61,7 +64,7 @@ function paramsIn(path: string, parts: readonly string[]): Record<string, string
   const wanted = path.split('/');
   if (wanted.length !== parts.length || wanted.some((part, i) => !part.startsWith('{') && part !== parts[i]))
     return undefined;
-  // the router has refused what can't be decoded
+  // the router has already rejected paths that can't be decoded
   return Object.fromEntries(
     wanted.flatMap((part, i) =>
       part.startsWith('{') ? [[part.slice(1, -1), decodeURIComponent(parts[i] ?? '')]] : [],

@@ -1,4 +1,6 @@
-/** Keeps web pages from using a visitor's browser to reach the Admin HTTP, by DNS rebinding or by cross-site requests. */
+/**
+ * Keeps web pages from using a visitor's browser to reach the Admin API, by DNS rebinding or by cross-site requests.
+ */
 import type { IncomingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
 import { hostname } from 'node:os';
@@ -10,7 +12,7 @@ type Request = Pick<FastifyRequest, 'method' | 'hostname' | 'headers'>;
 
 export interface AdminNames {
   readonly boundTo: string;
-  /** Names beside IP addresses and `localhost`. `*.example.com` stands for all subdomains. */
+  /** Host names allowed in addition to IP addresses and `localhost`. `*.example.com` matches all subdomains. */
   readonly allowed: readonly string[];
 }
 
@@ -35,7 +37,7 @@ export class BrowserGuard {
   /** For every request, before its login is checked. */
   refusal(request: Request): RobustError | undefined {
     if (this.#isLoopback && !this.#isKnownHost(request)) return hostNotAllowed(request);
-    // a browser attaches a stored password to requests of other pages too
+    // a browser also attaches a stored password to requests from other pages
     const isRead = request.method === 'GET' || request.method === 'HEAD';
     return isRead ? undefined : originRefusal(request);
   }
@@ -54,9 +56,9 @@ export class BrowserGuard {
 }
 
 /**
- * After DNS rebinding a page's GET is same-origin and, over plain HTTP, has neither Origin nor Sec-Fetch-*. Some browsers let the page set User-Agent,
- * but it cannot remove Accept-Language. Node's fetch sends that header too, together with Sec-Fetch-Mode, which a page cannot set and a browser
- * sends only with Sec-Fetch-Site.
+ * After DNS rebinding a page's GET is same-origin and, over plain HTTP, has neither Origin nor Sec-Fetch-*. Some
+ * browsers let the page set User-Agent, but it cannot remove Accept-Language. Node's fetch sends that header too,
+ * together with Sec-Fetch-Mode, which a page cannot set and a browser sends only with Sec-Fetch-Site.
  */
 function isFromBrowser(headers: IncomingHttpHeaders): boolean {
   if (headers.origin !== undefined || headers['sec-fetch-site'] !== undefined) return true;
@@ -76,7 +78,7 @@ function hostNotAllowed({ hostname: name }: Request): RobustError {
 
 function originRefusal({ headers: { origin, host } }: Request): RobustError | undefined {
   if (origin === undefined || (host !== undefined && URL.parse(origin)?.host === host)) return undefined;
-  return new RobustError('ORIGIN_NOT_ALLOWED', `a page of ${origin.slice(0, 100)} may not send this request`, {
-    hint: 'Only pages of this node may; programs send no Origin',
+  return new RobustError('ORIGIN_NOT_ALLOWED', `a page from ${origin.slice(0, 100)} may not send this request`, {
+    hint: 'Only pages served by this node are allowed; other clients should not send an Origin header',
   });
 }

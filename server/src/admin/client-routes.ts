@@ -1,24 +1,24 @@
 import type { ConnectedClient, SessionInfo } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow } from './allow.ts';
-import { limitIn } from './query.ts';
+import { parseLimit } from './query.ts';
 import type { AdminContext } from './server.ts';
 
 export const CLIENTS: string = '/api/v1/clients';
 export const SESSIONS: string = '/api/v1/sessions';
 
-const MOST_CLIENTS = 10_000;
-const MOST_SESSIONS = 1000;
+const MAX_CLIENTS = 10_000;
+const MAX_SESSIONS = 1000;
 
 interface Listing {
-  /** There are more than were asked for. */
+  /** There are more results than the requested limit. */
   readonly more: boolean;
-  /** Nodes that did not answer, if there are any. */
+  /** Nodes that did not respond, if any. */
   readonly silent?: readonly number[];
 }
 
 export interface ClientsJson extends Listing {
-  /** `node`: in a cluster, to which it is connected. */
+  /** In a cluster, `node` is the node that the client is connected to. */
   readonly clients: readonly (ConnectedClient & { readonly node?: number })[];
 }
 
@@ -26,14 +26,14 @@ export interface SessionsJson extends Listing {
   readonly sessions: readonly SessionInfo[];
 }
 
-type Asked = { Querystring: { limit?: string; user?: string; search?: string } };
+type ListRequest = { Querystring: { limit?: string; user?: string; search?: string } };
 
-/** Who is connected, and whose session is kept: on this node, or on any of its cluster. */
+/** Lists connected clients and persistent sessions across all nodes of the cluster. */
 export function clientRoutes(app: FastifyInstance, { reports }: AdminContext): void {
-  app.get<Asked>(CLIENTS, async (request): Promise<ClientsJson> => {
+  app.get<ListRequest>(CLIENTS, async (request): Promise<ClientsJson> => {
     allow(request, 'describe');
     const { limit = '1000', user, search = '' } = request.query;
-    const most = limitIn(limit, MOST_CLIENTS);
+    const most = parseLimit(limit, MAX_CLIENTS);
     const { answers, ...silent } = await reports.all('clients', { most: most + 1, user, search });
     const all = answers.flatMap(({ answer, ...node }) => answer.map((client) => ({ ...client, ...node })));
     return { clients: all.slice(0, most), more: all.length > most, ...silent };
@@ -45,10 +45,10 @@ export function clientRoutes(app: FastifyInstance, { reports }: AdminContext): v
     return { disconnected: answers.reduce((sum, { answer }) => sum + answer, 0) };
   });
 
-  app.get<Asked>(SESSIONS, async (request): Promise<SessionsJson> => {
+  app.get<ListRequest>(SESSIONS, async (request): Promise<SessionsJson> => {
     allow(request, 'describe');
     const { limit = '100', search = '' } = request.query;
-    const most = limitIn(limit, MOST_SESSIONS);
+    const most = parseLimit(limit, MAX_SESSIONS);
     const { answers, ...silent } = await reports.all('sessions', { most: most + 1, search });
     const all = answers.flatMap(({ answer }) => answer);
     return { sessions: all.slice(0, most), more: all.length > most, ...silent };

@@ -5,10 +5,10 @@ import type { AdminContext } from './server.ts';
 export const CLOCK: string = '/api/v1/clock';
 
 export interface ClockJson {
-  /** What the machine says, and the time that deletion by age goes by: ISO 8601. */
+  /** The machine's wall time, and the time used for deletion by age, both in ISO 8601. */
   readonly wall: string;
   readonly deletion: string;
-  /** Nothing is deleted for its age until the time was accepted, or is back. */
+  /** Deletion by age is suspended until the new time is accepted or the clock steps back. */
   readonly held: boolean;
 }
 

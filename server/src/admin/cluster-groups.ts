@@ -11,37 +11,37 @@ import {
 } from '@robustmq/core';
 
 const SERVICE = 'admin.groups';
-/** Longer nobody waits for a node. */
-const PATIENCE_MS = 10_000;
+/** Timeout for a call to another node. */
+const TIMEOUT_MS = 10_000;
 
 export interface ClusterGroupsOptions {
   readonly nodes: Nodes;
-  /** This one. */
+  /** This node's id. */
   readonly node: number;
-  /** Those that are up. */
+  /** The nodes that are up. */
   up(): readonly ClusterNode[];
-  /** Of this node. */
+  /** This node's groups. */
   groups(): ConsumerGroups | undefined;
 }
 
 type Committed = { readonly group: string; readonly positions: readonly GroupPosition[] };
 
-type Question =
+type GroupRequest =
   | { readonly what: 'list' }
   | { readonly what: 'committed' }
   | { readonly what: 'describe'; readonly group: string }
   | { readonly what: 'delete'; readonly group: string }
   | { readonly what: 'reset'; readonly group: string; readonly positions: readonly GroupPosition[] };
 
-/** Consumer groups of a cluster: each node answers for some of them. */
+/** The consumer groups of a cluster. Each node coordinates some of them. */
 export class ClusterGroups implements ConsumerGroups {
   readonly #options: ClusterGroupsOptions;
 
   constructor(options: ClusterGroupsOptions) {
     this.#options = options;
     options.nodes.serve(SERVICE, async (request) => {
-      const question = JSON.parse(Buffer.from(request).toString()) as Question; // written below
-      const answer = await this.#own(question).then(
+      const question = JSON.parse(Buffer.from(request).toString()) as GroupRequest; // serialized by `#callNode`
+      const answer = await this.#handleLocally(question).then(
         (value) => ({ value }),
         (error: unknown) => {
           if (error instanceof RobustError) return { refused: toldError(error as RobustError) };
@@ -53,28 +53,28 @@ export class ClusterGroups implements ConsumerGroups {
   }
 
   async list(): Promise<readonly ConsumerGroup[]> {
-    return (await this.#all<ConsumerGroup[]>({ what: 'list' })).flat();
+    return (await this.#callAll<ConsumerGroup[]>({ what: 'list' })).flat();
   }
 
   describe(group: string): Promise<ConsumerGroupDetails> {
-    return this.#coordinator({ what: 'describe', group });
+    return this.#callCoordinator({ what: 'describe', group });
   }
 
   reset(group: string, positions: readonly GroupPosition[]): Promise<void> {
-    return this.#coordinator({ what: 'reset', group, positions });
+    return this.#callCoordinator({ what: 'reset', group, positions });
   }
 
   delete(group: string): Promise<void> {
-    return this.#coordinator({ what: 'delete', group });
+    return this.#callCoordinator({ what: 'delete', group });
   }
 
   async *committed(): AsyncGenerator<Committed> {
-    for (const found of await this.#all<Committed[]>({ what: 'committed' })) yield* found;
+    for (const found of await this.#callAll<Committed[]>({ what: 'committed' })) yield* found;
   }
 
-  async #own(question: Question): Promise<unknown> {
+  async #handleLocally(question: GroupRequest): Promise<unknown> {
     const groups = this.#options.groups();
-    if (groups === undefined) throw notHere('this node has no consumer groups');
+    if (groups === undefined) throw notCoordinator('this node has no consumer groups');
     switch (question.what) {
       case 'list':
         return groups.list();
@@ -92,21 +92,21 @@ export class ClusterGroups implements ConsumerGroups {
     }
   }
 
-  /** Whoever does not answer is left out. */
-  async #all<Answer>(question: Question): Promise<Answer[]> {
-    const answers = this.#ids().map((node) => this.#ask<Answer>(node, question).catch(() => undefined));
+  /** Nodes that do not respond are omitted. */
+  async #callAll<Answer>(question: GroupRequest): Promise<Answer[]> {
+    const answers = this.#ids().map((node) => this.#callNode<Answer>(node, question).catch(() => undefined));
     return (await Promise.all(answers)).filter((answer) => answer !== undefined);
   }
 
-  /** @throws what the node says that answers for the group */
-  async #coordinator<Answer>(question: Question): Promise<Answer> {
-    let refusal: unknown = notHere('no node is up');
+  /** @throws the error returned by the group's coordinator */
+  async #callCoordinator<Answer>(question: GroupRequest): Promise<Answer> {
+    let refusal: unknown = notCoordinator('no node is up');
     for (const node of this.#ids())
       try {
-        return await this.#ask<Answer>(node, question);
+        return await this.#callNode<Answer>(node, question);
       } catch (error) {
         refusal = error;
-        if (!(error instanceof RobustError) || !ELSEWHERE.includes((error as RobustError).code)) throw error;
+        if (!(error instanceof RobustError) || !TRY_NEXT_NODE.includes((error as RobustError).code)) throw error;
       }
     throw refusal;
   }
@@ -117,19 +117,20 @@ export class ClusterGroups implements ConsumerGroups {
     return [...new Set([node, ...up().map(({ id }) => id)])];
   }
 
-  async #ask<Answer>(node: number, question: Question): Promise<Answer> {
-    if (node === this.#options.node) return (await this.#own(question)) as Answer; // by what was asked
+  async #callNode<Answer>(node: number, question: GroupRequest): Promise<Answer> {
+    // the request determines the type
+    if (node === this.#options.node) return (await this.#handleLocally(question)) as Answer;
     const request = Buffer.from(JSON.stringify(question));
-    const bytes = await this.#options.nodes.call(node, SERVICE, request, { timeoutMs: PATIENCE_MS });
+    const bytes = await this.#options.nodes.call(node, SERVICE, request, { timeoutMs: TIMEOUT_MS });
     const answer = JSON.parse(Buffer.from(bytes).toString()) as { value: Answer } | { refused: ToldError };
     if ('refused' in answer) throw new RobustError(answer.refused.code, answer.refused.message, answer.refused);
     return answer.value;
   }
 }
 
-/** Another node may do it. */
-const ELSEWHERE = ['NOT_COORDINATOR', 'NODE_DOWN'];
+/** Error codes after which the next node is tried. */
+const TRY_NEXT_NODE = ['NOT_COORDINATOR', 'NODE_DOWN'];
 
-function notHere(message: string): RobustError {
+function notCoordinator(message: string): RobustError {
   return new RobustError('NOT_COORDINATOR', message, { retryable: true });
 }

@@ -9,13 +9,13 @@ import { checkBody, findTopic } from './topic-routes.ts';
 export const CLUSTER: string = '/api/v1/cluster';
 
 export interface ClusterJson extends ClusterStatus {
-  /** The node that answers. */
+  /** The node that served this request. */
   readonly asked: number;
-  /** Of metadata that the nodes keep themselves. */
+  /** Present when the nodes store the metadata themselves. */
   readonly meta?: Pick<MemberStatus, 'leader' | 'members' | 'silentMs'>;
 }
 
-/** Bodies, for the checks here and for the OpenAPI document. */
+/** Request body schemas, used for validation and in the OpenAPI document. */
 export const DRAIN_NODE: JsonSchema = {
   type: 'object',
   additionalProperties: false,
@@ -26,7 +26,7 @@ export const REMOVE_NODE: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   required: ['machineIsOff'],
-  // to be said in so many words
+  // the caller must confirm this explicitly
   properties: { machineIsOff: { type: 'boolean', enum: [true] }, acceptDataLoss: { type: 'boolean' } },
 };
 
@@ -55,13 +55,13 @@ export const LEAD_META: JsonSchema = {
 
 type ById = { Params: { id: string } };
 
-/** What an operator does with the nodes of a cluster, asked of any of them. */
+/** Cluster operations. Any node can serve them. */
 export function clusterRoutes(app: FastifyInstance, context: AdminContext): void {
   const operator = (): ClusterOperator => {
     const { cluster } = context.storage();
     if (cluster !== undefined) return cluster;
     throw new RobustError('NOT_SUPPORTED', 'this node is not part of a cluster', {
-      hint: 'Found one with it: robust-server start --cluster init',
+      hint: 'To create a cluster from this node: robust-server start --cluster init',
     });
   };
 
@@ -135,13 +135,13 @@ export function clusterRoutes(app: FastifyInstance, context: AdminContext): void
     const { to } = checkBody<{ to?: number }>(request.body, LEAD_META);
     const member = context.member();
     if (member === undefined)
-      throw new RobustError('NOT_SUPPORTED', 'the metadata of this node is not led by a member of the cluster', {
-        hint: 'An etcd chooses its leader itself: etcdctl move-leader',
+      throw new RobustError('NOT_SUPPORTED', 'the metadata leader is not a member of this cluster', {
+        hint: 'etcd elects its own leader; use etcdctl move-leader',
       });
     const voters = (await member.status()).members.filter(({ isVoter }) => isVoter).map(({ id }) => id);
     if (to !== undefined && !voters.includes(to))
-      throw new StorageError('INVALID_ARGUMENT', `node ${to} has no vote about the metadata`, {
-        hint: `These have: ${voters.join(', ')}`,
+      throw new StorageError('INVALID_ARGUMENT', `node ${to} is not a metadata voter`, {
+        hint: `The voters are: ${voters.join(', ')}`,
       });
     await member.transfer(to);
     return reply.code(204).send();
@@ -149,6 +149,6 @@ export function clusterRoutes(app: FastifyInstance, context: AdminContext): void
 }
 
 function idOf({ id }: ById['Params']): number {
-  if (!/^[1-9]\d{0,8}$/.test(id)) throw invalidRequest(`${JSON.stringify(id)} is no id of a node`);
+  if (!/^[1-9]\d{0,8}$/.test(id)) throw invalidRequest(`${JSON.stringify(id)} is not a valid node id`);
   return Number(id);
 }

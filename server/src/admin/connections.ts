@@ -3,10 +3,13 @@ import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
 import type { FastifyInstance } from 'fastify';
 
-/** Each may hold a body, so their number has a bound. */
+/** Each connection may hold a request body, so their number is limited. */
 const MAX_CONNECTIONS = 1024;
 
-/** Has the app listen, with one server behind all addresses, and leaves no connection when it closes. @returns the port */
+/**
+ * Starts listening, with one server behind all addresses. Closing the app closes every connection.
+ * @returns the port
+ */
 export async function listenAt(app: FastifyInstance, host: string, port: number): Promise<number> {
   const { server } = app;
   const sockets = new Set<Socket>();
@@ -18,11 +21,12 @@ export async function listenAt(app: FastifyInstance, host: string, port: number)
   });
   app.addHook('preClose', (done) => {
     for (const other of further) other.close();
-    // Node closes only those that speak HTTP already, and would wait for one within its TLS handshake
+    // Node closes only connections that already speak HTTP, and would wait for one that is still in its TLS handshake
     for (const socket of sockets) socket.destroy();
     done();
   });
-  // for the other addresses of this name Fastify would make servers of its own, which get no renewed certificate
+  // Fastify would create its own servers for the other addresses of this name, and those would not get renewed
+  // certificates
   const found = host === 'localhost' ? await dns.lookup(host, { all: true }) : [];
   const [first = host, ...others] = new Set(found.map(({ address }) => address));
   await app.listen({ host: first, port });
@@ -32,7 +36,7 @@ export async function listenAt(app: FastifyInstance, host: string, port: number)
     const plain = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => server.emit('connection', socket));
     plain.maxConnections = MAX_CONNECTIONS;
     further.push(plain.on('error', () => {}));
-    // a machine without IPv6 may name ::1 all the same
+    // a machine without IPv6 may still resolve localhost to ::1
     await once(plain.listen(bound, other), 'listening').catch(() => {});
   }
   return bound;

@@ -1,4 +1,7 @@
-/** A thread that reads the dashboard's files once and ends: stripping their types would hold the event loop, and keep a compiler in memory. */
+/**
+ * A worker thread that reads the dashboard's files once and exits. Stripping their types on the main thread would block
+ * the event loop and keep a compiler in memory.
+ */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
@@ -31,7 +34,7 @@ for (const [name, specifier] of Object.entries(LIBRARIES))
   texts.set(name, readFileSync(new URL(import.meta.resolve(specifier)), 'utf8'));
 
 const [, importMap = ''] = /<script type="importmap">([^<]*)</.exec(texts.get('index.html') ?? '') ?? [];
-// nothing from elsewhere, no script but ours, and no way from a string to markup
+// no external resources, no scripts but ours, and no conversion of strings to markup
 const policy = `default-src 'self'; script-src 'self' 'sha256-${hashOf(importMap)}'; object-src 'none'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'`;
 
 const files: DashboardFiles = new Map(

@@ -7,7 +7,7 @@ import { allow } from './allow.ts';
 import type { DashboardFiles } from './dashboard-files.ts';
 import { notFound } from './errors.ts';
 
-/** The page and its files, which are read when somebody first asks. They hold nothing of the node. */
+/** Serves the dashboard's static files, which are loaded on the first request. They contain no data about the node. */
 export function dashboardRoutes(app: FastifyInstance): void {
   const files = new Lazy(readFiles);
   const send = async (name: string, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> => {
@@ -17,7 +17,7 @@ export function dashboardRoutes(app: FastifyInstance): void {
     return request.headers['if-none-match'] === file.headers.etag ? reply.code(304).send() : reply.send(file.text);
   };
 
-  // the browser asks for a password here, and sends it along from then on
+  // the browser prompts for a password here, and sends it with all later requests
   app.get('/', async (request, reply) => {
     allow(request, 'describe');
     return await send('index.html', request, reply);

@@ -3,7 +3,7 @@ import { type JsonSchema, RobustError, type Shard, type Topic } from '@robustmq/
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from './allow.ts';
 import { invalidRequest } from './errors.ts';
-import { limitIn } from './query.ts';
+import { parseLimit } from './query.ts';
 import { type RecordJson, toJson } from './record-json.ts';
 import type { AdminContext } from './server.ts';
 import { checkBody, findTopic } from './topic-routes.ts';
@@ -11,11 +11,11 @@ import { checkBody, findTopic } from './topic-routes.ts';
 export const DEAD_LETTERS: string = '/api/v1/dead-letters';
 export const MAX_LETTERS = 1000;
 
-/** Letters further apart than this are not looked for by reading on. */
-const NEAR = 1000;
-/** Letters that are retried at a time; their messages wait in memory. */
-const AT_A_TIME = 16;
-const BYTES_AT_A_TIME = 1024 * 1024;
+/** If the next wanted dead letter is further away than this, seek to it instead of reading on. */
+const MAX_SCAN_GAP = 1000;
+/** Dead letters retried concurrently; their messages are held in memory. */
+const MAX_CONCURRENT = 16;
+const MAX_CONCURRENT_BYTES = 1024 * 1024;
 
 export const LETTER_IDS: JsonSchema = {
   type: 'object',
@@ -24,17 +24,17 @@ export const LETTER_IDS: JsonSchema = {
   properties: { ids: { type: 'array', minItems: 1, maxItems: MAX_LETTERS, items: { type: 'string', maxLength: 40 } } },
 };
 
-export interface LetterJson {
-  /** `SHARD:OFFSET` in the topic of dead letters. */
+export interface DeadLetterJson {
+  /** `SHARD:OFFSET` in the dead-letter topic. */
   readonly id: string;
-  /** When it was given up, wall time in ms. */
+  /** When the message was dead-lettered, as wall time in ms. */
   readonly at: number;
   readonly history: DeadLetter['history'];
   readonly record?: RecordJson;
 }
 
-export interface LettersJson {
-  readonly letters: readonly LetterJson[];
+export interface DeadLettersJson {
+  readonly letters: readonly DeadLetterJson[];
   /** The `from` of the next page. */
   readonly next?: string;
   /** The node's time, in ms. */
@@ -43,7 +43,7 @@ export interface LettersJson {
 
 export interface HandledJson {
   readonly done: readonly string[];
-  /** No dead letters, or retried or dropped before. */
+  /** Ids that are not dead letters, or were already retried or dropped. */
   readonly unknown: readonly string[];
 }
 
@@ -62,12 +62,12 @@ export function deadLetterRoutes(app: FastifyInstance, context: AdminContext): v
 
   app.get<ByTopic & { Querystring: { from?: string; limit?: string } }>(
     `${DEAD_LETTERS}/:name`,
-    async (request): Promise<LettersJson> => {
+    async (request): Promise<DeadLettersJson> => {
       allow(request, 'read', request.params.name);
-      const from = placeOf(request.query.from ?? '0:0');
-      const limit = limitIn(request.query.limit ?? '100', MAX_LETTERS);
+      const from = parseId(request.query.from ?? '0:0');
+      const limit = parseLimit(request.query.limit ?? '100', MAX_LETTERS);
       const now = context.clock.wall();
-      const letters: LetterJson[] = [];
+      const letters: DeadLetterJson[] = [];
       for (const shard of shardsOf(context, request.params.name).slice(from.shard))
         for await (const letter of context
           .queues()
@@ -81,20 +81,20 @@ export function deadLetterRoutes(app: FastifyInstance, context: AdminContext): v
 
   app.get<{ Params: { name: string; id: string } }>(
     `${DEAD_LETTERS}/:name/:id`,
-    async (request): Promise<LetterJson> => {
+    async (request): Promise<DeadLetterJson> => {
       const { name, id } = request.params;
       allow(request, 'read', name);
       for await (const letter of find(context, findTopic(context, name), [id]))
         return { ...describe(letter), record: toJson(letter.record, letter.shard.index) };
       throw new RobustError('DEAD_LETTER_UNKNOWN', `${name} has no dead letter ${id}, or it was retried or dropped`, {
-        hint: `robust-server dead ls ${name} shows those that are there`,
+        hint: `List the dead letters with: robust-server dead ls ${name}`,
       });
     },
   );
 
   app.post<ByTopic>(`${DEAD_LETTERS}/:name/retry`, (request) =>
     handle(context, request, async (letters, letter) => {
-      // whoever can write the topic of dead letters can make one up
+      // anyone who can write to the dead-letter topic can forge a dead letter
       allow(request, 'write', letter.history.topic);
       if (letter.history.omitted === true) allow(request, 'read', letter.history.topic);
       const topic = context.storage().topic(letter.history.topic);
@@ -128,16 +128,17 @@ async function handle(
   for await (const letter of find(context, findTopic(context, request.params.name), ids)) {
     some.push(letter);
     const bytes = some.reduce((sum, { record }) => sum + (record.value?.length ?? 0), 0);
-    // a message that was left out of its letter may have any size
-    if (some.length === AT_A_TIME || bytes >= BYTES_AT_A_TIME || letter.history.omitted === true) await flush();
+    // a message that was omitted from its dead letter can be of any size
+    if (some.length === MAX_CONCURRENT || bytes >= MAX_CONCURRENT_BYTES || letter.history.omitted === true)
+      await flush();
   }
   await flush();
   return { done: [...done], unknown: ids.filter((id) => !done.has(id)) };
 }
 
-/** Those of these that still wait, in the order of the log. */
+/** Yields the dead letters with these ids that are still pending, in log order. */
 async function* find(context: AdminContext, topic: Topic, ids: readonly string[]): AsyncGenerator<DeadLetter> {
-  const places = ids.map(placeOf).sort((a, b) => a.shard - b.shard || a.offset - b.offset);
+  const places = ids.map(parseId).sort((a, b) => a.shard - b.shard || a.offset - b.offset);
   for (const index of new Set(places.map(({ shard }) => shard))) {
     const shard = context.storage().shard(topic, index);
     const wanted = places.filter((place) => place.shard === index).map(({ offset }) => offset);
@@ -147,7 +148,7 @@ async function* find(context: AdminContext, topic: Topic, ids: readonly string[]
         const { offset } = letter.record;
         if (wanted.includes(offset)) yield letter;
         while ((wanted[0] ?? Number.POSITIVE_INFINITY) <= offset) wanted.shift();
-        isAtEnd = (wanted[0] ?? Number.POSITIVE_INFINITY) - offset <= NEAR;
+        isAtEnd = (wanted[0] ?? Number.POSITIVE_INFINITY) - offset <= MAX_SCAN_GAP;
         if (!isAtEnd) break;
       }
       if (isAtEnd) break;
@@ -155,7 +156,7 @@ async function* find(context: AdminContext, topic: Topic, ids: readonly string[]
   }
 }
 
-/** A topic that is named for dead letters is made with the first of them. */
+/** A configured dead-letter topic is created only when its first dead letter arrives. */
 function shardsOf(context: AdminContext, name: string): readonly Shard[] {
   const storage = context.storage();
   const isToCome =
@@ -163,12 +164,12 @@ function shardsOf(context: AdminContext, name: string): readonly Shard[] {
   return isToCome ? [] : storage.shards(findTopic(context, name));
 }
 
-function placeOf(id: string): { readonly shard: number; readonly offset: number } {
+function parseId(id: string): { readonly shard: number; readonly offset: number } {
   const [, shard, offset] = /^(0|[1-9]\d{0,8}):(0|[1-9]\d{0,14})$/.exec(id) ?? [];
   if (shard !== undefined) return { shard: Number(shard), offset: Number(offset) };
   throw invalidRequest(
-    `${JSON.stringify(id.slice(0, 40))} is no id of a dead letter`,
-    'It is SHARD:OFFSET, such as 0:17',
+    `${JSON.stringify(id.slice(0, 40))} is not a valid dead letter id`,
+    'Use SHARD:OFFSET, such as 0:17',
   );
 }
 
@@ -176,6 +177,6 @@ function idOf({ shard, record }: DeadLetter): string {
   return `${shard.index}:${record.offset}`;
 }
 
-function describe(letter: DeadLetter): LetterJson {
+function describe(letter: DeadLetter): DeadLetterJson {
   return { id: idOf(letter), at: letter.record.timestamp, history: letter.history };
 }

@@ -1,14 +1,14 @@
 import { isStorageError, type Logger, RobustError } from '@robustmq/core';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 
-/** The body of every answer that is no success. */
+/** The body of every error response. */
 export interface ErrorBody {
   readonly code: string;
   readonly message: string;
   readonly hint?: string;
 }
 
-/** HTTP statuses of our codes; what isn't here is 500, or 400 when the caller's mistake. */
+/** HTTP status for each error code. Other errors are 500, or 400 if the caller is at fault. */
 const STATUS: Readonly<Record<string, number>> = {
   NOT_FOUND: 404,
   TOPIC_UNKNOWN: 404,
@@ -70,17 +70,12 @@ const STATUS: Readonly<Record<string, number>> = {
   TIMEOUT: 504,
 };
 
-export function answerError(
-  error: unknown,
-  request: FastifyRequest,
-  reply: FastifyReply,
-  logger: Logger,
-): FastifyReply {
+export function sendError(error: unknown, request: FastifyRequest, reply: FastifyReply, logger: Logger): FastifyReply {
   const { status, body } = describeFailure(error, request, logger);
   return reply.code(status).send(body);
 }
 
-/** Logs what is a bug of ours. */
+/** Also logs errors that indicate a bug in the server. */
 export function describeFailure(
   error: unknown,
   request: FastifyRequest,
@@ -96,7 +91,7 @@ export function notFound(request: FastifyRequest, reply: FastifyReply): FastifyR
   const body: ErrorBody = {
     code: 'NOT_FOUND',
     message: `there is no ${request.method} ${request.url.split('?')[0]?.slice(0, 200)}`,
-    hint: 'GET /openapi.json lists what there is',
+    hint: 'GET /openapi.json lists the available routes',
   };
   return reply.code(404).send(body);
 }
@@ -115,7 +110,7 @@ function describe(error: unknown): { readonly status: number; readonly body: Err
     return { status: STATUS[code] ?? 500, body: { code, message, ...(hint === undefined ? {} : { hint }) } };
   }
   if (error instanceof Error) {
-    // fastify's own carry a status: bad JSON, too large a body, an unknown media type
+    // Fastify's own errors carry a status: invalid JSON, body too large, unsupported media type
     const { statusCode } = error as Error & { statusCode?: number };
     if (statusCode === 415)
       return {
@@ -132,11 +127,11 @@ function describe(error: unknown): { readonly status: number; readonly body: Err
         body: {
           code: 'REQUEST_INVALID',
           message: error.message,
-          hint: "A body may have 4 MiB, or 16 MiB for RabbitMQ's management API",
+          hint: "The body limit is 4 MiB, or 16 MiB for RabbitMQ's management API",
         },
       };
     if (statusCode !== undefined && statusCode < 500)
       return { status: statusCode, body: { code: 'REQUEST_INVALID', message: error.message } };
   }
-  return { status: 500, body: { code: 'INTERNAL', message: 'something went wrong; the log of the node says what' } };
+  return { status: 500, body: { code: 'INTERNAL', message: "internal error; see the node's log for details" } };
 }

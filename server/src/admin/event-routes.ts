@@ -3,24 +3,24 @@ import type { FastifyInstance } from 'fastify';
 import type { Point } from '../metrics/history.ts';
 import type { NodeStatus } from '../node/readiness.ts';
 import { allow, mayDo } from './allow.ts';
-import { answerStream } from './answer-stream.ts';
 import { invalidRequest } from './errors.ts';
+import { responseStream } from './response-stream.ts';
 import type { AdminContext } from './server.ts';
 
 export const EVENTS: string = '/api/v1/events';
 
-const EVERY_MS = 2000;
-const MOST_STREAMS = 64;
-const MOST_TOPICS = 50;
-/** Of problems, and of warnings: each of ten thousand shards may have one. */
-const MOST_PROBLEMS = 100;
+const INTERVAL_MS = 2000;
+const MAX_STREAMS = 64;
+const MAX_TOPICS = 50;
+/** Applies to problems and to warnings separately: each of ten thousand shards may have one. */
+const MAX_PROBLEMS = 100;
 
-/** By the name of the event. */
+/** Payloads by event name. */
 export interface Events {
   readonly status: NodeStatus & { readonly moreProblems: number; readonly isCluster: boolean; readonly time: number };
-  /** First the last hour, then what is new. */
+  /** The first event has the last hour, later ones only new points. */
   readonly points: readonly Point[];
-  /** Per second, on all nodes. */
+  /** Per second, summed over all nodes. */
   readonly rates: readonly (Appended & { readonly topic: string })[];
 }
 
@@ -30,19 +30,19 @@ export function eventRoutes(app: FastifyInstance, context: AdminContext): void {
   app.get<{ Querystring: { topics?: string } }>(EVENTS, { exposeHeadRoute: false }, async (request, reply) => {
     allow(request, 'describe');
     const topics = (request.query.topics ?? '').split(',').filter((name) => name !== '');
-    if (topics.length > MOST_TOPICS) throw invalidRequest(`topics may name ${MOST_TOPICS} at most`);
-    if (streams >= MOST_STREAMS)
-      throw new StorageError('BACKPRESSURE', `${MOST_STREAMS} clients follow the events of this node already`, {
-        hint: 'Close a dashboard, or ask another node',
+    if (topics.length > MAX_TOPICS) throw invalidRequest(`topics may list at most ${MAX_TOPICS} names`);
+    if (streams >= MAX_STREAMS)
+      throw new StorageError('BACKPRESSURE', `this node already has ${MAX_STREAMS} open event streams`, {
+        hint: 'Close a dashboard, or use another node',
       });
-    const { signal, write, end } = answerStream(reply, 'text/event-stream', context);
+    const { signal, write, end } = responseStream(reply, 'text/event-stream', context);
     const send = <N extends keyof Events>(name: N, data: Events[N]): Promise<void> =>
       write(`event: ${name}\ndata: ${JSON.stringify(data)}\n\n`);
     const rates = rateMeter(context);
     const { points } = context.history;
     streams++;
     try {
-      for (let sent: Point | undefined; !signal.aborted; await sleep({ ...context, signal }, EVERY_MS)) {
+      for (let sent: Point | undefined; !signal.aborted; await sleep({ ...context, signal }, INTERVAL_MS)) {
         await send('status', statusOf(context));
         const fresh = points.slice(sent === undefined ? 0 : points.lastIndexOf(sent) + 1);
         sent = points.at(-1);
@@ -51,7 +51,7 @@ export function eventRoutes(app: FastifyInstance, context: AdminContext): void {
         if (found.length > 0) await send('rates', found);
       }
     } catch (err) {
-      if (!signal.aborted) context.logger.warn({ err }, 'a stream of events has failed');
+      if (!signal.aborted) context.logger.warn({ err }, 'an event stream failed');
     }
     streams--;
     end();
@@ -61,13 +61,13 @@ export function eventRoutes(app: FastifyInstance, context: AdminContext): void {
 
 function statusOf({ status, readiness, clock }: AdminContext): Events['status'] {
   const all = status();
-  const [problems, warnings] = [all.problems.slice(0, MOST_PROBLEMS), all.warnings.slice(0, MOST_PROBLEMS)];
+  const [problems, warnings] = [all.problems.slice(0, MAX_PROBLEMS), all.warnings.slice(0, MAX_PROBLEMS)];
   const moreProblems = all.problems.length + all.warnings.length - problems.length - warnings.length;
   const isCluster = readiness.storage?.cluster !== undefined;
   return { ...all, problems, warnings, moreProblems, isCluster, time: clock.wall() };
 }
 
-/** Each call gives the rates since the one before. */
+/** Each call returns the rates since the previous call. */
 function rateMeter({ reports, readiness, clock }: AdminContext): (names: string[]) => Promise<Events['rates']> {
   let before: { at: number; byNode: Map<number | undefined, Record<string, Appended>> } | undefined;
   return async (names) => {
@@ -77,7 +77,7 @@ function rateMeter({ reports, readiness, clock }: AdminContext): (names: string[
     const { answers } = await reports.all('appended', ids);
     before = { at, byNode: new Map(answers.map(({ node, answer }) => [node, answer])) };
     if (then === undefined) return [];
-    // node by node: the count of one falls when a shard leaves it
+    // computed per node, because a node's count drops when a shard leaves it
     const rate = (id: string, of: keyof Appended): number =>
       answers.reduce((sum, { node, answer }) => {
         const now = answer[id]?.[of] ?? 0;

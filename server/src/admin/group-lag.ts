@@ -11,21 +11,21 @@ import {
 import type { NodeReports } from './node-reports.ts';
 import type { Ends } from './own-reports.ts';
 
-/** How far a group is behind: offsets between what it has committed and the end, without those that are deleted or were skipped. */
+/** A group's lag: the offsets between its committed offset and the log end, excluding deleted and skipped ones. */
 export interface Lag {
   readonly records: number;
-  /** Shards that do not count: nobody has used them since the start, or they can't be served. */
+  /** Shards that are not counted, because they have not been used since startup or are unavailable. */
   readonly unknownShards: number;
 }
 
 export const NO_LAG: Lag = { records: 0, unknownShards: 0 };
 
-/** Shards of an earlier life that are noted to be opened, at most. */
-const MAX_NOTED = 1000;
-/** How long the event loop is kept: a group may have positions in thousands of shards. */
-const PIECE_MS = 2;
+/** Maximum number of shards, not opened since startup, that are remembered for opening. */
+const MAX_CLOSED_SHARDS = 1000;
+/** How long to run before yielding to the event loop: a group may have offsets in thousands of shards. */
+const TIME_SLICE_MS = 2;
 
-/** Reads how far groups are behind without opening a shard; those whose end that leaves unknown it can open afterwards. */
+/** Reads group lag without opening shards. Closed shards, whose end offset is unknown, can be opened afterwards. */
 export class LagReader {
   readonly #groups: ConsumerGroups;
   readonly #storage: Storage;
@@ -44,10 +44,10 @@ export class LagReader {
     this.#clock = clock;
   }
 
-  /** One group after the other, each with its topics by name. */
+  /** Yields one group at a time, with its lag by topic name. */
   async *read(): AsyncIterable<{ readonly group: string; readonly topics: ReadonlyMap<string, Lag> }> {
     this.#closed.clear();
-    const pace = new Pace(this.#clock, PIECE_MS);
+    const pace = new Pace(this.#clock, TIME_SLICE_MS);
     let others: Ends[] | undefined;
     for await (const { group, positions } of this.#groups.committed()) {
       others ??= (await this.#reports.others('ends', 'offsets')).answers.map(({ answer }) => answer);
@@ -61,12 +61,12 @@ export class LagReader {
     }
   }
 
-  /** Shards that the last read met and {@link open} would open. */
+  /** Number of closed shards that the last read found and {@link open} would open. */
   get closed(): number {
     return this.#closed.size;
   }
 
-  /** Opens shards that the last read met closed, one after the other: `count` at most, and for no longer than `withinMs`. */
+  /** Opens the closed shards that the last read found, one at a time: at most `count`, and for at most `withinMs`. */
   async open(count: number, withinMs: number): Promise<void> {
     let left = count;
     const opening = async (): Promise<void> => {
@@ -97,12 +97,12 @@ export class LagReader {
     if (topic === undefined || index >= topic.shards) return NO_LAG;
     const key = `${topic.id}/${index}`;
     const end = this.#storage.offsetsInMemory(topic, index) ?? others.find((ends) => key in ends)?.[key];
-    if (end === undefined && this.#closed.size < MAX_NOTED) this.#closed.set(key, { topic, index });
+    if (end === undefined && this.#closed.size < MAX_CLOSED_SHARDS) this.#closed.set(key, { topic, index });
     return typeof end === 'object' ? { records: lagFrom(offset, end), unknownShards: 0 } : lagBetween(offset, end);
   }
 }
 
-/** Never below 0: what lay on an engine that forgets may have been committed. */
+/** Never negative, although the committed offset can be past the end after a volatile engine has lost records. */
 export function lagBetween(offset: number, end: number | undefined): Lag {
   if (end === undefined) return { records: 0, unknownShards: 1 };
   return { records: Math.max(0, end - offset), unknownShards: 0 };

@@ -16,7 +16,7 @@ import { checkBody, findTopic } from './topic-routes.ts';
 
 export const GROUPS: string = '/api/v1/groups';
 
-/** How long a listing waits for shards that nobody has used since the start. */
+/** How long a listing waits to open shards that have not been used since startup. */
 const OPEN_MS = 2000;
 
 export const RESET_GROUP: JsonSchema = {
@@ -44,13 +44,13 @@ export interface GroupDetailsJson extends Omit<ConsumerGroupDetails, 'positions'
   readonly positions: readonly PositionJson[];
 }
 
-/** Of a shard that the group has committed in or that a member reads. */
+/** The position in a shard that the group has committed to, or that is assigned to a member. */
 export interface PositionJson {
   readonly topic: string;
   readonly shard: number;
   /** The next record to read; null: nothing committed yet. */
   readonly offset: number | null;
-  /** Null while the shard can't be served. */
+  /** Null while the shard is unavailable. */
   readonly end: number | null;
   readonly lag: number | null;
 }
@@ -111,7 +111,7 @@ function groupOf(name: string): Resource {
   return { type: 'group', name };
 }
 
-/** By group. What nobody has used since the start is opened for it, as far as that is quick. */
+/** Lag by group. Opens shards that have not been used since startup, within a time limit. */
 async function lagOfAll(context: AdminContext): Promise<ReadonlyMap<string, Lag>> {
   const reader = new LagReader(context.groups(), context.storage(), context);
   const lags = await sums(reader);
@@ -157,19 +157,22 @@ function describeGroup({ positions, ...group }: ConsumerGroupDetails, storage: S
   };
 }
 
-/** Where the group is and where it would go. @throws GROUP_UNKNOWN, GROUP_ACTIVE, TOPIC_UNKNOWN, SHARD_UNKNOWN, REQUEST_INVALID */
+/**
+ * Returns the group's current and new offsets.
+ * @throws GROUP_UNKNOWN, GROUP_ACTIVE, TOPIC_UNKNOWN, SHARD_UNKNOWN, REQUEST_INVALID
+ */
 async function plan(context: AdminContext, name: string, { topic, shard, to }: ResetBody): Promise<ResetJson[]> {
   const target = resetTarget(to, context.clock.wall());
   const { members, positions } = await context.groups().describe(name);
   if (members > 0)
     throw new RobustError('GROUP_ACTIVE', `group ${name} has ${members === 1 ? 'a member' : `${members} members`}`, {
-      hint: 'Stop its consumers first: they would go on from where they are. One that died is forgotten after its session time-out',
+      hint: 'Stop its consumers first, or they would continue from their current offsets. A dead consumer is removed after its session timeout',
     });
   const storage = context.storage();
   const found = topicReadAs(storage, topic) ?? findTopic(context, topic);
   const before = new Map(positions.filter((one) => one.topic === topic).map((one) => [one.shard, one.offset]));
   const planned: ResetJson[] = [];
-  // one after the other: a topic may have thousands that nobody has used yet
+  // sequentially: a topic may have thousands of shards that are not open yet
   for (const one of shard === undefined ? storage.shards(found) : [storage.shard(found, shard)])
     planned.push({
       topic,

@@ -3,9 +3,12 @@ import { type NodeStatus, type Problem, problemText } from '../node/readiness.ts
 import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './server.ts';
 
-/** `/livez`, `/readyz`, `/status.json`, `/metrics`. Load balancers and supervisors ask the first two, and have no password. */
+/**
+ * `/livez`, `/readyz`, `/status.json`, `/metrics`. The first two need no password, because load balancers and
+ * supervisors call them.
+ */
 export function healthRoutes(app: FastifyInstance, { status, metrics }: AdminContext): void {
-  // alive is who can answer
+  // a node that can respond is alive
   app.get('/livez', { config: { isPublic: true } }, async (_request, reply) => reply.type('text/plain').send('ok\n'));
 
   app.get<{ Querystring: { verbose?: string } }>(

@@ -4,7 +4,7 @@ import type { FastifyInstance } from 'fastify';
 import { allow, mayDo } from './allow.ts';
 import { UNAUDITED } from './audit-changes.ts';
 import { notReady } from './errors.ts';
-import { limitIn } from './query.ts';
+import { parseLimit } from './query.ts';
 import { fromJson, RECORD_FIELDS, type RecordJson, toJson } from './record-json.ts';
 import type { AdminContext } from './server.ts';
 import { checkBody, TOPICS } from './topic-routes.ts';
@@ -36,7 +36,7 @@ export const SCHEDULE: JsonSchema = {
   properties: {
     delay: { type: ['string', 'integer'], description: '90s, 1h30m, or milliseconds' },
     at: { type: ['string', 'integer'], description: 'ISO 8601, or milliseconds since 1970' },
-    cron: { type: 'string', description: 'Five fields, or six with the second in front' },
+    cron: { type: 'string', description: 'Five fields, or six with seconds first' },
     timeZone: { type: 'string', description: 'For cron, such as Europe/Berlin; UTC by default' },
     records: {
       type: 'array',
@@ -56,7 +56,7 @@ interface ListQuery {
 
 const MAX_LIMIT = 1000;
 
-/** Delayed messages, whichever protocol brought them. Each permission is about the target. */
+/** Delayed messages from any protocol. Permissions are checked on the target topic. */
 export function laterRoutes(app: FastifyInstance, context: AdminContext): void {
   const later = (): DelayedMessages => {
     const service = context.later?.();
@@ -89,7 +89,7 @@ export function laterRoutes(app: FastifyInstance, context: AdminContext): void {
   app.get<{ Querystring: ListQuery }>(LATER, async (request): Promise<WaitingJson> => {
     const { topic, cron, limit = '100', after } = request.query;
     if (topic !== undefined) allow(request, 'read', topic);
-    const page = await later().list({ limit: limitIn(limit, MAX_LIMIT), after, onlyRepeating: cron !== undefined });
+    const page = await later().list({ limit: parseLimit(limit, MAX_LIMIT), after, onlyRepeating: cron !== undefined });
     const isShown = ({ topic: name }: WaitingMessage): boolean =>
       (topic ?? name) === name && mayDo(request, 'read', { type: 'topic', name });
     return { ...page, messages: page.messages.filter(isShown).map(waitingJson) };
@@ -100,16 +100,16 @@ export function laterRoutes(app: FastifyInstance, context: AdminContext): void {
     const mayDelete = mayDo(request, 'delete', { type: 'topic', name });
     allow(request, mayDelete ? 'delete' : 'write', name);
     const isMeant = ({ topic, by }: WaitingMessage): boolean => {
-      // ids can be guessed: who may only write must not take away what others have sent
+      // ids can be guessed, so write permission alone must not allow cancelling other users' messages
       if (topic === name && !mayDelete && by !== request.client?.name) allow(request, 'delete', name);
       return topic === name;
     };
     if (await later().cancel(id, isMeant)) return reply.code(204).send();
     throw new RobustError(
       'MESSAGE_UNKNOWN',
-      `no delayed message ${JSON.stringify(id.slice(0, 40))} waits for ${name}`,
+      `no delayed message ${JSON.stringify(id.slice(0, 40))} is pending for ${name}`,
       {
-        hint: 'It may have been delivered; robust-server later ls lists those that wait',
+        hint: 'It may have been delivered; robust-server later ls lists the pending messages',
       },
     );
   });

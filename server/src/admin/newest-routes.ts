@@ -7,53 +7,49 @@ import { type RecordJson, toJson } from './record-json.ts';
 import type { AdminContext } from './server.ts';
 import { findTopic, TOPICS } from './topic-routes.ts';
 
-interface Asked {
+interface KeyQuery {
   readonly key?: string;
   readonly keyBase64?: string;
 }
 
-/** Topics whose keys are in memory at a time, and the keys of each: some 0.1 GB a million. */
+/** Limits on topics indexed in memory at once, and on keys per topic. A million keys take about 0.1 GB. */
 const MAX_INDEXES = 2;
 const MAX_KEYS = 2_000_000;
-/** How long they stay there for the next question. */
+/** How long an unused index stays in memory. */
 const IDLE_MS = 60_000;
 
-/** The newest record of a key. The first question about a topic reads it from its beginning. */
+/** Looks up the latest record for a key. The first lookup in a topic reads the topic from the beginning. */
 export function newestRoutes(app: FastifyInstance, context: AdminContext): void {
   const indexes = new Indexes(context);
-  app.get<{ Params: { name: string }; Querystring: Asked }>(`${TOPICS}/:name/newest`, async (request) => {
+  app.get<{ Params: { name: string }; Querystring: KeyQuery }>(`${TOPICS}/:name/newest`, async (request) => {
     const { name } = request.params;
     allow(request, 'read', name);
     const key = keyIn(request.query);
     const topic = findTopic(context, name);
     if (topic.settings.cleanup === 'delete')
-      throw new RobustError(
-        'NOT_COMPACTED',
-        `topic ${name} is not compacted: only then the newest record of a key counts`,
-        {
-          hint: readHint(name),
-        },
-      );
+      throw new RobustError('NOT_COMPACTED', `topic ${name} is not compacted: lookup by key needs a compacted topic`, {
+        hint: readHint(name),
+      });
     const found = await indexes.newest(topic, key);
     if (found !== undefined) return found;
-    throw new RobustError('KEY_UNKNOWN', `topic ${name} has no record of this key`, {
+    throw new RobustError('KEY_UNKNOWN', `topic ${name} has no record with this key`, {
       hint: 'It was never written, or was deleted; keys are compared byte by byte',
     });
   });
 }
 
-function keyIn({ key, keyBase64 }: Asked): Uint8Array {
+function keyIn({ key, keyBase64 }: KeyQuery): Uint8Array {
   if (typeof key === 'string' && keyBase64 === undefined) return Buffer.from(key);
   if (typeof keyBase64 === 'string' && key === undefined && /^[A-Za-z0-9+/]*={0,2}$/.test(keyBase64))
     return Buffer.from(keyBase64, 'base64');
-  throw invalidRequest('the query must name one key', 'As ?key=TEXT or ?keyBase64=BYTES');
+  throw invalidRequest('the query must specify exactly one key', 'Use ?key=TEXT or ?keyBase64=BYTES');
 }
 
 interface TopicIndex {
   readonly keys: KeyIndex;
   shards: number;
-  /** Questions that wait for an answer. */
-  asking: number;
+  /** Number of lookups in progress. */
+  activeLookups: number;
   idle: Timer | undefined;
 }
 
@@ -73,14 +69,14 @@ class Indexes {
     const index = this.#of(topic);
     const { keys } = index;
     index.idle?.cancel();
-    index.asking++;
+    index.activeLookups++;
     try {
       await keys.caughtUp();
       if (keys.isFull) throw tooMany(topic);
       const record = await keys.get(key);
       return record && toJson(record, record.shard);
     } finally {
-      if (--index.asking === 0)
+      if (--index.activeLookups === 0)
         index.idle = this.#context.clock.timer(keys.isFull ? 0 : IDLE_MS, () => this.#drop(topic.id));
     }
   }
@@ -89,9 +85,9 @@ class Indexes {
     const shards = this.#context.storage().shards(topic);
     let index = this.#topics.get(topic.id);
     if (index === undefined) {
-      this.#makeRoom();
+      this.#evictIfFull();
       const keys = new KeyIndex([], { ...this.#context, most: MAX_KEYS });
-      index = { keys, shards: 0, asking: 0, idle: undefined };
+      index = { keys, shards: 0, activeLookups: 0, idle: undefined };
       this.#topics.set(topic.id, index);
     }
     for (const shard of shards.slice(index.shards)) index.keys.add(shard);
@@ -99,11 +95,11 @@ class Indexes {
     return index;
   }
 
-  #makeRoom(): void {
+  #evictIfFull(): void {
     if (this.#topics.size < MAX_INDEXES) return;
-    const [idle] = [...this.#topics].find(([, { asking }]) => asking === 0) ?? [];
+    const [idle] = [...this.#topics].find(([, { activeLookups }]) => activeLookups === 0) ?? [];
     if (idle === undefined)
-      throw new StorageError('BACKPRESSURE', 'keys of other topics are being looked up', {
+      throw new StorageError('BACKPRESSURE', 'too many topics have key lookups in progress', {
         retryable: true,
         hint: 'Try again in a moment',
       });
@@ -119,11 +115,11 @@ class Indexes {
 }
 
 function tooMany({ name }: Topic): RobustError {
-  return new RobustError('KEYS_TOO_MANY', `topic ${name} has more than ${MAX_KEYS} keys, too many to look one up`, {
+  return new RobustError('KEYS_TOO_MANY', `topic ${name} has more than ${MAX_KEYS} keys, too many for lookup by key`, {
     hint: readHint(name),
   });
 }
 
 function readHint(name: string): string {
-  return `Read it: robust-server sub ${name} --from start --no-follow --json`;
+  return `Read the topic instead: robust-server sub ${name} --from start --no-follow --json`;
 }

@@ -2,28 +2,28 @@ import type { Nodes, Storage, Topic } from '@robustmq/core';
 import type { OwnReports } from './own-reports.ts';
 
 const SERVICE = 'admin.reports';
-/** Longer nobody waits for another node. */
-const PATIENCE_MS = 3000;
+/** Timeout for a call to another node. */
+const TIMEOUT_MS = 3000;
 
 type Name = keyof OwnReports;
-type Question<N extends Name> = Parameters<OwnReports[N]>[0];
-type Answer<N extends Name> = Awaited<ReturnType<OwnReports[N]>>;
+type ReportRequest<N extends Name> = Parameters<OwnReports[N]>[0];
+type ReportResult<N extends Name> = Awaited<ReturnType<OwnReports[N]>>;
 
 export interface Gathered<T> {
-  /** This node's first. `node` is there in a cluster. */
+  /** This node's response comes first. `node` is set only in a cluster. */
   readonly answers: readonly { readonly node?: number; readonly answer: T }[];
-  /** Nodes that did not answer, if there are any. */
+  /** Nodes that did not respond, if any. */
   readonly silent?: readonly number[];
 }
 
 interface OtherNodes {
   readonly nodes: Nodes;
-  /** This one. */
+  /** This node's id. */
   readonly node: number;
   up(): readonly { readonly id: number }[];
 }
 
-/** Gathers what each node of a cluster knows only of itself. A single node asks itself. */
+/** Collects node-local reports from every node of a cluster. A single node returns only its own. */
 export class NodeReports {
   readonly #own: OwnReports;
   #others: OtherNodes | undefined;
@@ -36,18 +36,18 @@ export class NodeReports {
     this.#others = others;
     others.nodes.serve(SERVICE, async (request) => {
       const { name, question } = JSON.parse(Buffer.from(request).toString());
-      return Buffer.from(JSON.stringify(await this.#ask(name, question)));
+      return Buffer.from(JSON.stringify(await this.#runLocally(name, question)));
     });
   }
 
-  /** @throws what this node itself refuses */
-  async all<N extends Name>(name: N, question: Question<N>): Promise<Gathered<Answer<N>>> {
-    const [answer, others] = await Promise.all([this.#ask(name, question), this.others(name, question)]);
+  /** @throws if this node's own report fails */
+  async all<N extends Name>(name: N, question: ReportRequest<N>): Promise<Gathered<ReportResult<N>>> {
+    const [answer, others] = await Promise.all([this.#runLocally(name, question), this.others(name, question)]);
     const own = { ...(this.#others && { node: this.#others.node }), answer };
     return { ...others, answers: [own, ...others.answers] };
   }
 
-  async others<N extends Name>(name: N, question: Question<N>): Promise<Gathered<Answer<N>>> {
+  async others<N extends Name>(name: N, question: ReportRequest<N>): Promise<Gathered<ReportResult<N>>> {
     if (this.#others === undefined) return { answers: [] };
     const { nodes, node: own, up } = this.#others;
     const request = Buffer.from(JSON.stringify({ name, question }));
@@ -55,7 +55,7 @@ export class NodeReports {
     const asked = up().map(async ({ id: node }) => {
       if (node === own) return [];
       try {
-        const bytes = await nodes.call(node, SERVICE, request, { timeoutMs: PATIENCE_MS });
+        const bytes = await nodes.call(node, SERVICE, request, { timeoutMs: TIMEOUT_MS });
         return { node, answer: JSON.parse(Buffer.from(bytes).toString()) };
       } catch {
         silent.push(node);
@@ -65,13 +65,16 @@ export class NodeReports {
     return { answers: (await Promise.all(asked)).flat(), ...(silent.length > 0 && { silent }) };
   }
 
-  async #ask<N extends Name>(name: N, question: Question<N>): Promise<Answer<N>> {
-    // the compiler does not see that name and question belong together
-    return (await this.#own[name](question as never)) as Answer<N>;
+  async #runLocally<N extends Name>(name: N, question: ReportRequest<N>): Promise<ReportResult<N>> {
+    // the compiler cannot correlate the report name with its argument type
+    return (await this.#own[name](question as never)) as ReportResult<N>;
   }
 }
 
-/** For a report on these topics. A node that is down is not asked, yet the shards that wait for it are missing. */
+/**
+ * Marks the report as incomplete if an owner of these topics' shards did not respond. A node that is down is never
+ * called, but its shards are still missing.
+ */
 export function withAbsentOwners<T>(gathered: Gathered<T>, storage: Storage, topics: Iterable<Topic>): Gathered<T> {
   if (storage.cluster === undefined) return gathered;
   const answered = new Set(gathered.answers.map(({ node }) => node));

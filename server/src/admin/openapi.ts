@@ -15,7 +15,7 @@ import { CREATE_SNAPSHOT, SNAPSHOTS } from './snapshot-routes.ts';
 import { ALTER_TOPIC, CREATE_TOPIC, RECOVER_TOPIC, TOPIC_SETTINGS, TOPICS } from './topic-routes.ts';
 import { ENGINES, USAGE } from './usage-routes.ts';
 
-/** The Admin HTTP as an OpenAPI 3.0 document. */
+/** The Admin API as an OpenAPI 3.0 document. */
 export function openApi(version: string, ofBrokers: object = {}): object {
   const byName = [{ name: 'name', in: 'path', required: true, schema: { type: 'string' } }];
   const byId = [{ name: 'id', in: 'path', required: true, schema: { type: 'string' } }];
@@ -26,46 +26,50 @@ export function openApi(version: string, ofBrokers: object = {}): object {
       '/': { get: operation('The dashboard', { 200: 'a page' }) },
       '/dashboard/{file}': {
         parameters: [{ ...byName[0], name: 'file' }],
-        get: operation('A script or style of the dashboard', { 200: 'the file', 404: 'error' }),
+        get: operation('A script or stylesheet of the dashboard', { 200: 'the file', 404: 'error' }),
       },
       [EVENTS]: {
         get: {
           ...operation('Server-sent events, every 2 s', {
-            200: 'status: as /status.json. points: rates and load of this node, first of the last hour. rates: records and bytes a second',
+            200: 'status: same as /status.json. points: rates and load of this node, starting with the last hour. rates: records/s and bytes/s',
             503: 'error',
           }),
-          parameters: queries({ topics: 'Up to 50 names with commas between them, for which rates are sent' }),
+          parameters: queries({ topics: 'Up to 50 comma-separated topics to send rates for' }),
         },
       },
       [USAGE]: {
         get: {
-          ...operation('Bytes and cost of topics, by engine instance', { 200: 'a page of topics, and their number' }),
+          ...operation('Bytes and cost of topics, by engine instance', {
+            200: 'a page of topics, and the total count',
+          }),
           parameters: queries({
-            topic: 'Only this one',
-            search: 'A part of the name',
-            internal: 'Present: also internal topics',
-            skip: 'Topics to leave out, in order of their names',
+            topic: 'Only this topic',
+            search: 'Substring of the name',
+            internal: 'If present, includes internal topics',
+            skip: 'Number of topics to skip, in name order',
             limit: '1 to 100; 50 by default',
           }),
         },
       },
       [ENGINES]: {
         get: {
-          ...operation('Engine instances: health, fill, budget, price', { 200: 'the instances' }),
-          parameters: queries({ stored: 'Present: also the bytes on each, for which all segments are counted' }),
+          ...operation('Engine instances: health, usage, budget, price', { 200: 'the instances' }),
+          parameters: queries({
+            stored: 'If present, includes the bytes stored on each, which requires counting all segments',
+          }),
         },
       },
       [SESSIONS]: {
         get: {
-          ...operation('MQTT sessions that outlive their connections, with subscriptions', { 200: 'the sessions' }),
-          parameters: queries({ search: 'A part of the client id', limit: '1 to 1,000; 100 by default' }),
+          ...operation('Persistent MQTT sessions and their subscriptions', { 200: 'the sessions' }),
+          parameters: queries({ search: 'Substring of the client id', limit: '1 to 1,000; 100 by default' }),
         },
       },
-      [TOPIC_SETTINGS]: { get: operation('What a topic can set', { 200: 'a JSON Schema, and the defaults' }) },
+      [TOPIC_SETTINGS]: { get: operation('Available topic settings', { 200: 'a JSON Schema, and the defaults' }) },
       [SNAPSHOTS]: {
         post: {
-          ...operation('Takes a snapshot into the place that the configuration names; hanging up ends it', {
-            200: 'with progress: one JSON object a line',
+          ...operation('Takes a snapshot to the configured location; disconnecting cancels it', {
+            200: 'with progress: one JSON object per line',
             201: 'the snapshot',
             400: 'error',
             409: 'error',
@@ -73,15 +77,18 @@ export function openApi(version: string, ofBrokers: object = {}): object {
           requestBody: body(CREATE_SNAPSHOT),
         },
       },
-      '/livez': { get: operation('Says ok while the process answers', { 200: 'ok' }) },
+      '/livez': { get: operation('Liveness: returns ok while the process responds', { 200: 'ok' }) },
       '/readyz': {
         get: {
-          ...operation('Can the node serve? With ?verbose as JSON', { 200: 'yes', 503: 'no, and why' }),
+          ...operation('Readiness: whether the node can serve clients; ?verbose returns JSON', {
+            200: 'yes',
+            503: 'no, with the reasons',
+          }),
           parameters: [query('verbose')],
         },
       },
       '/status.json': { get: operation('Listeners, engines, loops, problems', { 200: 'the status' }) },
-      '/metrics': { get: operation('Metrics in the format of Prometheus', { 200: 'the metrics' }) },
+      '/metrics': { get: operation('Metrics in Prometheus format', { 200: 'the metrics' }) },
       [TOPICS]: {
         get: { ...operation('All topics', { 200: 'the topics' }), parameters: [query('internal')] },
         post: {
@@ -93,7 +100,7 @@ export function openApi(version: string, ofBrokers: object = {}): object {
         parameters: byName,
         get: {
           ...operation('One topic with its shards and their segments', { 200: 'the topic', 404: 'error' }),
-          parameters: queries({ skip: 'Shards to leave out', limit: 'Shards at most' }),
+          parameters: queries({ skip: 'Number of shards to skip', limit: 'Maximum number of shards' }),
         },
         patch: {
           ...operation('Changes settings of a topic; null resets one', {
@@ -103,7 +110,7 @@ export function openApi(version: string, ofBrokers: object = {}): object {
           }),
           requestBody: body(ALTER_TOPIC),
         },
-        delete: operation('Deletes a topic', { 204: 'gone', 404: 'error' }),
+        delete: operation('Deletes a topic', { 204: 'deleted', 404: 'error' }),
       },
       [QUEUES]: { get: operation('All queues (Kafka share groups)', { 200: 'the queues' }) },
       [`${QUEUES}/{name}`]: {
@@ -116,12 +123,15 @@ export function openApi(version: string, ofBrokers: object = {}): object {
           }),
           requestBody: body(ALTER_QUEUE),
         },
-        delete: operation('Deletes a queue without members', { 204: 'gone', 404: 'error', 409: 'error' }),
+        delete: operation('Deletes a queue without members', { 204: 'deleted', 404: 'error', 409: 'error' }),
       },
       [`${QUEUES}/{name}/receive`]: {
         parameters: byName,
         post: {
-          ...operation('Takes messages for the visibility time-out', { 200: 'messages with receipts', 404: 'error' }),
+          ...operation('Receives messages and locks them for the visibility timeout', {
+            200: 'messages with receipts',
+            404: 'error',
+          }),
           requestBody: body(RECEIVE),
         },
       },
@@ -129,7 +139,7 @@ export function openApi(version: string, ofBrokers: object = {}): object {
         parameters: byName,
         post: {
           ...operation('Accepts, releases, rejects or renews messages', {
-            200: 'receipts that came too late',
+            200: 'the receipts that had expired',
             400: 'error',
           }),
           requestBody: body(SETTLE),
@@ -138,7 +148,7 @@ export function openApi(version: string, ofBrokers: object = {}): object {
       [`${QUEUES}/{name}/reset`]: {
         parameters: byName,
         post: {
-          ...operation('Moves a queue without members', {
+          ...operation('Resets the offsets of a queue without members', {
             200: 'the offset of each shard',
             404: 'error',
             409: 'error',
@@ -146,12 +156,15 @@ export function openApi(version: string, ofBrokers: object = {}): object {
           requestBody: body(RESET_QUEUE),
         },
       },
-      [DEAD_LETTERS]: { get: operation('Topics for dead letters', { 200: 'each with the topics that name it' }) },
+      [DEAD_LETTERS]: { get: operation('Dead-letter topics', { 200: 'each with its source topics' }) },
       [`${DEAD_LETTERS}/{name}`]: {
         parameters: byName,
         get: {
           ...operation('Dead letters that were neither retried nor dropped', { 200: 'their histories', 404: 'error' }),
-          parameters: queries({ from: 'An id: `next` of the answer before', limit: '1 to 1,000; 100 by default' }),
+          parameters: queries({
+            from: 'An id: `next` from the previous response',
+            limit: '1 to 1,000; 100 by default',
+          }),
         },
       },
       [`${DEAD_LETTERS}/{name}/{id}`]: {
@@ -161,8 +174,8 @@ export function openApi(version: string, ofBrokers: object = {}): object {
       [`${DEAD_LETTERS}/{name}/retry`]: {
         parameters: byName,
         post: {
-          ...operation('Publishes dead letters to their topics again, each once', {
-            200: 'ids done and unknown',
+          ...operation('Republishes dead letters to their source topics, each once', {
+            200: 'the processed and the unknown ids',
             404: 'error',
           }),
           requestBody: body(LETTER_IDS),
@@ -171,43 +184,47 @@ export function openApi(version: string, ofBrokers: object = {}): object {
       [`${DEAD_LETTERS}/{name}/drop`]: {
         parameters: byName,
         post: {
-          ...operation('Takes dead letters off the list', { 200: 'ids done and unknown', 404: 'error' }),
+          ...operation('Drops dead letters from the list', { 200: 'the processed and the unknown ids', 404: 'error' }),
           requestBody: body(LETTER_IDS),
         },
       },
       [`${TOPICS}/{name}/recover`]: {
         parameters: byName,
         post: {
-          ...operation("Gives up what can't be recovered", { 200: 'the offsets given up', 404: 'error' }),
+          ...operation('Abandons records that cannot be recovered', { 200: 'the abandoned offsets', 404: 'error' }),
           requestBody: body(RECOVER_TOPIC),
         },
       },
       [`${TOPICS}/{name}/records`]: {
         parameters: byName,
         get: {
-          ...operation('Records of one shard, one JSON object a line', { 200: 'records', 404: 'error', 416: 'error' }),
+          ...operation('Records of one shard, one JSON object per line', {
+            200: 'records',
+            404: 'error',
+            416: 'error',
+          }),
           parameters: ['shard', 'from', 'limit', 'follow'].map(query),
         },
         post: {
-          ...operation('Publishes records', { 200: 'where they are', 400: 'error', 422: 'error' }),
+          ...operation('Publishes records', { 200: 'their shards and offsets', 400: 'error', 422: 'error' }),
           requestBody: body(PUBLISH),
         },
       },
       [`${TOPICS}/{name}/search`]: {
         parameters: byName,
         get: {
-          ...operation('Searches shard after shard, for about a second', {
-            200: 'records with the first 4 KiB of their values, shards that could not be read, and where to go on',
+          ...operation('Searches one shard at a time, for about a second', {
+            200: 'records with the first 4 KiB of their values, unreadable shards, and a cursor to continue from',
             400: 'error',
             404: 'error',
           }),
           parameters: queries({
-            shard: 'Only this one',
+            shard: 'Only this shard',
             from: 'start, an offset, a time, "2h ago", or -N for the last N offsets of each shard',
-            key: 'The whole key',
-            contains: 'A part of the value',
+            key: 'Exact key',
+            contains: 'Substring of the value',
             limit: '1 to 500; 50 by default',
-            next: 'Of the answer before',
+            next: 'Cursor from the previous response',
           }),
         },
       },
@@ -221,7 +238,7 @@ export function openApi(version: string, ofBrokers: object = {}): object {
       [`${TOPICS}/{name}/newest`]: {
         parameters: byName,
         get: {
-          ...operation('The newest record of a key of a compacted topic; one of the parameters names the key', {
+          ...operation('The latest record for a key in a compacted topic; pass either key or keyBase64', {
             200: 'the record',
             400: 'error',
             404: 'error',
@@ -230,16 +247,16 @@ export function openApi(version: string, ofBrokers: object = {}): object {
         },
       },
       [GROUPS]: {
-        get: operation('Consumer groups: state, number of members, how far each is behind', { 200: 'the groups' }),
+        get: operation('Consumer groups: state, member count, lag', { 200: 'the groups' }),
       },
       [`${GROUPS}/{name}`]: {
         parameters: byName,
-        get: operation('One group: members with what they read; position, end and lag by shard', {
+        get: operation('One group: members and their assignments; offset, end and lag per shard', {
           200: 'the group',
           404: 'error',
         }),
-        delete: operation('Forgets a group without members, and what it has committed', {
-          204: 'gone',
+        delete: operation('Deletes a group without members, and its committed offsets', {
+          204: 'deleted',
           404: 'error',
           409: 'error',
         }),
@@ -247,8 +264,8 @@ export function openApi(version: string, ofBrokers: object = {}): object {
       [`${GROUPS}/{name}/reset`]: {
         parameters: byName,
         post: {
-          ...operation('Moves a group without members to another position in a topic', {
-            200: 'by shard, where it was and where it is',
+          ...operation('Resets the offsets of a group without members in one topic', {
+            200: 'the previous and new offset of each shard',
             400: 'error',
             404: 'error',
             409: 'error',
@@ -256,12 +273,12 @@ export function openApi(version: string, ofBrokers: object = {}): object {
           requestBody: body(RESET_GROUP),
         },
       },
-      [CLOCK]: { get: operation('The time that old data is deleted by', { 200: 'the time' }) },
+      [CLOCK]: { get: operation('The time used to delete old data', { 200: 'the time' }) },
       [`${CLOCK}/accept`]: {
-        post: operation('Says that the time of the machine is right, after a large step ahead', { 200: 'the time' }),
+        post: operation("Confirms that the machine's time is correct after a large jump forward", { 200: 'the time' }),
       },
       [CLUSTER]: {
-        get: operation('Nodes of the cluster, who leads, what waits for a node or lies on one only', {
+        get: operation('Cluster status: nodes, leaders, shards waiting for a node, and data stored on only one node', {
           200: 'the cluster',
           400: 'error',
         }),
@@ -269,16 +286,16 @@ export function openApi(version: string, ofBrokers: object = {}): object {
       [`${CLUSTER}/nodes/{id}/drain`]: {
         parameters: byId,
         post: {
-          ...operation('Other nodes get the shards of this one', { 204: 'begun', 400: 'error', 409: 'error' }),
+          ...operation("Moves this node's shards to other nodes", { 204: 'started', 400: 'error', 409: 'error' }),
           requestBody: body(DRAIN_NODE),
         },
-        delete: operation('The node gets shards again', { 204: 'done', 400: 'error' }),
+        delete: operation('Lets the node receive shards again', { 204: 'done', 400: 'error' }),
       },
       [`${CLUSTER}/nodes/{id}/remove`]: {
         parameters: byId,
         post: {
           ...operation('Removes a node permanently, unless that would lose records', {
-            204: 'gone',
+            204: 'deleted',
             400: 'error',
             409: 'error',
           }),
@@ -287,72 +304,84 @@ export function openApi(version: string, ofBrokers: object = {}): object {
       },
       [`${CLUSTER}/move`]: {
         post: {
-          ...operation('Gives a shard to another node', { 204: 'begun', 400: 'error', 404: 'error' }),
+          ...operation('Moves a shard to another node', { 204: 'started', 400: 'error', 404: 'error' }),
           requestBody: body(MOVE_SHARD),
         },
       },
       [`${CLUSTER}/balance`]: {
-        post: operation('Evens out how many shards the nodes have', { 200: 'how many move' }),
+        post: operation('Balances shard counts across the nodes', { 200: 'the number of shards being moved' }),
       },
       [`${CLUSTER}/rules`]: {
-        get: operation('Rules and defaults of topics: of the cluster, and of this node', { 200: 'both' }),
+        get: operation('Topic rules and defaults of the cluster and of this node', { 200: 'both' }),
       },
       [`${CLUSTER}/rules/apply`]: {
         post: {
-          ...operation("Those of this node's configuration hold for all nodes", { 200: 'both', 409: 'error' }),
+          ...operation("Applies this node's configured topic rules and defaults to all nodes", {
+            200: 'both',
+            409: 'error',
+          }),
           requestBody: { ...body(APPLY_RULES), required: false },
         },
       },
       [`${CLUSTER}/leader`]: {
         post: {
-          ...operation('Lets another node lead the metadata', { 204: 'done', 400: 'error' }),
+          ...operation('Transfers metadata leadership to another node', { 204: 'done', 400: 'error' }),
           requestBody: body(LEAD_META),
         },
       },
       [CLIENTS]: {
         get: {
-          ...operation('Clients that are connected to the node, or to any node of its cluster', { 200: 'the clients' }),
+          ...operation('Clients connected to any node of the cluster', { 200: 'the clients' }),
           parameters: ['limit', 'user', 'search'].map(query),
         },
       },
       [`${CLIENTS}/{id}`]: {
         parameters: byId,
-        delete: operation('Ends all connections of a client id', { 200: 'how many there were' }),
+        delete: operation('Closes all connections of a client id', { 200: 'the number of connections closed' }),
       },
       [USERS]: { get: operation('Users and their roles', { 200: 'the users' }) },
       [`${USERS}/{name}`]: {
         parameters: byName,
         put: {
-          ...operation('Makes a user, or gives it another role or password', {
+          ...operation('Creates a user, or changes its role or password', {
             204: 'done',
             400: 'error',
             409: 'error',
           }),
           requestBody: body(SET_USER),
         },
-        delete: operation('Deletes a user and the rules that name it', { 204: 'gone', 404: 'error' }),
+        delete: operation('Deletes a user and its access rules', { 204: 'deleted', 404: 'error' }),
       },
       [RULES]: {
-        get: operation('Rules about who may do what', { 200: 'the rules' }),
+        get: operation('Access rules', { 200: 'the rules' }),
         post: {
-          ...operation('Adds a rule for each of its operations', { 204: 'in force', 400: 'error' }),
+          ...operation('Adds a rule for each of its operations', { 204: 'added', 400: 'error' }),
           requestBody: body(RULE_SCHEMA),
         },
         delete: {
-          ...operation('Takes rules back, written as they were added', { 200: 'how many there were', 400: 'error' }),
+          ...operation('Deletes rules; specify them as they were added', {
+            200: 'the number of rules deleted',
+            400: 'error',
+          }),
           requestBody: body(RULE_SCHEMA),
         },
       },
       [QUOTAS]: {
-        get: operation('Quotas of users and clients, a second and node', { 200: 'the quotas' }),
+        get: operation('User and client quotas, per second and per node', { 200: 'the quotas' }),
         put: {
-          ...operation('Sets the quota for these names; without a limit it is deleted', { 204: 'done', 400: 'error' }),
+          ...operation('Sets the quota for these names, or deletes it if no limit is given', {
+            204: 'done',
+            400: 'error',
+          }),
           requestBody: body(SET_QUOTA),
         },
       },
       [`${RULES}/explain`]: {
         get: {
-          ...operation('Whether a user may do something, and which rule decides', { 200: 'the answer', 400: 'error' }),
+          ...operation('Whether a user may do something, and which rule decides', {
+            200: 'the decision',
+            400: 'error',
+          }),
           parameters: ['user', 'operation', 'resource', 'name', 'host', 'clientId'].map(query),
         },
       },
@@ -360,14 +389,14 @@ export function openApi(version: string, ofBrokers: object = {}): object {
       ...ofBrokers,
       [LATER]: {
         get: {
-          ...operation('Delayed messages that wait, earliest first', {
+          ...operation('Pending delayed messages, earliest first', {
             200: 'a page, and `next` if there may be more',
           }),
           parameters: queries({
-            topic: 'Only those for this topic; a page may be short or empty then',
-            cron: 'Present: only those that repeat',
+            topic: 'Only messages for this topic; pages may then be short or empty',
+            cron: 'If present, only repeating messages',
             limit: '1 to 1000; 100 by default',
-            after: 'The `next` of the page before',
+            after: '`next` from the previous page',
           }),
         },
       },
@@ -388,8 +417,8 @@ export function openApi(version: string, ofBrokers: object = {}): object {
       },
       [ARCHIVE]: {
         get: {
-          ...operation('Segments that wait for an archive, are on their way, have failed, or lie there', {
-            200: 'by shard, and the manifests',
+          ...operation('Segments that are waiting to be archived, in transfer, failed, or archived', {
+            200: 'status per shard, and the manifests',
             404: 'error',
           }),
           parameters: [query('topic')],

@@ -31,11 +31,11 @@ export interface ClientQuery extends SessionQuery {
 export interface TopicUse {
   /** By engine instance. */
   readonly bytes: Record<string, number>;
-  /** Of requests to stores, since the start. */
+  /** Cost of requests to stores since startup. */
   requestCost: number;
 }
 
-/** What this node tells of its own clients and shards. Questions and answers travel as JSON. */
+/** Reports on this node's own clients and shards. Requests and responses are sent as JSON. */
 export class OwnReports {
   readonly #parts: ReportParts;
 
@@ -56,7 +56,7 @@ export class OwnReports {
   }
 
   async sessions(query: SessionQuery): Promise<readonly SessionInfo[]> {
-    // two brokers of the same protocol keep their sessions in one place
+    // two brokers of the same protocol share one session store
     const broker = this.#parts.clients().find(({ sessions }) => sessions !== undefined);
     return (await broker?.sessions?.(query)) ?? [];
   }
@@ -69,7 +69,10 @@ export class OwnReports {
     return this.#storage().archiveStatus(topic);
   }
 
-  /** Of the shards in memory, by `topic id/shard`. Nodes of earlier versions ask for, and answer with, the end alone. */
+  /**
+   * Offsets of the shards in memory, by `topic id/shard`. Nodes of earlier versions request and return only the end
+   * offset.
+   */
   async ends(wanted: 'offsets' | undefined): Promise<Ends> {
     const storage = this.#storage();
     const pace = new Pace(this.#parts.clock);
@@ -106,7 +109,7 @@ export class OwnReports {
     return bytes;
   }
 
-  /** Only its owner knows how large the open segment of a shard is. */
+  /** Counts only this node's shards, because only the owner knows the size of a shard's open segment. */
   async #addStored(topics: readonly Topic[], sumsOf: (topic: Topic) => Record<string, number>): Promise<void> {
     const storage = this.#storage();
     for (const { instance, shards } of await storage.stored(topics))

@@ -1,7 +1,7 @@
 import type { FastifyRequest } from 'fastify';
 import { invalidRequest } from './errors.ts';
 
-/** A parameter that is given twice would reach its route as a list: the last one counts, as on the command line. */
+/** A repeated parameter would reach its route as an array. Keep only the last value, as the command line does. */
 export function keepLastParameters({ query }: FastifyRequest): void {
   for (const [name, value] of Object.entries(query ?? {}))
     if (Array.isArray(value)) Reflect.set(query ?? {}, name, value.at(-1));
@@ -15,8 +15,8 @@ export function count(name: string, text: string): number {
 }
 
 /** @throws REQUEST_INVALID */
-export function limitIn(text: string, most: number): number {
+export function parseLimit(text: string, max: number): number {
   const limit = Number(text);
-  if (/^\d+$/.test(text) && limit >= 1 && limit <= most) return limit;
-  throw invalidRequest(`limit must be 1 to ${most}`);
+  if (/^\d+$/.test(text) && limit >= 1 && limit <= max) return limit;
+  throw invalidRequest(`limit must be 1 to ${max}`);
 }

@@ -12,11 +12,11 @@ import {
 import { type JsonSchema, Pace, type Shard, systemRandom } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo, revocationOf } from './allow.ts';
-import { whenGone } from './answer-stream.ts';
 import { UNAUDITED } from './audit-changes.ts';
 import { invalidRequest } from './errors.ts';
 import { type RecordJson, toJson } from './record-json.ts';
 import { offsetOf, resetTarget } from './reset-target.ts';
+import { whenGone } from './response-stream.ts';
 import type { AdminContext } from './server.ts';
 import { checkBody, findTopic } from './topic-routes.ts';
 
@@ -24,10 +24,10 @@ export const QUEUES: string = '/api/v1/queues';
 
 const MAX_MESSAGES = 1000;
 const MAX_WAIT_MS = 20_000;
-/** Of stored batches in one answer. */
+/** Limit on the stored batches in one response. */
 const RECEIVE_BYTES = 4 * 1024 * 1024;
-/** Steps of one request: its receipts may be of a thousand deliveries. */
-const SETTLED_AT_A_TIME = 32;
+/** Concurrent settle calls per request, whose receipts may come from a thousand deliveries. */
+const SETTLE_CONCURRENCY = 32;
 
 const object = (properties: Record<string, JsonSchema>, ...required: string[]): JsonSchema => ({
   ...{ type: 'object', additionalProperties: false, properties },
@@ -69,7 +69,7 @@ export interface QueueJson extends Omit<QueueDetails, 'positions'> {
 
 export interface QueueMessageJson extends RecordJson {
   readonly deliveries: number;
-  /** What settles this delivery. */
+  /** The token used to settle this delivery. */
   readonly receipt: string;
 }
 
@@ -77,7 +77,7 @@ type ByName = { Params: { name: string } };
 type ReceiveBody = { topic: string; max?: number; waitMs?: number; visibilityMs?: number };
 type SettleBody = { receipts: readonly string[]; outcome?: QueueOutcome; delayMs?: number };
 
-/** Queues for operators, and for programs that have nothing but HTTP. Rules of access know a queue as a group. */
+/** Queue routes for operators and for HTTP-only clients. Access rules treat a queue as a group. */
 export function queueRoutes(app: FastifyInstance, context: AdminContext): void {
   app.get(QUEUES, async (request) => {
     const all = await context.queues().list('all');
@@ -116,7 +116,7 @@ export function queueRoutes(app: FastifyInstance, context: AdminContext): void {
   app.post<ByName>(`${QUEUES}/:name/reset`, async (request) => {
     const { name } = request.params;
     const { topic, to } = checkBody<{ topic: string; to: string }>(request.body, RESET_QUEUE);
-    // as for a consumer group: who may read can move
+    // as with consumer groups, read permission is enough to reset offsets
     allow(request, 'read', { type: 'group', name });
     allow(request, 'read', topic);
     const target = resetTarget(to, context.clock.wall());
@@ -173,7 +173,10 @@ export function queueRoutes(app: FastifyInstance, context: AdminContext): void {
     for (const receipt of receipts) {
       const [, topicId, index, offset, consumer] = /^([\w-]+)\.(\d{1,9})\.(\d{1,16})\.([\w-]+)$/.exec(receipt) ?? [];
       if (topicId === undefined || consumer === undefined)
-        throw invalidRequest(`${JSON.stringify(receipt)} is no receipt`, 'Send them as they came with the messages');
+        throw invalidRequest(
+          `${JSON.stringify(receipt)} is not a valid receipt`,
+          'Send receipts exactly as they came with the messages',
+        );
       const topic = context.storage().topicById(topicId);
       if (topic !== undefined) allow(request, 'read', topic.name);
       const key = [topicId, index, consumer].join('.');
@@ -192,7 +195,7 @@ export function queueRoutes(app: FastifyInstance, context: AdminContext): void {
         const notHeld = shard === undefined ? [...own.keys()] : await queues.settle(name, shard, consumer, settlements);
         return notHeld.map((offset) => own.get(offset));
       },
-      SETTLED_AT_A_TIME,
+      SETTLE_CONCURRENCY,
     );
     return { notHeld: late.flat() };
   });

@@ -4,7 +4,9 @@ import { type Json, validateData } from '@robustmq/core/config';
 import { invalidRequest } from './errors.ts';
 import { checkBody } from './topic-routes.ts';
 
-/** A record as JSON. Bytes that are no UTF-8 text stand in `keyBase64`, `valueBase64`; a missing key or value is null. */
+/**
+ * A record as JSON. Bytes that are not valid UTF-8 go in `keyBase64` and `valueBase64`; a missing key or value is null.
+ */
 export interface RecordJson {
   readonly shard?: number;
   readonly offset?: number;
@@ -25,7 +27,7 @@ interface HeaderJson {
 const text = { type: ['string', 'null'] } as const;
 const base64 = { type: 'string', pattern: '^[A-Za-z0-9+/]*={0,2}$' } as const;
 
-/** What a record to write may have, but for its time. */
+/** The fields of a record to write, except its timestamp. */
 export const RECORD_FIELDS: Readonly<Record<string, JsonSchema>> = {
   shard: { type: 'integer', minimum: 0 },
   key: text,
@@ -57,11 +59,14 @@ const publishOf = (more: JsonSchema): JsonSchema => ({
   properties: { records: { type: 'array', minItems: 1, maxItems: 10_000, ...more } },
 });
 
-/** Body of a request that publishes. */
+/** Body of a publish request. */
 export const PUBLISH: JsonSchema = publishOf({ items: RECORD });
 const PUBLISH_ANY = publishOf({});
 
-/** As `checkBody` with {@link PUBLISH}, record by record, up to the first that is invalid. @throws REQUEST_INVALID */
+/**
+ * Like `checkBody` with {@link PUBLISH}, but validates one record at a time and stops at the first invalid one.
+ * @throws REQUEST_INVALID
+ */
 export async function checkPublish(body: unknown, pace: Pace): Promise<readonly RecordJson[]> {
   const { records } = checkBody<{ records: readonly Json[] }>(body, PUBLISH_ANY);
   for (const [at, record] of records.entries()) {
@@ -72,7 +77,7 @@ export async function checkPublish(body: unknown, pace: Pace): Promise<readonly 
         problems.map(({ path, message }) => `records[${at}]${path && `.${path}`}: ${message}`).join('; '),
       );
   }
-  return records as readonly RecordJson[]; // the schema has just said so
+  return records as readonly RecordJson[]; // validated by the schema above
 }
 
 export function fromJson(record: RecordJson, now: number): RecordToWrite {

@@ -1,13 +1,16 @@
 import { isUtf8 } from 'node:buffer';
 import { RecordReader } from '@robustmq/broker-common';
 import type { Pace, ShardRead, StoredRecord } from '@robustmq/core';
-import type { AnswerStream } from './answer-stream.ts';
 import { toJson } from './record-json.ts';
+import type { ResponseStream } from './response-stream.ts';
 
-/** Text is written when there is so much. A larger value is encoded in slices of this size, which base64 needs to be a multiple of 3. */
+/**
+ * Buffered text is flushed at this size, and larger values are encoded in slices of this size. Base64 needs it to be a
+ * multiple of 3.
+ */
 const SLICE_BYTES = 3 * 64 * 1024;
 
-/** What readers see of a read from `from` on, piece by piece. */
+/** Yields, in chunks, the records of a read that are visible to consumers, starting at `from`. */
 export async function* recordsIn(
   read: Pick<ShardRead, 'chunks' | 'aborted'>,
   from: number,
@@ -16,11 +19,11 @@ export async function* recordsIn(
   for (const reader = new RecordReader(read, from); reader.next !== undefined; ) yield reader.take(pace);
 }
 
-/** One line of JSON a record. Writes nothing more once the stream is aborted. */
+/** Writes one line of JSON per record. Stops once the stream is aborted. */
 export async function writeLines(
   records: readonly StoredRecord[],
   shard: number,
-  out: AnswerStream,
+  out: ResponseStream,
   pace: Pace,
 ): Promise<void> {
   let text = '';

@@ -10,12 +10,12 @@ import {
 } from '@robustmq/core';
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { allow, revocationOf } from './allow.ts';
-import { answerStream } from './answer-stream.ts';
 import { UNAUDITED } from './audit-changes.ts';
 import { count } from './query.ts';
 import { checkPublish, fromJson, type RecordJson } from './record-json.ts';
 import { recordsIn, writeLines } from './record-lines.ts';
 import { offsetOf, resetTarget } from './reset-target.ts';
+import { responseStream } from './response-stream.ts';
 import type { AdminContext } from './server.ts';
 import { findTopic, TOPICS } from './topic-routes.ts';
 import { topicToWrite } from './topic-to-write.ts';
@@ -26,25 +26,25 @@ interface ReadQuery {
   readonly shard?: string;
   /** `start`, `end`, or an offset. */
   readonly from?: string;
-  /** At most so many records. */
+  /** Maximum number of records. */
   readonly limit?: string;
-  /** Present: go on with what comes. */
+  /** If present, keep streaming new records. */
   readonly follow?: string;
 }
 
-/** How long the work for one request runs before others have their turn. */
-const PIECE_MS = 2;
+/** How long one request runs before yielding to the event loop. */
+const TIME_SLICE_MS = 2;
 const READ_BYTES = 1024 * 1024;
-/** A stream that waits looks this often whether its client is still there. */
+/** How often an idle stream checks that its client is still connected. */
 const FOLLOW_WAIT_MS = 10_000;
 
-/** Publishing and reading for people and scripts; programs use MQTT or Kafka. */
+/** Publishing and reading for people and scripts; applications should use MQTT or Kafka. */
 export function recordRoutes(app: FastifyInstance, context: AdminContext): void {
   app.post<ByName>(`${TOPICS}/:name/records`, UNAUDITED, async (request) => {
-    const records = await checkPublish(request.body, new Pace(context.clock, PIECE_MS));
+    const records = await checkPublish(request.body, new Pace(context.clock, TIME_SLICE_MS));
     const topic = await topicToWrite(request, context.storage(), request.params.name);
     if (topic.internal)
-      throw new StorageError('TOPIC_INVALID', `brokers keep their state in ${topic.name}: only they write there`);
+      throw new StorageError('TOPIC_INVALID', `${topic.name} is an internal topic: only brokers can write to it`);
     if (hasSchema(topic))
       await context
         .schemas?.()
@@ -59,12 +59,12 @@ export function recordRoutes(app: FastifyInstance, context: AdminContext): void 
     const topic = findTopic(context, request.params.name);
     const { shard: index = '0', from = 'start', limit, follow } = request.query;
     const shard = context.storage().shard(topic, count('shard', index));
-    // an offset is taken as it is, and refused where nothing is
+    // an explicit offset is not clamped, so one that is out of range is rejected
     const start = /^\d+$/.test(from)
       ? count('from', from)
       : await offsetOf(resetTarget(from, context.clock.wall()), shard);
     const most = limit === undefined ? Number.POSITIVE_INFINITY : count('limit', limit);
-    // an offset out of range is said before the stream begins
+    // report an out-of-range offset before the stream starts
     await shard.read(start, { maxBytes: 1 });
     await stream(reply, context, shard, { start, most, follow: follow !== undefined });
     return reply;
@@ -79,17 +79,17 @@ interface Written {
   readonly next: number;
 }
 
-/** One batch a shard; each is atomic alone. */
+/** Appends one batch per shard. Each batch is atomic, but the request as a whole is not. */
 async function append(context: AdminContext, topic: Topic, records: readonly RecordJson[]): Promise<Written[]> {
   const now = context.clock.wall();
   turn = (turn + 1) % 0x7fffffff;
   const byShard = new Map<number, RecordToWrite[]>();
-  const pace = new Pace(context.clock, PIECE_MS);
+  const pace = new Pace(context.clock, TIME_SLICE_MS);
   const anyShard = turn % topic.shards;
   for (const record of records) {
     await pace.turn();
     const written = fromJson(record, now);
-    // without a key any shard will do: all of a request go to one, the next request to the next
+    // all keyless records of a request go to one shard, chosen round-robin per request
     const index =
       record.shard ??
       priorityShardOf(topic, written) ??
@@ -109,7 +109,10 @@ async function append(context: AdminContext, topic: Topic, records: readonly Rec
   );
 }
 
-/** One JSON object a line. Ends at the limit, without `follow` at the end of the shard, or when either side closes. */
+/**
+ * Streams one JSON object per line. Ends at the limit, at the end of the shard unless `follow` is set, or when either
+ * side closes.
+ */
 async function stream(
   reply: FastifyReply,
   context: AdminContext,
@@ -117,7 +120,7 @@ async function stream(
   options: { readonly start: number; readonly most: number; readonly follow: boolean },
 ): Promise<void> {
   const { committed: end } = await shard.offsets();
-  const out = answerStream(reply, 'application/x-ndjson', context);
+  const out = responseStream(reply, 'application/x-ndjson', context);
   const { signal } = out;
   let at = options.start;
   let left = options.most;
@@ -132,7 +135,7 @@ async function stream(
       // a permission may have been revoked during the wait
       const revoked = revocationOf(reply.request);
       if (revoked !== undefined) return out.end(errorLine(revoked));
-      const pace = new Pace(context.clock, PIECE_MS);
+      const pace = new Pace(context.clock, TIME_SLICE_MS);
       for await (const records of recordsIn(read, at, pace)) {
         await writeLines(records.slice(0, left), shard.index, out, pace);
         left -= records.length;

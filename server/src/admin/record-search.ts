@@ -2,39 +2,39 @@ import { type Clock, isStorageError, Pace, type Shard, type StoredRecord } from 
 import { type RecordJson, toJson } from './record-json.ts';
 import { recordsIn } from './record-lines.ts';
 
-/** One search ends after so long, or with so much to show, and says where to go on. */
+/** A search stops after this long, or at this response size, and returns a cursor to continue from. */
 const SEARCH_MS = 1000;
-const ANSWER_BYTES = 2 * 1024 * 1024;
+const MAX_RESPONSE_BYTES = 2 * 1024 * 1024;
 const READ_BYTES = 256 * 1024;
-/** Of a value. */
+/** Values are truncated to this size. */
 const SHOWN_BYTES = 4096;
 
 export interface Search {
   readonly shards: readonly Shard[];
   startOf(shard: Shard): Promise<number>;
   readonly key: Buffer | undefined;
-  /** In the value. */
+  /** Bytes that the value must contain. */
   readonly contains: Buffer | undefined;
   readonly most: number;
   readonly signal: AbortSignal;
 }
 
 export interface FoundRecord extends RecordJson {
-  /** Of the whole value, of which this may be the beginning. */
+  /** Size of the full value; the value here may be truncated. */
   readonly valueBytes: number;
 }
 
 export interface SearchJson {
   readonly records: readonly FoundRecord[];
-  /** Records that were looked at. */
+  /** Number of records examined. */
   readonly scanned: number;
-  /** Where to go on, as `SHARD:OFFSET` or `SHARD`; missing at the end. */
+  /** Cursor to continue from, as `SHARD:OFFSET` or `SHARD`; absent at the end. */
   readonly next?: string;
   /** Shards that could not be read to their end. */
   readonly skipped: readonly { readonly shard: number; readonly code: string; readonly message: string }[];
 }
 
-/** Reads shard after shard: there is no index of keys. */
+/** Scans one shard at a time, since there is no key index. */
 export async function searchRecords(search: Search, clock: Clock): Promise<SearchJson> {
   const until = clock.monotonic() + SEARCH_MS;
   const pace = new Pace(clock, 2);
@@ -42,7 +42,7 @@ export async function searchRecords(search: Search, clock: Clock): Promise<Searc
   let [scanned, bytes, steps] = [0, 0, 0];
   const skipped: SearchJson['skipped'][number][] = [];
   const isLate = (): boolean => clock.monotonic() > until;
-  /** @returns the offset to go on at, unless it has reached the end */
+  /** @returns the offset to continue from, or undefined at the end of the shard */
   const scan = async (shard: Shard): Promise<number | undefined> => {
     const { lastStable } = await shard.offsets();
     for (let at = await search.startOf(shard); ; ) {
@@ -52,7 +52,7 @@ export async function searchRecords(search: Search, clock: Clock): Promise<Searc
       const readAt = clock.monotonic();
       for await (const batch of recordsIn(read, at, pace))
         for (const record of batch) {
-          if (records.length === search.most || bytes > ANSWER_BYTES) return record.offset;
+          if (records.length === search.most || bytes > MAX_RESPONSE_BYTES) return record.offset;
           scanned++;
           if (matches(record, search)) {
             records.push(shown(record, shard.index));
@@ -90,7 +90,7 @@ function matches({ key, value }: StoredRecord, search: Search): boolean {
 function shown(record: StoredRecord, shard: number): FoundRecord {
   const { value } = record;
   let end = SHOWN_BYTES;
-  // not within a character of UTF-8: text stays text
+  // do not cut inside a UTF-8 character, so that text remains valid
   while (end > SHOWN_BYTES - 3 && ((value?.[end] ?? 0) & 0xc0) === 0x80) end--;
   return { ...toJson({ ...record, value: value?.subarray(0, end) ?? null }, shard), valueBytes: value?.length ?? 0 };
 }

@@ -3,11 +3,11 @@ import type { Shard } from '@robustmq/core';
 import { parseUnit } from '@robustmq/core/config';
 import { invalidRequest } from './errors.ts';
 
-/** Where to read on, the same for each shard. */
+/** The position to reset to, applied to each shard. */
 export type ResetTarget = 'earliest' | 'latest' | { readonly offset: number } | { readonly timestamp: number };
 
 /**
- * `earliest`, `latest`, an offset, a time as ISO 8601 has it (UTC where it names no zone), or `2h ago`.
+ * Parses `earliest`, `latest`, an offset, an ISO 8601 time (UTC if it has no zone), or `2h ago`.
  * @throws REQUEST_INVALID
  */
 export function resetTarget(text: string, nowMs: number): ResetTarget {
@@ -20,12 +20,12 @@ export function resetTarget(text: string, nowMs: number): ResetTarget {
   // a negative age is `never`
   if (timestamp !== undefined && (ageMs ?? 0) >= 0) return { timestamp };
   throw invalidRequest(
-    `${JSON.stringify(text.slice(0, 100))} is no place in a log`,
-    'Say earliest, latest, an offset, a time such as 2030-01-31T08:00Z, or "2h ago"',
+    `${JSON.stringify(text.slice(0, 100))} is not a valid log position`,
+    'Use earliest, latest, an offset, a time such as 2030-01-31T08:00Z, or "2h ago"',
   );
 }
 
-/** The offset that the target stands for in this shard: never outside of what is there. */
+/** Resolves the target to an offset in this shard, clamped to the available range. */
 export async function offsetOf(target: ResetTarget, shard: Shard): Promise<number> {
   const { logStart, committed } = await shard.offsets();
   if (target === 'earliest') return logStart;

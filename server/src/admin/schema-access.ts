@@ -1,4 +1,6 @@
-/** Who may do what to a subject follows from the rules about its topic: there are none to keep twice. */
+/**
+ * Permissions on a subject are derived from the rules for its topic, so there is no second set of rules to maintain.
+ */
 import { subjectOf } from '@robustmq/broker-common';
 import {
   type Operation,
@@ -22,7 +24,7 @@ function maySee(request: FastifyRequest, subject: string): boolean {
   return mayDo(request, 'describe', resourceOf(subject));
 }
 
-/** Of the subjects that pass `isWanted`, those that the client may see. */
+/** Returns the subjects that pass `isWanted` and that the client may see. */
 export async function visibleAmong(
   request: FastifyRequest,
   subjects: readonly string[],
@@ -41,18 +43,19 @@ export async function maySeeAny(request: FastifyRequest, subjects: Iterable<stri
   return false;
 }
 
-/** A schema may be seen with any subject that has it. @throws NOT_AUTHORIZED */
+/** A schema is visible if any subject that contains it is visible. @throws NOT_AUTHORIZED */
 export async function allowAny(request: FastifyRequest, subjects: Iterable<string>, pace: Pace): Promise<void> {
   if (await maySeeAny(request, subjects, pace)) return;
-  // the names are not for who may not see them
-  throw new RobustError('NOT_AUTHORIZED', `${request.client?.name} may describe no subject of this schema`, {
+  // the error must not reveal the subject names
+  throw new RobustError('NOT_AUTHORIZED', `${request.client?.name} may not describe any subject of this schema`, {
     hint: 'Ask an operator for the permission',
   });
 }
 
 /**
- * Asks for the permission to change each topic that checks its records against one of the subjects, or will once it is created. Otherwise whoever
- * may write to a topic could first register a schema that takes anything. @throws NOT_AUTHORIZED
+ * Requires permission to alter each topic that validates its records against one of the subjects, or will once it is
+ * created. Otherwise anyone who may write to a topic could first register a schema that accepts anything.
+ * @throws NOT_AUTHORIZED
  */
 export async function allowChangeOfTopics(
   request: FastifyRequest,
@@ -72,7 +75,7 @@ export async function allowChangeOfTopics(
   if (policy === undefined) return;
   for (const { match, setting } of schemaSettingsOf(policy)) {
     if (!setting.includes('%t')) {
-      // as a name, the pattern is covered only by a permission for a prefix that all its topics have
+      // the pattern is checked as a name, so only a permission on a prefix shared by all its topics covers it
       if (subjects.has(setting)) allowChange(match);
       continue;
     }
@@ -85,7 +88,7 @@ export async function allowChangeOfTopics(
   }
 }
 
-/** Each `keySchema` and `valueSchema` of the rules and defaults, with the pattern of the topics that get it. */
+/** Each `keySchema` and `valueSchema` in the rules and defaults, with the topic pattern it applies to. */
 function schemaSettingsOf({ rules, defaults }: TopicPolicy): { match: string; setting: string }[] {
   return [...rules, { match: '*', overrides: defaults }].flatMap(({ match, overrides }) =>
     [overrides.keySchema, overrides.valueSchema].flatMap((setting) =>
@@ -94,7 +97,7 @@ function schemaSettingsOf({ rules, defaults }: TopicPolicy): { match: string; se
   );
 }
 
-/** The name that makes `setting` this subject when it replaces each `%t`. */
+/** The topic name that turns `setting` into `subject` when substituted for each `%t`. */
 function topicNameIn(subject: string, setting: string): string | undefined {
   const parts = setting.split('%t');
   const start = setting.indexOf('%t');
@@ -102,7 +105,10 @@ function topicNameIn(subject: string, setting: string): string | undefined {
   return name !== '' && parts.join(name) === subject ? name : undefined;
 }
 
-/** `orders-key` and `orders-value` belong to the topic `orders`; any other subject counts as a topic of its name. */
+/**
+ * `orders-key` and `orders-value` belong to the topic `orders`; any other subject is treated as a topic of the same
+ * name.
+ */
 function resourceOf(subject: string): Resource {
   return { type: 'topic', name: subject.replace(/(?<=.)-(key|value)$/, '') };
 }

@@ -1,4 +1,4 @@
-/** Bodies and errors of the schema registry, in the words of Confluent's interface. */
+/** Request bodies and errors of the schema registry, in the format of Confluent's API. */
 import {
   COMPATIBILITIES,
   SCHEMA_LIMITS,
@@ -19,7 +19,7 @@ export const SCHEMA_BODY: JsonSchema = {
   required: ['schema'],
   properties: {
     schema: { type: 'string' },
-    schemaType: { type: ['string', 'null'], enum: [...SCHEMA_TYPES, '', null], description: 'AVRO unless it is said' },
+    schemaType: { type: ['string', 'null'], enum: [...SCHEMA_TYPES, '', null], description: 'AVRO by default' },
     references: {
       type: ['array', 'null'],
       items: {
@@ -47,7 +47,7 @@ export const MODE_BODY: JsonSchema = {
 
 export interface SchemaJson {
   readonly schema: string;
-  /** Left out for Avro. */
+  /** Omitted for Avro. */
   readonly schemaType?: Schema['type'];
   readonly references?: readonly SchemaReference[];
   readonly guid?: string;
@@ -59,7 +59,7 @@ export interface VersionJson extends SchemaJson {
   readonly id: number;
 }
 
-/** The first three digits are the HTTP status. Where there are two, the second is said of one version. */
+/** The first three digits are the HTTP status. Where there are two codes, the second applies to a single version. */
 const ERROR_CODES: Readonly<Record<string, readonly [number, number?]>> = {
   NOT_AUTHENTICATED: [40_101],
   NOT_AUTHORIZED: [40_301],
@@ -81,21 +81,21 @@ const ERROR_CODES: Readonly<Record<string, readonly [number, number?]>> = {
   SUBJECT_INVALID: [42_208],
 };
 
-export function answerSchemaError(error: unknown, request: FastifyRequest, reply: FastifyReply, logger: Logger): void {
-  // these codes have their status here alone
+export function sendSchemaError(error: unknown, request: FastifyRequest, reply: FastifyReply, logger: Logger): void {
+  // these codes have an HTTP status only here, so they must not be logged as internal errors
   const isOwn = error instanceof RobustError && Object.hasOwn(ERROR_CODES, (error as RobustError).code);
   const { status, body } = describeFailure(error, request, isOwn ? silentLogger : logger);
   const [general = status, ofVersion = general] = ERROR_CODES[body.code] ?? [];
   const code = request.routeOptions.url?.endsWith(':version') ? ofVersion : general;
-  // Confluent's clients show the message alone, and some stumble over fields that they do not know
+  // Confluent's clients show only the message, and some fail on unknown fields
   const isConfluent = /schemaregistry/.test(`${request.headers.accept} ${request.headers['content-type']}`);
-  const told = isConfluent ? { message: [body.message, body.hint ?? []].flat().join('. ') } : body;
-  void reply.code(Number(`${code}`.slice(0, 3))).send({ error_code: code, ...told });
+  const fields = isConfluent ? { message: [body.message, body.hint ?? []].flat().join('. ') } : body;
+  void reply.code(Number(`${code}`.slice(0, 3))).send({ error_code: code, ...fields });
 }
 
 /** @throws REQUEST_INVALID, SCHEMA_INVALID */
 export function schemaIn({ body }: FastifyRequest): Schema {
-  // counted before each of them is validated
+  // check the count before validating each reference
   const listed = typeof body === 'object' && body !== null && 'references' in body ? body.references : undefined;
   if (Array.isArray(listed) && listed.length > SCHEMA_LIMITS.references)
     throw new RobustError('SCHEMA_INVALID', `the schema has more than ${SCHEMA_LIMITS.references} references`);
@@ -103,10 +103,10 @@ export function schemaIn({ body }: FastifyRequest): Schema {
     body,
     SCHEMA_BODY,
   );
-  // a rule may ask for fields to be encrypted: it must not be dropped in silence
+  // a rule may require field encryption, so it must not be silently ignored
   refuseUnknown({ ruleSet: rest.ruleSet, metadata: rest.metadata });
   if (Number(rest.id) > 0 || Number(rest.version) > 0)
-    throw invalidRequest('the registry chooses ids and versions itself', 'Leave id and version out');
+    throw invalidRequest('ids and versions are assigned by the registry', 'Omit id and version');
   return {
     ...{ type: schemaType || 'AVRO', schema },
     references: (references ?? []).map(({ name, subject, version }) => ({ name, subject, version })),
@@ -125,9 +125,13 @@ export function configIn({ body }: FastifyRequest): SubjectSettings {
   }
   const known = COMPATIBILITIES.find((one) => one === compatibility.toUpperCase());
   if (known !== undefined) return { compatibility: known, ...normalizing };
-  throw new RobustError('COMPATIBILITY_INVALID', `${JSON.stringify(compatibility.slice(0, 50))} is no compatibility`, {
-    hint: `It is one of ${COMPATIBILITIES.join(', ')}`,
-  });
+  throw new RobustError(
+    'COMPATIBILITY_INVALID',
+    `${JSON.stringify(compatibility.slice(0, 50))} is not a valid compatibility level`,
+    {
+      hint: `Use one of ${COMPATIBILITIES.join(', ')}`,
+    },
+  );
 }
 
 /** @throws MODE_INVALID, REQUEST_INVALID */
@@ -144,16 +148,17 @@ export function modeIn({ body }: FastifyRequest): SchemaMode {
 export function versionIn(text: string): number | 'latest' {
   if (text === 'latest' || text === '-1') return 'latest';
   if (/^[1-9]\d{0,9}$/.test(text)) return Number(text);
-  throw new RobustError('SCHEMA_VERSION_INVALID', `${JSON.stringify(text.slice(0, 50))} is no version`, {
-    hint: 'It is a number from 1, or latest',
+  throw new RobustError('SCHEMA_VERSION_INVALID', `${JSON.stringify(text.slice(0, 50))} is not a valid version`, {
+    hint: 'Use a positive number, or latest',
   });
 }
 
 function refuseUnknown(fields: Readonly<Record<string, unknown>>): void {
-  const isSaid = (value: unknown, depth = 0): boolean =>
+  const isSet = (value: unknown, depth = 0): boolean =>
     typeof value === 'object' && value !== null && depth < 2
-      ? Object.values(value).some((inner) => isSaid(inner, depth + 1))
+      ? Object.values(value).some((inner) => isSet(inner, depth + 1))
       : Boolean(value);
-  const name = Object.keys(fields).find((key) => isSaid(fields[key]));
-  if (name !== undefined) throw invalidRequest(`this registry does not support ${name.slice(0, 50)}`, 'Leave it out');
+  const name = Object.keys(fields).find((key) => isSet(fields[key]));
+  if (name !== undefined)
+    throw invalidRequest(`this registry does not support ${name.slice(0, 50)}`, 'Omit this field');
 }

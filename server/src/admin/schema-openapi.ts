@@ -1,17 +1,17 @@
 import { CONFIG_BODY, MODE_BODY, SCHEMA_BODY } from './schema-json.ts';
 
 const PARAMETERS = {
-  deleted: 'true: also what is deleted softly',
-  deletedOnly: 'true: only what is deleted softly',
-  permanent: 'true: for good, after it was deleted softly',
+  deleted: 'true: include soft-deleted items',
+  deletedOnly: 'true: only soft-deleted items',
+  permanent: 'true: delete permanently; requires a soft delete first',
   format: 'serialized: Protobuf as a descriptor in base64',
-  normalize: 'true: a version that is only spelled differently is the same',
-  verbose: 'true: with the reasons',
+  normalize: 'true: schemas that differ only in formatting are the same version',
+  verbose: 'true: include the reasons',
   latestOnly: 'true: only the latest version of each subject',
-  defaultToGlobal: 'true: the one in force, also where the subject has none',
-  subjectPrefix: 'The beginning of the names',
-  offset: 'Items to leave out',
-  limit: 'Items at most',
+  defaultToGlobal: 'true: return the global setting if the subject has none',
+  subjectPrefix: 'Prefix of the subject names',
+  offset: 'Number of items to skip',
+  limit: 'Maximum number of items',
 };
 
 const ERROR = {
@@ -30,23 +30,23 @@ export function schemaPaths(): object {
   });
   const paths = {
     '/schemas': { get: operation('Versions of all subjects', ['subjectPrefix', 'latestOnly', ...paged]) },
-    '/schemas/types': { get: operation('The kinds of schemas') },
+    '/schemas/types': { get: operation('Supported schema types') },
     '/schemas/ids/{id}': { get: operation('A schema by its id', ['format']) },
     '/schemas/guids/{id}': { get: operation('A schema by its guid', ['format']) },
     '/schemas/ids/{id}/schema': { get: operation('The text of a schema', ['format']) },
-    '/schemas/ids/{id}/subjects': { get: operation('Subjects that have this schema', paged) },
-    '/schemas/ids/{id}/versions': { get: operation('Subjects and versions that are this schema', paged) },
-    '/subjects': { get: operation('Names of the subjects', ['subjectPrefix', 'deletedOnly', ...paged]) },
+    '/schemas/ids/{id}/subjects': { get: operation('Subjects that contain this schema', paged) },
+    '/schemas/ids/{id}/versions': { get: operation('Subject versions that use this schema', paged) },
+    '/subjects': { get: operation('Subject names', ['subjectPrefix', 'deletedOnly', ...paged]) },
     '/subjects/{subject}': {
-      post: operation('The version that is this schema', ['deleted', 'format'], SCHEMA_BODY),
+      post: operation('Looks up the version of this schema', ['deleted', 'format'], SCHEMA_BODY),
       delete: operation('Deletes all versions of a subject', ['permanent']),
     },
     '/subjects/{subject}/versions': {
-      get: operation('Numbers of the versions', ['deletedOnly', ...paged]),
-      post: operation('Registers a schema, if it is compatible, and gives its id', ['normalize'], SCHEMA_BODY),
+      get: operation('Version numbers', ['deletedOnly', ...paged]),
+      post: operation('Registers a schema, if it is compatible, and returns its id', ['normalize'], SCHEMA_BODY),
     },
     '/subjects/{subject}/versions/{version}': {
-      get: operation('One version, by its number or as latest', ['deleted', 'format']),
+      get: operation('One version, by number or latest', ['deleted', 'format']),
       delete: operation('Deletes one version', ['permanent']),
     },
     '/subjects/{subject}/versions/{version}/schema': { get: operation('The text of a version', ['deleted', 'format']) },
@@ -59,9 +59,9 @@ export function schemaPaths(): object {
     '/compatibility/subjects/{subject}/versions/{version}': {
       post: operation('Whether the schema is compatible with this version', ['verbose'], SCHEMA_BODY),
     },
-    '/config': setting('compatibility of subjects without one of their own', CONFIG_BODY),
-    '/config/{subject}': setting('compatibility of a subject', CONFIG_BODY, 'defaultToGlobal'),
-    '/mode': setting('mode of subjects without one of their own', MODE_BODY),
+    '/config': setting('default compatibility level', CONFIG_BODY),
+    '/config/{subject}': setting('compatibility level of a subject', CONFIG_BODY, 'defaultToGlobal'),
+    '/mode': setting('default mode', MODE_BODY),
     '/mode/{subject}': setting('mode of a subject', MODE_BODY, 'defaultToGlobal'),
     '/contexts': { get: operation('The default context, which is the only one') },
     '/v1/metadata/id': { get: operation('The id of the cluster') },
@@ -84,7 +84,7 @@ function operation(summary: string, query: readonly Parameter[] = [], body?: obj
     parameters: query.map((name) => ({ name, in: 'query', description: PARAMETERS[name], schema: { type: 'string' } })),
     ...(body && { requestBody: { required: true, content: { 'application/json': { schema: body } } } }),
     responses: {
-      200: { description: "as Confluent's Schema Registry answers" },
+      200: { description: "same response as Confluent's Schema Registry" },
       default: { description: 'error', content: { 'application/json': { schema: ERROR } } },
     },
   };

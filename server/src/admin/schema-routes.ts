@@ -16,11 +16,11 @@ import { invalidRequest, notReady } from './errors.ts';
 import { count } from './query.ts';
 import { allowAny, allowChangeOfTopics, allowSubject, maySeeAny, visibleAmong } from './schema-access.ts';
 import {
-  answerSchemaError,
   configIn,
   modeIn,
   type SchemaJson,
   schemaIn,
+  sendSchemaError,
   type VersionJson,
   versionIn,
 } from './schema-json.ts';
@@ -33,20 +33,20 @@ type Route = {
 type Request = FastifyRequest<Route>;
 type Open = () => Promise<SchemaRegistry>;
 
-/** Bytes of the schemas in one listing. */
+/** Limit on the total size of the schemas in one listing. */
 const LISTED_BYTES = 33_554_432;
-/** Characters of a listing that are written at once. */
+/** Characters of a listing per written chunk. */
 const CHUNK_LENGTH = 65_536;
-const NOT_SET = { hint: 'With ?defaultToGlobal=true the answer is the one in force' };
+const NOT_SET = { hint: 'Add ?defaultToGlobal=true to get the effective setting' };
 
-/** The interface of Confluent's Schema Registry, at the paths where its clients look for it. */
+/** The API of Confluent's Schema Registry, at the paths that its clients expect. */
 export function schemaRoutes(server: FastifyInstance, context: AdminContext): void {
   const open: Open = () => context.schemas?.()?.registry() ?? Promise.reject(notReady());
   server.register((app, _options, done) => {
-    // clients call their JSON by four names
+    // clients send JSON under four different content types
     app.removeAllContentTypeParsers();
     app.addContentTypeParser('*', { parseAs: 'string' }, async (_: unknown, text: string) => jsonOf(text));
-    app.setErrorHandler((error, request, reply) => answerSchemaError(error, request, reply, context.logger));
+    app.setErrorHandler((error, request, reply) => sendSchemaError(error, request, reply, context.logger));
     idRoutes(app, open, context);
     subjectRoutes(app, open, context);
     changeRoutes(app, open, context);
@@ -64,7 +64,7 @@ function idRoutes(app: FastifyInstance, open: Open, { clock }: AdminContext): vo
     const catalog = await registry.catalog(id);
     const stored = catalog.schema(id);
     const pace = new Pace(clock);
-    // another node may just have put it into the client's subject
+    // another node may have just added the schema to the client's subject
     if (!(await maySeeAny(request, catalog.subjectsWith(stored.id), pace)))
       await allowAny(request, (await registry.catalog()).subjectsWith(stored.id), pace);
     return { registry, stored };
@@ -153,10 +153,7 @@ function subjectRoutes(app: FastifyInstance, open: Open, { clock }: AdminContext
         if (stored === undefined || seen++ < offset) continue;
         bytes += stored.references.reduce((sum, one) => sum + one.name.length, stored.schema.length + 100);
         if (bytes > LISTED_BYTES)
-          throw invalidRequest(
-            `these schemas have more than ${LISTED_BYTES} bytes`,
-            'Ask for a part, by offset and limit',
-          );
+          throw invalidRequest(`the listing exceeds ${LISTED_BYTES} bytes`, 'Page through it with offset and limit');
         listed.push(await versionJson(request, registry, subject, version));
       }
     }
@@ -239,7 +236,7 @@ function changeRoutes(app: FastifyInstance, open: Open, context: AdminContext): 
   });
 }
 
-/** Of a subject, or the defaults when the path names none. */
+/** Applies to a subject, or to the defaults if the path has none. */
 function configRoutes(app: FastifyInstance, open: Open, context: AdminContext): void {
   const configOf = (catalog: SchemaCatalog, subject: string | undefined, orGlobal: boolean): object => {
     const own = catalog.ownSettings(subject);
@@ -273,7 +270,7 @@ function configRoutes(app: FastifyInstance, open: Open, context: AdminContext): 
   app.delete<Route>('/config/:subject', reset);
 }
 
-/** Of a subject, or the default when the path names none. */
+/** Applies to a subject, or to the default if the path has none. */
 function modeRoutes(app: FastifyInstance, open: Open, context: AdminContext): void {
   const modeOf = (catalog: SchemaCatalog, subject: string | undefined, orGlobal: boolean): object => {
     const mode = subject === undefined || orGlobal ? catalog.mode(subject) : catalog.ownSettings(subject).mode;
@@ -306,7 +303,10 @@ function modeRoutes(app: FastifyInstance, open: Open, context: AdminContext): vo
   app.delete<Route>('/mode/:subject', reset);
 }
 
-/** The registry, if the client may change the settings of the path's subject, or the defaults. @throws NOT_AUTHORIZED */
+/**
+ * The registry, if the client may change the settings of the path's subject, or the defaults.
+ * @throws NOT_AUTHORIZED
+ */
 async function openToConfigure(request: Request, open: Open, context: AdminContext): Promise<SchemaRegistry> {
   const subject: string | undefined = request.params.subject;
   if (subject === undefined) allow(request, 'alter-configs');
@@ -322,7 +322,9 @@ async function allowChange(request: Request, registry: SchemaRegistry, context: 
   await allowChangeOfTopics(request, context.storage(), subjects, new Pace(context.clock));
 }
 
-/** What is said about a schema tells of those that it refers to. */
+/**
+ * Requires permission on the referenced subjects too, since a response about a schema reveals information about them.
+ */
 function sentSchema(request: Request, operation: 'write' | 'describe'): Schema {
   allowSubject(request, operation, request.params.subject);
   const schema = schemaIn(request);
@@ -353,12 +355,12 @@ async function schemaJson(request: Request, registry: SchemaRegistry, stored: St
   };
 }
 
-/** Older clients fail on a field that they do not know. Python's client sends the first header only with a body. */
+/** Older clients fail on unknown fields. Python's client sends the first header only with a body. */
 function takesNewFields({ headers }: Request): boolean {
   return (headers['confluent-accept-unknown-properties'] ?? headers['confluent-client-version']) !== undefined;
 }
 
-/** Writes a JSON array in chunks, so that a long one does not hold the event loop. */
+/** Writes a JSON array in chunks, so that a long one does not block the event loop. */
 function sendList(reply: FastifyReply, items: readonly unknown[], pace: Pace): FastifyReply {
   async function* chunks(): AsyncGenerator<string> {
     let chunk = '[';
@@ -386,7 +388,7 @@ function rangeOf({ query: { offset = '0', limit = '-1' } }: Request): { offset: 
   };
 }
 
-/** `:*:` stands for all of Confluent's contexts, and there is one. */
+/** `:*:` means all of Confluent's contexts; this registry has only one. */
 function prefixOf({ query }: Request): string {
   return (query.subjectPrefix ?? '').replace(/^:[*.]:/, '');
 }

@@ -40,7 +40,7 @@ import { clusterRoutes } from './cluster-routes.ts';
 import { listenAt } from './connections.ts';
 import { dashboardRoutes } from './dashboard-routes.ts';
 import { deadLetterRoutes } from './dead-letter-routes.ts';
-import { answerError, notFound, notReady } from './errors.ts';
+import { notFound, notReady, sendError } from './errors.ts';
 import { eventRoutes } from './event-routes.ts';
 import { groupRoutes } from './group-routes.ts';
 import { healthRoutes } from './health-routes.ts';
@@ -67,28 +67,28 @@ export interface AdminParts {
   readonly names?: AdminNames;
   readonly clock: Clock;
   readonly memory: MemoryShare;
-  /** Of the broker that has consumer groups, once it is open. */
+  /** From the broker that has consumer groups, once it is open. */
   readonly groups: () => ConsumerGroups | undefined;
-  /** Once the storage is open. */
+  /** Available once the storage is open. */
   readonly queues: () => Queues | undefined;
   readonly reports: NodeReports;
   readonly history: History;
-  /** Those that are open. */
+  /** The engines that are open. */
   readonly engines: () => readonly NodeEngine[];
   readonly deletion: DeletionWatch;
-  /** Of the cluster's metadata, where this node is one and Meta is open. */
+  /** This node's member of the metadata group, if it is one and Meta is open. */
   readonly member: () => MetaMember | undefined;
-  /** Once the storage is open. */
+  /** Available once the storage is open. */
   readonly snapshots?: () => NodeSnapshots | undefined;
-  /** Once Meta is open. */
+  /** Available once Meta is open. */
   readonly schemas?: () => Schemas | undefined;
-  /** Once the storage is open. */
+  /** Available once the storage is open. */
   readonly later?: () => DelayedMessages | undefined;
-  /** Of the brokers that are open. */
+  /** Routes of the brokers that are open. */
   readonly brokerRoutes?: () => readonly HttpRoute[];
 }
 
-/** What routes get: the storage once it is there. Until then they answer 503. */
+/** The context passed to routes. Routes that need the storage respond with 503 until it is open. */
 export interface AdminContext extends AdminParts {
   /** @throws NODE_STARTING */
   storage(): Storage;
@@ -96,17 +96,20 @@ export interface AdminContext extends AdminParts {
   groups(): ConsumerGroups;
   /** @throws NODE_STARTING */
   queues(): Queues;
-  /** Aborted when the server closes: streams end. */
+  /** Aborted when the server closes, which ends open streams. */
   readonly signal: AbortSignal;
 }
 
-/** Bytes of a request's body. */
+/** Maximum request body size, in bytes. */
 export const ADMIN_BODY_LIMIT: number = 4 * 1024 * 1024;
 
-/** Node's own is two minutes, for which a silent peer would count towards the limit of connections. */
+/** Node's default is two minutes, during which a silent peer would count towards the connection limit. */
 const HANDSHAKE_MS = 10_000;
 
-/** The Admin HTTP: the first thing of a node to listen and the last to close, so that health can always be asked. */
+/**
+ * The Admin API server. It is the first part of a node to listen and the last to close, so that health checks always
+ * work.
+ */
 export class AdminServer {
   listener: Listener = { protocol: 'admin', host: '', port: 0, setting: 'admin.port' };
   readonly #app: FastifyInstance;
@@ -132,8 +135,8 @@ export class AdminServer {
         const groups = parts.groups();
         if (groups !== undefined) return groups;
         if (this.#storage === undefined || parts.readiness.phase === 'starting') throw notReady();
-        throw new RobustError('NOT_SUPPORTED', 'no broker of this node has consumer groups', {
-          hint: 'They belong to Kafka: switch the broker kafka on',
+        throw new RobustError('NOT_SUPPORTED', 'no broker on this node has consumer groups', {
+          hint: 'Consumer groups are a Kafka feature: enable the kafka broker',
         });
       },
     };
@@ -149,17 +152,17 @@ export class AdminServer {
       requestTimeout: 30_000,
       connectionTimeout: 0,
       keepAliveTimeout: 30_000,
-      // routes check their bodies as settings are checked: fastify need not load compilers of its own
+      // routes validate their bodies with the settings validator, so Fastify need not load its own compilers
       schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
       routerOptions: { maxParamLength: 512 },
-      frameworkErrors: (error, request, reply) => answerError(error, request, reply, parts.logger),
+      frameworkErrors: (error, request, reply) => sendError(error, request, reply, parts.logger),
     });
     if (tls) {
       const changed = (now: SecureContextOptions): void =>
         (this.#app.server as unknown as TlsServer).setSecureContext(now);
       this.#unwatch = watchTlsFiles(tls, { setting, clock, logger, changed });
     }
-    this.#app.setErrorHandler((error, request, reply) => answerError(error, request, reply, parts.logger));
+    this.#app.setErrorHandler((error, request, reply) => sendError(error, request, reply, parts.logger));
     this.#app.setNotFoundHandler(notFound);
     authenticateClients(this.#app, parts.access, new BrowserGuard(parts.names));
     this.#app.addHook('onRequest', async (request) => keepLastParameters(request));
@@ -204,7 +207,7 @@ export class AdminServer {
     };
   }
 
-  /** From now on topics and records are served, too. */
+  /** Starts serving topics and records. */
   serve(storage: Storage): void {
     this.#storage = storage;
   }
@@ -217,5 +220,5 @@ export class AdminServer {
 }
 
 function noSchemas(): never {
-  throw new Error('routes of the Admin HTTP have no schemas: see checkBody');
+  throw new Error('Admin API routes have no Fastify schemas: use checkBody');
 }

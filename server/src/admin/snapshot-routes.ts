@@ -2,22 +2,22 @@ import { type JsonSchema, RobustError, toldError } from '@robustmq/core';
 import type { SnapshotManifest, TakeProgress } from '@robustmq/core/snapshot';
 import type { FastifyInstance } from 'fastify';
 import { allow } from './allow.ts';
-import { type AnswerStream, answerStream, whenGone } from './answer-stream.ts';
 import { reportChange } from './audit-changes.ts';
 import { type ErrorBody, notReady } from './errors.ts';
+import { type ResponseStream, responseStream, whenGone } from './response-stream.ts';
 import type { AdminContext } from './server.ts';
 import { checkBody } from './topic-routes.ts';
 
 export const SNAPSHOTS: string = '/api/v1/snapshots';
 
-/** It names no place: that is the configuration's alone. */
+/** The request cannot choose a location; only the configuration does. */
 export const CREATE_SNAPSHOT: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   properties: {
-    name: { type: 'string', description: 'By default the time' },
+    name: { type: 'string', description: 'Defaults to the current time' },
     full: { type: 'boolean', description: 'Read and store everything again' },
-    progress: { type: 'boolean', description: 'Answer with lines of JSON: progress, and last snapshot or error' },
+    progress: { type: 'boolean', description: 'Stream JSON lines: progress updates, then the snapshot or an error' },
   },
 };
 
@@ -32,7 +32,7 @@ const PROGRESS_MS = 200;
 
 export function snapshotRoutes(app: FastifyInstance, context: AdminContext): void {
   app.post(SNAPSHOTS, async (request, reply) => {
-    // as for users: whoever may do this may make an admin of anybody
+    // the same permission as for managing users: whoever has it can already make anyone an admin
     allow(request, 'alter');
     const body = checkBody<{ name?: string; full?: boolean; progress?: boolean }>(request.body ?? {}, CREATE_SNAPSHOT);
     const snapshots = context.snapshots?.();
@@ -43,10 +43,10 @@ export function snapshotRoutes(app: FastifyInstance, context: AdminContext): voi
       signal: AbortSignal.any([whenGone(reply, context.clock), context.signal]),
     };
     if (body.progress !== true) return reply.code(201).send(snapshotJson(await snapshots.take(asked)));
-    // what is refused before the copying begins has its own status
-    let stream: AnswerStream | undefined;
-    const opened = (): AnswerStream => {
-      stream ??= answerStream(reply, 'application/x-ndjson', context);
+    // the stream opens lazily, so that errors before copying starts get their own HTTP status
+    let stream: ResponseStream | undefined;
+    const opened = (): ResponseStream => {
+      stream ??= responseStream(reply, 'application/x-ndjson', context);
       return stream;
     };
     let nextAt = 0;
@@ -55,16 +55,16 @@ export function snapshotRoutes(app: FastifyInstance, context: AdminContext): voi
       nextAt = context.clock.monotonic() + PROGRESS_MS;
       opened()
         .write(lineOf({ progress: now }))
-        .catch(() => {}); // the client is gone, and the signal says so
+        .catch(() => {}); // the client has disconnected, which also aborts the signal
     };
     try {
       const snapshot = snapshotJson(await snapshots.take({ ...asked, progress }));
-      // a stream passes no hooks
+      // a streamed response bypasses the audit hook
       reportChange(request);
       opened().end(lineOf({ snapshot }));
     } catch (error) {
       if (stream === undefined) throw error;
-      const unexpected = { code: 'INTERNAL', message: 'something went wrong; the log of the node says what' };
+      const unexpected = { code: 'INTERNAL', message: "internal error; see the node's log for details" };
       stream.end(lineOf({ error: error instanceof RobustError ? toldError(error) : unexpected }));
     }
     return reply;

@@ -26,7 +26,7 @@ const settings: JsonSchema = {
   properties: topicOverrides({ nullable: true }),
 };
 
-/** Bodies, for the checks here and for the OpenAPI document. */
+/** Request body schemas, used for validation and in the OpenAPI document. */
 export const CREATE_TOPIC: JsonSchema = {
   type: 'object',
   additionalProperties: false,
@@ -52,15 +52,15 @@ export const RECOVER_TOPIC: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   required: ['acceptLoss'],
-  // to be said in so many words
+  // the caller must confirm this explicitly
   properties: { acceptLoss: { type: 'boolean', enum: [true] } },
 };
 
 export interface TopicJson extends Pick<Topic, 'name' | 'id' | 'internal' | 'settings' | 'origins'> {
   readonly shardCount: number;
-  /** Where a Kafka client asked for more than the engine allows. `settings.maxMessageBytes` is the effective limit. */
+  /** Set if a Kafka client asked for more than the engine allows. `settings.maxMessageBytes` is the effective limit. */
   readonly requestedMaxMessageBytes?: number;
-  /** The queue or stream whose messages no setting of the topic removes. */
+  /** The queue or stream that holds this topic. No topic setting removes its messages. */
   readonly heldBy?: string;
 }
 
@@ -147,7 +147,7 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
   });
 }
 
-/** The node writes dead letters with the rights of the user who named their topic. */
+/** The node writes dead letters with the permissions of the user who set the dead-letter topic. */
 function withDeadLetterAuthor(
   request: FastifyRequest,
   context: AdminContext,
@@ -165,7 +165,7 @@ function withDeadLetterAuthor(
   };
 }
 
-/** @throws TOPIC_UNKNOWN as the storage says it */
+/** @throws TOPIC_UNKNOWN, like the storage does */
 export function findTopic(context: AdminContext, name: string): Topic {
   const topic = context.storage().topic(name);
   if (topic !== undefined) return topic;
@@ -174,7 +174,7 @@ export function findTopic(context: AdminContext, name: string): Topic {
 
 function invalidTopic(name: string): Error {
   return new StorageError('TOPIC_UNKNOWN', `there is no topic ${JSON.stringify(name)}`, {
-    hint: 'robust-server topic ls shows those that are there',
+    hint: 'List the topics with: robust-server topic ls',
   });
 }
 
@@ -188,7 +188,7 @@ export function checkBody<T>(body: unknown, schema: JsonSchema): T {
     throw invalidRequest(
       problems.map(({ path, message }) => (path === '' ? message : `${path}: ${message}`)).join('; '),
     );
-  // the schema has just said so
+  // validated by the schema above
   return body as T;
 }
 
@@ -207,7 +207,7 @@ async function describeShard(shard: Shard): Promise<ShardJson> {
   const { index, owner, unavailable } = shard;
   const broken =
     unavailable === undefined ? {} : { unavailable: { code: unavailable.code, message: unavailable.message } };
-  // one shard that can't be asked must not hide the others
+  // one unavailable shard must not hide the others
   const [offsets, segments] = await Promise.allSettled([shard.offsets(), shard.segments()]);
   return {
     index,

@@ -3,7 +3,10 @@ import type { StorageAdapter, Topic } from '@robustmq/core';
 import type { FastifyRequest } from 'fastify';
 import { allow } from './allow.ts';
 
-/** The topic that a request writes to. Creating it needs the permission to. @throws NOT_AUTHORIZED, TOPIC_UNKNOWN, TOPIC_INVALID */
+/**
+ * The topic that a request writes to. Auto-creating it requires the create permission.
+ * @throws NOT_AUTHORIZED, TOPIC_UNKNOWN, TOPIC_INVALID
+ */
 export async function topicToWrite(request: FastifyRequest, storage: StorageAdapter, name: string): Promise<Topic> {
   allow(request, 'write', name);
   const { client, server } = request;

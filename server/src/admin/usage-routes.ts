@@ -4,16 +4,16 @@ import { type Fill, fillOf, perGbMonthOf } from '../node/engine-facts.ts';
 import { allow, mayDo } from './allow.ts';
 import { withAbsentOwners } from './node-reports.ts';
 import type { TopicUse } from './own-reports.ts';
-import { count, limitIn } from './query.ts';
+import { count, parseLimit } from './query.ts';
 import type { AdminContext } from './server.ts';
 
 export const USAGE: string = '/api/v1/usage';
 export const ENGINES: string = '/api/v1/engines';
 
-const MOST_TOPICS = 100;
+const MAX_TOPICS = 100;
 
 export interface UsageJson {
-  /** Topics that the search finds, of which these are a page. */
+  /** Total number of matching topics; `topics` is one page of them. */
   readonly total: number;
   readonly topics: readonly TopicUsageJson[];
   readonly silent?: readonly number[];
@@ -23,9 +23,9 @@ export interface TopicUsageJson {
   readonly name: string;
   readonly shardCount: number;
   readonly engine: string;
-  /** `perMonth`: what it costs to keep these bytes, where the engine names a price. */
+  /** `perMonth` is the cost of storing these bytes, if the engine has a price. */
   readonly stored: readonly { readonly instance: string; readonly bytes: number; readonly perMonth?: number }[];
-  /** Of requests to stores, since the nodes started. */
+  /** Cost of requests to stores since the nodes started. */
   readonly requestCost: number;
 }
 
@@ -41,20 +41,22 @@ export interface EngineJson {
   readonly placement: string;
   readonly isDefault: boolean;
   readonly perGbMonth: number | undefined;
-  /** Of the whole cluster, without further copies. Only with `?stored`: all chains are read for it. */
+  /** For the whole cluster, not counting extra copies. Only set with `?stored`, because it reads all chains. */
   readonly storedBytes: number | undefined;
-  /** This and what follows is of the node that answers. */
+  /** This and the following fields describe only the responding node. */
   readonly health: EngineHealth | undefined;
   readonly fill: Fill | undefined;
-  /** Requests that its budget allows at once; -1: no budget. */
+  /** Requests that the budget allows right now, or -1 if there is no budget. */
   readonly putsLeft: number | undefined;
   readonly getsLeft: number | undefined;
   readonly requestCost: number | undefined;
 }
 
-type Asked = { Querystring: { topic?: string; search?: string; internal?: string; skip?: string; limit?: string } };
+type UsageRequest = {
+  Querystring: { topic?: string; search?: string; internal?: string; skip?: string; limit?: string };
+};
 
-/** What lies where, and what it costs: by topic, and by engine instance. */
+/** Storage usage and cost, by topic and by engine instance. */
 export function usageRoutes(app: FastifyInstance, context: AdminContext): void {
   const { reports, metrics } = context;
   const prices = (): ReadonlyMap<string, number | undefined> => {
@@ -62,10 +64,10 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext): void {
     return new Map(context.engines().map((engine) => [engine.name, perGbMonthOf(engine, nodes)]));
   };
 
-  app.get<Asked>(USAGE, async (request): Promise<UsageJson> => {
+  app.get<UsageRequest>(USAGE, async (request): Promise<UsageJson> => {
     allow(request, 'describe');
     const { topic: only, search = '', internal, skip = '0', limit = '50' } = request.query;
-    const [from, most, part] = [count('skip', skip), limitIn(limit, MOST_TOPICS), search.toLowerCase()];
+    const [from, most, part] = [count('skip', skip), parseLimit(limit, MAX_TOPICS), search.toLowerCase()];
     const isWanted = (topic: Topic): boolean =>
       only === undefined
         ? (!topic.internal || internal !== undefined) && topic.name.toLowerCase().includes(part)

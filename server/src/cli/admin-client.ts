@@ -1,11 +1,11 @@
 import type { IncomingMessage } from 'node:http';
 import { RobustError } from '@robustmq/core';
 import { redactUrl } from '@robustmq/core/config';
-import type { Call } from './verb.ts';
+import type { Call } from './command.ts';
 
 const DEFAULT_URL = 'http://127.0.0.1:9644';
 
-/** Speaks to the Admin HTTP of a running node. */
+/** Client for the Admin API of a running node. */
 export class AdminClient {
   readonly #base: string;
   readonly #signal: AbortSignal;
@@ -18,16 +18,16 @@ export class AdminClient {
     this.#headers = user ? { authorization: `Basic ${Buffer.from(`${user}:${password}`).toString('base64')}` } : {};
   }
 
-  /** @throws what the node says; ADMIN_UNREACHABLE */
+  /** @throws the error returned by the node, or ADMIN_UNREACHABLE */
   async json<T>(method: string, path: string, body?: unknown): Promise<T> {
     const response = await this.#send(method, path, body);
     const text = await readAll(response);
     if ((response.statusCode ?? 500) >= 400) throw toError(text, response.statusCode ?? 500);
-    // the node is of our own make
+    // the response comes from our own server, so its shape is trusted
     return (text === '' ? undefined : JSON.parse(text)) as T;
   }
 
-  /** Each line of an answer as it comes. With a body it is a POST. */
+  /** Yields each line of the response as it arrives. Sends a POST if there is a body. */
   async *lines(path: string, body?: unknown): AsyncIterable<string> {
     const response = await this.#send(body === undefined ? 'GET' : 'POST', path, body);
     if ((response.statusCode ?? 500) >= 400) throw toError(await readAll(response), response.statusCode ?? 500);
@@ -40,7 +40,7 @@ export class AdminClient {
     }
   }
 
-  /** Status and text, also of answers that are errors. */
+  /** Returns status and text, also for error responses. */
   async text(path: string): Promise<{ readonly status: number; readonly text: string }> {
     const response = await this.#send('GET', path);
     return { status: response.statusCode ?? 500, text: await readAll(response) };
@@ -54,7 +54,7 @@ export class AdminClient {
         if (url.protocol !== 'http:' && url.protocol !== 'https:') throw new Error('not http');
       } catch {
         reject(
-          new RobustError('USAGE', `${redactUrl(this.#base)} is no http:// or https:// address`, {
+          new RobustError('USAGE', `${redactUrl(this.#base)} is not an http:// or https:// URL`, {
             hint: `For example: --admin ${DEFAULT_URL}`,
           }),
         );
@@ -68,7 +68,7 @@ export class AdminClient {
           'content-length': Buffer.byteLength(payload),
         }),
       };
-      // an import would load Node's HTTP whole, WebSocket and all: every start of a node would wait for it
+      // an import would load all of Node's HTTP, including WebSocket, and slow down every node start
       const { request } = process.getBuiltinModule(url.protocol === 'https:' ? 'node:https' : 'node:http');
       const sent = request(url, { method, headers, signal: this.#signal }, resolve);
       sent.on('error', (error) => reject(this.#signal.aborted ? error : this.#unreachable(error)));
@@ -79,10 +79,10 @@ export class AdminClient {
   #unreachable(cause: Error): RobustError {
     const reason = (cause as NodeJS.ErrnoException).code ?? cause.message;
     const isDistrusted = /CERT|SIGNATURE/.test(reason);
-    return new RobustError('ADMIN_UNREACHABLE', `no node answers at ${redactUrl(this.#base)} (${reason})`, {
+    return new RobustError('ADMIN_UNREACHABLE', `cannot reach a node at ${redactUrl(this.#base)} (${reason})`, {
       hint: isDistrusted
-        ? 'Name the file of the authority that has signed its certificate: NODE_EXTRA_CA_CERTS=ca.pem'
-        : 'Start one with: robust-server start, or name its address with --admin URL',
+        ? "Specify the CA that signed the node's certificate: NODE_EXTRA_CA_CERTS=ca.pem"
+        : 'Start one with: robust-server start, or specify its address with --admin URL',
       cause,
     });
   }
@@ -101,9 +101,9 @@ function toError(text: string, status: number): RobustError {
     const { code, message, hint } = JSON.parse(text) as { code: string; message: string; hint?: string };
     if (typeof code === 'string') return new RobustError(code, message, hint === undefined ? {} : { hint });
   } catch {
-    // not ours: said below
+    // not our error format; reported below
   }
-  return new RobustError('ADMIN_UNREACHABLE', `the answer (${status}) is not one of a RobustMQ node`, {
-    hint: 'Does --admin URL name its admin port?',
+  return new RobustError('ADMIN_UNREACHABLE', `the response (${status}) is not from a RobustMQ node`, {
+    hint: 'Check that --admin URL points to the admin port',
   });
 }

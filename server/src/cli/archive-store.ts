@@ -9,17 +9,17 @@ import {
   systemRandom,
 } from '@robustmq/core';
 import type { Config, ConfiguredEngine } from '@robustmq/core/config';
-import { awake } from './awake.ts';
+import { type Call, CONFIG_FLAGS, type Command, type Flag, JSON_FLAG } from './command.ts';
 import { configure } from './configure.ts';
+import { keepAlive } from './keep-alive.ts';
 import { usage } from './parse.ts';
-import { type Call, CONFIG_FLAGS, type Flag, JSON_FLAG, type Verb } from './verb.ts';
 
-/** Of the verbs that read the store of an archive themselves: no node need run. */
+/** Flags of the commands that read an archive's store directly, without a running node. */
 export const STORE_FLAGS: Readonly<Record<string, Flag>> = {
   ...CONFIG_FLAGS,
-  engine: { value: 'INSTANCE', help: 'The engine instance that is the archive (default: the only one that can be)' },
-  cluster: { value: 'ID', help: 'The cluster whose archive it is, when the store holds several' },
-  manifest: { value: 'N', help: 'An older manifest than the newest; what was deleted since cannot be read' },
+  engine: { value: 'INSTANCE', help: 'The engine instance that holds the archive (default: the only candidate)' },
+  cluster: { value: 'ID', help: 'The cluster that owns the archive, if the store holds several' },
+  manifest: { value: 'N', help: 'Use an older manifest instead of the latest; data deleted since then cannot be read' },
   json: JSON_FLAG,
 };
 
@@ -30,13 +30,13 @@ export interface Store {
   readonly manifest: ArchiveManifest;
 }
 
-/** Opens the archive that the flags name for as long as `run` takes. */
+/** Opens the archive selected by the flags for the duration of `run`. */
 export async function withReader<T>(call: Call, run: (opened: Omit<Store, 'manifest'>) => Promise<T>): Promise<T> {
   const { flags, io } = call;
   const config = await configure(call);
   const engine = archiveIn(config, flags.get('engine'));
   const cluster = flags.get('cluster');
-  return awake(async () => {
+  return keepAlive(async () => {
     const reader = await openArchive(engine.definition, engine.name, {
       config: engine.config,
       clock: systemClock,
@@ -53,22 +53,22 @@ export async function withReader<T>(call: Call, run: (opened: Omit<Store, 'manif
   });
 }
 
-/** The same with the manifest that they name, the newest by default. */
-export async function withStore<T>(call: Call, verb: Verb, run: (store: Store) => Promise<T>): Promise<T> {
-  const number = wholeFlag(call, verb, 'manifest');
+/** Like {@link withReader}, and also reads the selected manifest, by default the latest. */
+export async function withStore<T>(call: Call, command: Command, run: (store: Store) => Promise<T>): Promise<T> {
+  const number = integerFlag(call, command, 'manifest');
   return withReader(call, async (opened) => run({ ...opened, manifest: await readManifest(opened.reader, number) }));
 }
 
 export function headline({ manifest, reader }: Store): string {
   const { number, writtenAt, instance } = manifest;
-  return `Manifest ${number} of cluster ${reader.cluster} (instance ${instance} there), written at ${new Date(writtenAt).toISOString()}`;
+  return `Manifest ${number} of cluster ${reader.cluster} (its instance ${instance}), written at ${new Date(writtenAt).toISOString()}`;
 }
 
 /** @throws USAGE */
-export function wholeFlag({ flags }: Call, verb: Verb, name: string): number | undefined {
+export function integerFlag({ flags }: Call, command: Command, name: string): number | undefined {
   const text = flags.get(name);
   if (text === undefined) return undefined;
-  if (!/^[0-9]{1,15}$/.test(text)) throw usage(verb, `--${name} can't be ${JSON.stringify(text)}`);
+  if (!/^[0-9]{1,15}$/.test(text)) throw usage(command, `--${name} can't be ${JSON.stringify(text)}`);
   return Number(text);
 }
 
@@ -81,12 +81,14 @@ function archiveIn({ engines }: Config, name: string | undefined): ConfiguredEng
   const names = able.map((engine) => engine.name).join(', ');
   throw new StorageError(
     'ENGINE_UNKNOWN',
-    name === undefined ? 'which instance is the archive?' : `no engine instance is named ${name}`,
+    name === undefined
+      ? 'cannot determine which engine instance holds the archive'
+      : `no engine instance is named ${name}`,
     {
       hint:
         names === ''
-          ? 'None that is configured can be read by itself: name the configuration with -c'
-          : `Name one with --engine: ${names}`,
+          ? 'No configured instance can be read without a node: specify the configuration with -c'
+          : `Choose one with --engine: ${names}`,
     },
   );
 }

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import type { Io } from './verb.ts';
+import type { Io } from './command.ts';
 
 /**
  * The bytes of a command-line argument, or of its end as in `--key=TEXT`. Node decodes arguments as UTF-8 and replaces
@@ -15,7 +15,7 @@ export function argumentBytes(text: string, io: Io): Buffer {
   });
   const [first] = candidates;
   if (first !== undefined && candidates.every((other) => other.equals(first))) return first;
-  io.error('warning: bytes of an argument that are not UTF-8 are stored as U+FFFD; standard input keeps them\n');
+  io.error('warning: argument bytes that are not UTF-8 are stored as U+FFFD; use standard input to preserve them\n');
   return Buffer.from(text);
 }
 

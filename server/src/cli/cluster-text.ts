@@ -1,11 +1,11 @@
-/** A cluster as people read it. */
+/** Formats cluster status for display. */
 import { type DrainProgress, NODE_ROLES, type ShardsOnNode, type TopicSegments } from '@robustmq/core';
 import { formatUnit } from '@robustmq/core/config';
 import type { ClusterJson } from '../admin/cluster-routes.ts';
 import { table } from './table.ts';
 
-/** Beats come twice a second, and take their time. */
-const CLOCK_MS = 10_000;
+/** Clock skew below this is not shown: heartbeats are sent twice a second and take time to arrive. */
+const CLOCK_SKEW_MS = 10_000;
 
 type MetaJson = NonNullable<ClusterJson['meta']>;
 
@@ -15,10 +15,10 @@ export function statusText(cluster: ClusterJson): string {
     ({ id, state, impaired, version = '', shards, aheadMs = 0, listeners, roles = NODE_ROLES, zone = '' }) => {
       const member = meta?.members.find((one) => one.id === id);
       const duties = [
-        ...(id === controller ? ['names owners'] : []),
-        ...(member === undefined ? [] : [id === meta?.leader ? 'leads metadata' : memberText(member)]),
+        ...(id === controller ? ['controller'] : []),
+        ...(member === undefined ? [] : [id === meta?.leader ? 'metadata leader' : memberText(member)]),
       ];
-      const clock = Math.abs(aheadMs) < CLOCK_MS ? '' : `${aheadMs > 0 ? '+' : ''}${Math.round(aheadMs / 1000)} s`;
+      const clock = Math.abs(aheadMs) < CLOCK_SKEW_MS ? '' : `${aheadMs > 0 ? '+' : ''}${Math.round(aheadMs / 1000)} s`;
       const kafka = listeners['brokers.kafka.port'];
       const at = kafka === undefined ? '' : `${kafka.host}:${kafka.port}`;
       const isThere = state === 'up' || state === 'draining';
@@ -37,7 +37,7 @@ export function statusText(cluster: ClusterJson): string {
   );
   const lines = [
     table(['NODE', 'STATE', 'VERSION', 'SHARDS', 'CLOCK', 'KAFKA', 'ZONE', 'ROLES', 'DUTIES'], rows),
-    '* has answered\n',
+    '* the node that responded\n',
   ];
   if (meta !== undefined) lines.push(leaderless(meta));
   for (const { id, drain } of nodes)
@@ -51,12 +51,13 @@ export function statusText(cluster: ClusterJson): string {
         `\nNode ${id} was stopped for its decommission. Remove it, or start it again if \`cluster remove\` refuses.\n`,
       );
   lines.push(replicasText(cluster));
-  if (moving > 0) lines.push(`\n${moving} shards are on their way to another node.\n`);
-  if (waiting.length > 0) lines.push(`\nThese wait for a node that is down:\n${shardTable(waiting)}`);
-  if (onlyCopies === undefined) lines.push('\nWhat lies on one node only is not known while the metadata is away.\n');
+  if (moving > 0) lines.push(`\n${moving} shards are moving to another node.\n`);
+  if (waiting.length > 0) lines.push(`\nWaiting for a node that is down:\n${shardTable(waiting)}`);
+  if (onlyCopies === undefined)
+    lines.push('\nCannot list data stored on only one node while the metadata is unavailable.\n');
   else if (onlyCopies.length > 0)
     lines.push(
-      `\nThese lie on one node only:\n${table(
+      `\nStored on only one node:\n${table(
         ['NODE', 'TOPIC', 'SHARDS', 'BYTES WITHOUT OPEN SEGMENTS'],
         onlyCopies.map(({ node, topic, shards, bytes }) => [node, topic, ranges(shards), formatUnit('bytes', bytes)]),
       )}`,
@@ -88,12 +89,10 @@ function replicasText({ replicas }: ClusterJson): string {
           found.map(({ topic, shards, segments }) => [topic, ranges(shards), segments]),
         )}`;
   return [
-    underReplicated > 0
-      ? `\n${underReplicated} segments have fewer replicas on running nodes than they should have.\n`
-      : '',
-    section('These have only one replica, as their topics ask:', unreplicated),
-    section('These have too few replicas on running nodes to be read:', offline),
-    section('These are LOST with their disks. Give them up with `topic recover TOPIC --accept-loss`:', lost),
+    underReplicated > 0 ? `\n${underReplicated} segments are under-replicated.\n` : '',
+    section('Only one replica, as configured for the topic:', unreplicated),
+    section('Offline, with too few replicas on running nodes to be read:', offline),
+    section('LOST with their disks. Accept the loss with `topic recover TOPIC --accept-loss`:', lost),
   ].join('');
 }
 
@@ -101,19 +100,19 @@ export function membersText(meta: MetaJson): string {
   const rows = meta.members.map((member) => [
     member.id,
     member.address ?? '',
-    member.id === meta.leader ? 'leads' : memberText(member),
+    member.id === meta.leader ? 'leader' : memberText(member),
   ]);
   return table(['NODE', 'ADDRESS', 'STATE'], rows) + leaderless(meta);
 }
 
 function leaderless({ leader, silentMs }: MetaJson): string {
   if (leader !== 0) return '';
-  return `\nNOBODY LEADS the metadata for ${Math.round(silentMs / 1000)} s: start members until more than half of them run.\n`;
+  return `\nNO METADATA LEADER for ${Math.round(silentMs / 1000)} s: start members until a majority is running.\n`;
 }
 
 function memberText({ isVoter, lag, isActive }: MetaJson['members'][number]): string {
-  const behind = lag === undefined ? '' : isActive === false ? ', does not answer' : `, ${lag} entries behind`;
-  return `${isVoter ? 'votes' : 'learns'}${behind}`;
+  const behind = lag === undefined ? '' : isActive === false ? ', not responding' : `, ${lag} entries behind`;
+  return `${isVoter ? 'voter' : 'learner'}${behind}`;
 }
 
 function shardTable(found: readonly ShardsOnNode[]): string {
@@ -123,7 +122,7 @@ function shardTable(found: readonly ShardsOnNode[]): string {
   );
 }
 
-/** `0-3, 7` */
+/** Formats sorted numbers as ranges, such as `0-3, 7`. */
 function ranges(numbers: readonly number[]): string {
   const found: [number, number][] = [];
   for (const number of numbers) {

@@ -1,30 +1,30 @@
-import type { Flag, Verb } from './verb.ts';
+import type { Command, Flag } from './command.ts';
 
 export const SHELLS = ['bash', 'zsh', 'fish'] as const;
 export type Shell = (typeof SHELLS)[number];
 
-const HELP: readonly [string, Flag] = ['help', { short: 'h', help: 'What it does, and its flags' }];
+const HELP: readonly [string, Flag] = ['help', { short: 'h', help: 'Show help for this command' }];
 
-/** A script that tells a shell what may stand where on our command line. */
-export function completion(shell: Shell, verbs: readonly Verb[]): string {
-  return { bash, zsh, fish }[shell](verbs);
+/** Generates the completion script for a shell. */
+export function completion(shell: Shell, commands: readonly Command[]): string {
+  return { bash, zsh, fish }[shell](commands);
 }
 
-function bash(verbs: readonly Verb[]): string {
-  const cases = verbs.map((verb) => {
-    const valued = flagsOf(verb).filter(([, { value }]) => value !== undefined);
+function bash(commands: readonly Command[]): string {
+  const cases = commands.map((command) => {
+    const valued = flagsOf(command).filter(([, { value }]) => value !== undefined);
     const values = valued.map(([name, flag]) => {
       const kind = { FILE: '_robust_server_paths -f', DIR: '_robust_server_paths -d' }[flag.value ?? ''] ?? ':';
       return `        ${spellings(name, flag).join(' | ')}) ${kind}; return ;;\n`;
     });
-    const words = [...choicesOf(verb), ...flagsOf(verb).map(([name]) => `--${name}`)].join(' ');
-    return `    '${verb.name}')
+    const words = [...choicesOf(command), ...flagsOf(command).map(([name]) => `--${name}`)].join(' ');
+    return `    '${command.name}')
       case $before in
 ${values.join('')}      esac
       choices='${words}' ;;
 `;
   });
-  const groups = [...groupsOf(verbs)].map(([group, members]) => `    ${group}) choices='${members.join(' ')}' ;;\n`);
+  const groups = [...groupsOf(commands)].map(([group, members]) => `    ${group}) choices='${members.join(' ')}' ;;\n`);
   return `# Completion for bash. In ~/.bashrc: source <(robust-server completion bash)
 _robust_server_paths() {
   compopt -o filenames
@@ -35,7 +35,7 @@ _robust_server() {
   case $verb in
 ${groups.join('')}  esac
   if ((COMP_CWORD == 1)); then
-    choices='${[...firstWords(verbs).keys()].join(' ')}'
+    choices='${[...firstWords(commands).keys()].join(' ')}'
   elif ((COMP_CWORD > 2)) || [ -z "$choices" ]; then
     [ -z "$choices" ] || verb+=" \${COMP_WORDS[2]}"
     choices=
@@ -48,41 +48,41 @@ complete -F _robust_server robust-server
 `;
 }
 
-function zsh(verbs: readonly Verb[]): string {
+function zsh(commands: readonly Command[]): string {
   const described = (entries: Iterable<readonly [string, string]>): string =>
     [...entries].map(([name, summary]) => quoted(`${name}:${summary}`)).join(' ');
-  const groups = [...groupsOf(verbs)].map(([group, members]) => {
-    const own = members.map((member) => [member, summaryOf(verbs, `${group} ${member}`)] as const);
+  const groups = [...groupsOf(commands)].map(([group, members]) => {
+    const own = members.map((member) => [member, summaryOf(commands, `${group} ${member}`)] as const);
     return `    ${group}) choices=(${described(own)}) ;;\n`;
   });
-  const cases = verbs.map((verb) => {
-    const flags = flagsOf(verb).map(([name, flag]) => {
+  const cases = commands.map((command) => {
+    const flags = flagsOf(command).map(([name, flag]) => {
       const action = { FILE: '_files', DIR: '_files -/' }[flag.value ?? ''] ?? ' ';
       const text = `[${flag.help.replace(/[[\]\\:]/g, '\\$&')}]${flag.value === undefined ? '' : `:${flag.value}:${action}`}`;
       const all = spellings(name, flag);
       if (flag.repeatable === true) return all.map((each) => quoted(`*${each}${text}`)).join(' ');
       return all.map((each) => quoted(`(${all.join(' ')})${each}${text}`)).join(' ');
     });
-    const choices = choicesOf(verb);
-    if (verb.operands !== undefined)
-      flags.push(quoted(`*:${verb.operands}:${choices.length > 0 ? `(${choices.join(' ')})` : '()'}`));
-    return `    '${verb.name}') _arguments ${flags.join(' ')} ;;\n`;
+    const choices = choicesOf(command);
+    if (command.operands !== undefined)
+      flags.push(quoted(`*:${command.operands}:${choices.length > 0 ? `(${choices.join(' ')})` : '()'}`));
+    return `    '${command.name}') _arguments ${flags.join(' ')} ;;\n`;
   });
   return `#compdef robust-server
-# Completion for zsh. In ~/.zshrc, behind compinit: source <(robust-server completion zsh)
+# Completion for zsh. In ~/.zshrc, after compinit: source <(robust-server completion zsh)
 _robust_server() {
   local verb=$words[2]
   local -a choices=()
   case $verb in
 ${groups.join('')}  esac
   if ((CURRENT == 2)); then
-    choices=(${described(firstWords(verbs))})
-    _describe verb choices
+    choices=(${described(firstWords(commands))})
+    _describe command choices
     return
   fi
   if (($#choices > 0)); then
     if ((CURRENT == 3)); then
-      _describe verb choices
+      _describe command choices
       return
     fi
     verb+=" $words[3]"
@@ -98,19 +98,19 @@ if [ "$funcstack[1]" = _robust_server ]; then _robust_server "$@"; else compdef 
 `;
 }
 
-function fish(verbs: readonly Verb[]): string {
-  const lines = [...firstWords(verbs)].map(
+function fish(commands: readonly Command[]): string {
+  const lines = [...firstWords(commands)].map(
     ([word, summary]) => `complete -c robust-server -n '__robust_server_said ""' -a ${word} -d ${quoted(summary)}`,
   );
-  for (const verb of verbs) {
-    const [group = '', member] = verb.name.split(' ');
+  for (const command of commands) {
+    const [group = '', member] = command.name.split(' ');
     if (member !== undefined)
       lines.push(
-        `complete -c robust-server -n '__robust_server_said ${group}' -a ${member} -d ${quoted(verb.summary)}`,
+        `complete -c robust-server -n '__robust_server_said ${group}' -a ${member} -d ${quoted(command.summary)}`,
       );
-    const here = `complete -c robust-server -n '__robust_server_does "${verb.name}"'`;
-    for (const choice of choicesOf(verb)) lines.push(`${here} -a ${choice}`);
-    for (const [name, { short, value, help }] of flagsOf(verb)) {
+    const here = `complete -c robust-server -n '__robust_server_does "${command.name}"'`;
+    for (const choice of choicesOf(command)) lines.push(`${here} -a ${choice}`);
+    for (const [name, { short, value, help }] of flagsOf(command)) {
       const kind = { FILE: ' -r -F', DIR: " -x -a '(__fish_complete_directories)'" }[value ?? ''] ?? ' -x';
       lines.push(
         `${here} -l ${name}${short === undefined ? '' : ` -s ${short}`}${value === undefined ? '' : kind} -d ${quoted(help)}`,
@@ -131,37 +131,37 @@ ${lines.join('\n')}
 `;
 }
 
-function flagsOf(verb: Verb): readonly (readonly [string, Flag])[] {
-  return [...Object.entries(verb.flags), HELP];
+function flagsOf(command: Command): readonly (readonly [string, Flag])[] {
+  return [...Object.entries(command.flags), HELP];
 }
 
-/** What an operand may be, where it says so: `bash|zsh|fish`. */
-function choicesOf({ operands = '' }: Verb): readonly string[] {
+/** The values of an operand that lists them, such as `bash|zsh|fish`. */
+function choicesOf({ operands = '' }: Command): readonly string[] {
   return /^[a-z]+(\|[a-z]+)+$/.test(operands) ? operands.split('|') : [];
 }
 
-/** The second words of verbs that have two, by their first. */
-function groupsOf(verbs: readonly Verb[]): Map<string, string[]> {
+/** The subcommands of two-word commands, by first word. */
+function groupsOf(commands: readonly Command[]): Map<string, string[]> {
   const groups = new Map<string, string[]>();
-  for (const { name } of verbs) {
+  for (const { name } of commands) {
     const [group = '', member] = name.split(' ');
     if (member !== undefined) groups.set(group, [...(groups.get(group) ?? []), member]);
   }
   return groups;
 }
 
-function firstWords(verbs: readonly Verb[]): Map<string, string> {
-  const groups = groupsOf(verbs);
+function firstWords(commands: readonly Command[]): Map<string, string> {
+  const groups = groupsOf(commands);
   return new Map(
-    verbs.map(({ name, summary }) => {
+    commands.map(({ name, summary }) => {
       const [first = ''] = name.split(' ');
       return [first, groups.get(first)?.join(', ') ?? summary];
     }),
   );
 }
 
-function summaryOf(verbs: readonly Verb[], name: string): string {
-  return verbs.find((verb) => verb.name === name)?.summary ?? '';
+function summaryOf(commands: readonly Command[], name: string): string {
+  return commands.find((command) => command.name === name)?.summary ?? '';
 }
 
 function spellings(name: string, { short }: Flag): readonly string[] {

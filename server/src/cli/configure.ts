@@ -1,8 +1,8 @@
 import type { Config } from '@robustmq/core/config';
 import { nodeConfig } from '../node/node-config.ts';
-import type { Call } from './verb.ts';
+import type { Call } from './command.ts';
 
-/** The configuration that a command's flags and environment ask for. */
+/** Loads the configuration from a command's flags and environment. */
 export function configure({ flags, io }: Call): Promise<Config> {
   return nodeConfig({
     file: flags.get('config'),

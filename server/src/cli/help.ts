@@ -1,31 +1,31 @@
-import { EXIT, type Verb } from './verb.ts';
+import { type Command, EXIT } from './command.ts';
 
-export function overview(verbs: readonly Verb[]): string {
-  const width = Math.max(...verbs.map((verb) => verb.name.length));
-  const lines = verbs.map((verb) => `  ${verb.name.padEnd(width)}  ${verb.summary}`);
+export function overview(commands: readonly Command[]): string {
+  const width = Math.max(...commands.map((command) => command.name.length));
+  const lines = commands.map((command) => `  ${command.name.padEnd(width)}  ${command.summary}`);
   return `RobustMQ: one broker, many protocols, storage engines chosen per topic.
 
-Usage: robust-server VERB [flags]
+Usage: robust-server COMMAND [flags]
 
 ${lines.join('\n')}
 
-  robust-server VERB --help tells more about each.
+  Run robust-server COMMAND --help for details.
 
 Try: robust-server start
 `;
 }
 
-export function verbHelp(verb: Verb): string {
-  const flags = Object.entries(verb.flags).map(([name, flag]) => {
+export function commandHelp(command: Command): string {
+  const flags = Object.entries(command.flags).map(([name, flag]) => {
     const short = flag.short === undefined ? '    ' : `-${flag.short}, `;
     return [`${short}--${name}${flag.value === undefined ? '' : ` ${flag.value}`}`, flag.help] as const;
   });
-  flags.push(['-h, --help', 'This text']);
+  flags.push(['-h, --help', 'Show this help']);
   const width = Math.max(...flags.map(([left]) => left.length));
-  const notes = verb.notes === undefined ? '' : `\n${verb.notes.join('\n')}\n`;
-  return `${verb.summary}
+  const notes = command.notes === undefined ? '' : `\n${command.notes.join('\n')}\n`;
+  return `${command.summary}
 
-Usage: robust-server ${verb.name}${verb.operands === undefined ? '' : ` ${verb.operands}`} [flags]
+Usage: robust-server ${command.name}${command.operands === undefined ? '' : ` ${command.operands}`} [flags]
 
 ${flags.map(([left, right]) => `  ${left.padEnd(width)}  ${right}`).join('\n')}
 ${notes}
@@ -40,10 +40,10 @@ export function exitCodes(): readonly (readonly [number, string])[] {
 }
 
 const EXIT_WORDS: Readonly<Record<string, string>> = {
-  usage: 'wrong usage',
-  config: 'wrong configuration or plug-in',
-  unreachable: 'no node answers',
+  usage: 'usage error',
+  config: 'invalid configuration or plug-in',
+  unreachable: 'node unreachable',
   notReady: 'not ready',
-  internal: 'a bug',
-  interrupted: 'ended by a signal before it had started, or by a second one',
+  internal: 'internal error',
+  interrupted: 'interrupted by a signal during startup, or by a second signal',
 };

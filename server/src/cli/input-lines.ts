@@ -10,13 +10,13 @@ interface LineEnd {
 }
 
 const SINGLE_BYTE: LineEnd = { lf: Buffer.of(10), cr: Buffer.of(13) };
-/** UTF-16 by its byte-order mark: a byte 10 can be half of any character there. */
+/** UTF-16 line ends, by byte-order mark. In UTF-16 the byte 10 can be half of any character. */
 const BY_MARK: Readonly<Record<string, LineEnd>> = {
   fffe: { lf: Buffer.of(10, 0), cr: Buffer.of(13, 0) },
   feff: { lf: Buffer.of(0, 10), cr: Buffer.of(0, 13) },
 };
 
-/** Lines as they arrive, several to a group when there are many. Only the line ends, LF or CRLF, are removed. */
+/** Yields lines as they arrive, grouped when many arrive together. Only the line ends, LF or CRLF, are removed. */
 export async function* lineGroups(input: AsyncIterable<Uint8Array>): AsyncIterable<Buffer[]> {
   let lineEnd: LineEnd | undefined;
   let rest: Buffer = Buffer.alloc(0);
@@ -41,7 +41,7 @@ export async function* lineGroups(input: AsyncIterable<Uint8Array>): AsyncIterab
   if (rest.length > 0) yield [rest];
 }
 
-/** Only at multiples of the length of the code unit. */
+/** Matches only at multiples of the code unit length. */
 function indexOfUnit(bytes: Buffer, unit: Buffer): number {
   let index = bytes.indexOf(unit);
   while (index > 0 && index % unit.length !== 0) index = bytes.indexOf(unit, index + 1);

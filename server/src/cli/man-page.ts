@@ -1,37 +1,37 @@
 import { VERSION } from '../version.ts';
+import type { Command } from './command.ts';
 import { exitCodes } from './help.ts';
-import type { Verb } from './verb.ts';
 
-/** In the language of `man`. */
-export function manPage(verbs: readonly Verb[]): string {
+/** Generates the man page in roff. */
+export function manPage(commands: readonly Command[]): string {
   return `.TH ROBUST-SERVER 1 "" "RobustMQ ${VERSION}"
 .SH NAME
 robust-server \\- one message broker for many protocols
 .SH SYNOPSIS
 .B robust-server
-.I VERB
+.I COMMAND
 .RI [ flags ]
 .SH DESCRIPTION
-Starts a node, or asks a running one by its Admin HTTP.
+Starts a node, or manages a running one through its Admin API.
 Settings are described by
 .BR "robust-server config schema" ,
 error codes by
 .BR "robust-server explain" .
-.SH VERBS
-${verbs.map(section).join('')}.SH EXIT STATUS
+.SH COMMANDS
+${commands.map(section).join('')}.SH EXIT STATUS
 ${exitCodes()
   .map(([code, words]) => `.TP\n${code}\n${escaped(words)}\n`)
   .join('')}.SH ENVIRONMENT
 .TP
 .B ROBUST_ADMIN_URL
-The node that verbs ask, as \\-\\-admin does
+The node that commands connect to; same as \\-\\-admin
 .TP
 .B ROBUST_BROKERS__KAFKA__PORT
 and any other setting: two underscores between levels, one between the words of a name
 `;
 }
 
-function section({ name, summary, operands, flags, notes = [] }: Verb): string {
+function section({ name, summary, operands, flags, notes = [] }: Command): string {
   const entries = Object.entries(flags).map(([flag, { short, value, help }]) => {
     const names = `${short === undefined ? '' : `-${short}, `}--${flag}`;
     return `.TP\n.BI ${inQuotes(names)}${value === undefined ? '' : ` ${inQuotes(` ${value}`)}`}\n${escaped(help)}\n`;
@@ -44,7 +44,7 @@ function inQuotes(text: string): string {
   return `"${escaped(text).replaceAll('"', '""')}"`;
 }
 
-/** A line that begins with a dot or an apostrophe would be a command. */
+/** A line that begins with a dot or an apostrophe would be a roff request. */
 function escaped(text: string): string {
   return text
     .replaceAll('\\', '\\e')

@@ -4,8 +4,9 @@ const ROOT = new URL('../../../', import.meta.url).href;
 const OWN_SOURCE = /^(core|meta|server|brokers\/[a-z]+|engines\/(local-file|memory|segment-store))\/src\//;
 
 /**
- * For each of some two thousand imports Node asks the disk where the file really lies and which package it belongs to: a tenth of a start. Within the source of
- * this repository both are known. Plug-ins and libraries are resolved as ever.
+ * For each of about two thousand imports, Node looks up the file's real path and its package on disk, which takes a
+ * tenth of the startup time. Both are already known for this repository's sources. Plug-ins and libraries are resolved
+ * as usual.
  */
 export function resolveOwnModulesFast(): void {
   if (!import.meta.url.endsWith('.ts')) return;

@@ -1,16 +1,19 @@
 import { type Clock, systemClock } from '@robustmq/core';
-import type { Io } from './verb.ts';
+import type { Io } from './command.ts';
 
-/** What is over sooner says nothing. */
+/** Operations that finish sooner than this print no progress. */
 const QUIET_MS = 1000;
 const TERMINAL_MS = 200;
 const LOG_MS = 10_000;
 const CLEAR_LINE = '\r\x1b[K';
 
-/** Lets a long verb tell how far it is, on standard error: one line that a terminal rewrites, or a line now and then. */
+/**
+ * Lets a long-running command report progress on standard error: one line rewritten in place on a terminal, otherwise
+ * an occasional line.
+ */
 export async function withProgress<T>(
   io: Pick<Io, 'error' | 'isTerminal'>,
-  run: (tell: (text: string) => void) => Promise<T>,
+  run: (showProgress: (text: string) => void) => Promise<T>,
   clock: Pick<Clock, 'monotonic'> = systemClock,
 ): Promise<T> {
   let nextAt = clock.monotonic() + QUIET_MS;
@@ -25,7 +28,7 @@ export async function withProgress<T>(
   }
 }
 
-/** A size to read at a glance. */
+/** Formats a size, rounded for display. */
 export function roughSize(bytes: number): string {
   const power = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
   return `${Number((bytes / 1024 ** power).toFixed(1))}${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`;

@@ -1,10 +1,10 @@
 import { describeError, RobustError, toldError } from '@robustmq/core';
 import { ConfigError, didYouMean } from '@robustmq/core/config';
 import { VERSION } from '../version.ts';
-import { overview, verbHelp } from './help.ts';
-import { findVerb, parseArguments, usage } from './parse.ts';
-import { EXIT, type Io, type Verb } from './verb.ts';
-import { start } from './verbs/start.ts';
+import { type Command, EXIT, type Io } from './command.ts';
+import { start } from './commands/start.ts';
+import { commandHelp, overview } from './help.ts';
+import { findCommand, parseArguments, usage } from './parse.ts';
 
 /** Runs one command and returns its exit code. */
 export async function runCommand(words: readonly string[], io: Io): Promise<number> {
@@ -23,32 +23,35 @@ async function dispatch(words: readonly string[], io: Io): Promise<number> {
     io.out(`${VERSION}\n`);
     return EXIT.ok;
   }
-  // a node need not wait until all the others are loaded
-  const verbs = first === start.name ? [start] : (await import('./verbs.ts')).VERBS;
+  // starting a node does not wait for the other commands to load
+  const commands = first === start.name ? [start] : (await import('./commands.ts')).COMMANDS;
   if (first === undefined || first === 'help' || first === '--help' || first === '-h') {
-    io.out(overview(verbs));
+    io.out(overview(commands));
     return first === undefined ? EXIT.usage : EXIT.ok;
   }
-  const found = findVerb(words, verbs);
-  if (found === undefined) return unknownVerb(words, verbs, io);
-  const { operands, flags, help } = parseArguments(found.verb, found.rest);
+  const found = findCommand(words, commands);
+  if (found === undefined) return unknownCommand(words, commands, io);
+  const { operands, flags, help } = parseArguments(found.command, found.rest);
   if (help) {
-    io.out(verbHelp(found.verb));
+    io.out(commandHelp(found.command));
     return EXIT.ok;
   }
-  return found.verb.run({ operands, flags, io });
+  return found.command.run({ operands, flags, io });
 }
 
-function unknownVerb(words: readonly string[], verbs: readonly Verb[], io: Io): number {
+function unknownCommand(words: readonly string[], commands: readonly Command[], io: Io): number {
   const [first = '', second] = words;
-  const group = verbs.filter((verb) => verb.name.startsWith(`${first} `));
+  const group = commands.filter((command) => command.name.startsWith(`${first} `));
   if (group.length > 0 && (second === undefined || second.startsWith('-'))) {
-    io.out(overview(group as readonly Verb[]));
+    io.out(overview(group as readonly Command[]));
     return words.includes('--help') || words.includes('-h') ? EXIT.ok : EXIT.usage;
   }
   const given = group.length > 0 ? `${first} ${second}` : first;
-  const names = group.length > 0 ? group.map((verb) => verb.name) : verbs.map((verb) => verb.name.split(' ')[0] ?? '');
-  throw usage(undefined, `there is no verb ${JSON.stringify(given)}`, didYouMean(given, new Set(names)));
+  const names =
+    group.length > 0
+      ? group.map((command) => command.name)
+      : commands.map((command) => command.name.split(' ')[0] ?? '');
+  throw usage(undefined, `unknown command ${JSON.stringify(given)}`, didYouMean(given, new Set(names)));
 }
 
 function exitCode(error: unknown): number {
@@ -60,7 +63,7 @@ function exitCode(error: unknown): number {
   return code === 'ADMIN_UNREACHABLE' ? EXIT.unreachable : EXIT.failed;
 }
 
-/** One line an error: what, where, what to do; then how to learn more. */
+/** One line per error: what happened, where, and what to do; then how to learn more. */
 function errorText(error: unknown): string {
   if (error instanceof ConfigError && error.name === 'ConfigError') {
     const { issues, message } = error as ConfigError;

@@ -1,4 +1,4 @@
-/** @param command what starts a node, as words, with whole paths */
+/** @param command the arguments that start a node, with absolute paths */
 export function systemdUnit(command: readonly string[]): string {
   return `[Unit]
 Description=RobustMQ message broker
@@ -10,9 +10,9 @@ Type=exec
 ExecStart=${command.map(escaped).join(' ')}
 ExecReload=kill -HUP $MAINPID
 Restart=on-failure
-# wrong usage or configuration: another try would end the same
+# usage and configuration errors: a restart would fail the same way
 RestartPreventExitStatus=2 3
-# a user of its own, who may write to /var/lib/robustmq and /var/cache/robustmq alone
+# a dedicated user that can write only to /var/lib/robustmq and /var/cache/robustmq
 DynamicUser=yes
 StateDirectory=robustmq
 CacheDirectory=robustmq

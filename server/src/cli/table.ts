@@ -1,4 +1,4 @@
-/** Columns of equal width for people. What clients chose may hold anything, so control characters are escaped. */
+/** Formats aligned columns. Names chosen by clients may contain anything, so control characters are escaped. */
 export function table(head: readonly string[], rows: readonly (readonly unknown[])[]): string {
   const all = [head, ...rows.map((row) => row.map((cell) => printable(String(cell))))];
   const widths = head.map((_, column) => all.reduce((width, row) => Math.max(width, row[column]?.length ?? 0), 0));
@@ -13,7 +13,7 @@ export function table(head: readonly string[], rows: readonly (readonly unknown[
     .join('');
 }
 
-/** Nothing that a terminal would act on. */
+/** Escapes control characters that a terminal would interpret. */
 export function printable(text: string): string {
   return text.replace(/\p{Cc}/gu, (character) => JSON.stringify(character).slice(1, -1));
 }

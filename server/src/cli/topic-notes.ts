@@ -1,17 +1,17 @@
 import { RobustError } from '@robustmq/core';
 import { AdminClient } from './admin-client.ts';
+import type { Call } from './command.ts';
 import { printable } from './table.ts';
-import type { Call } from './verb.ts';
 
-/** Lines about settings that are allowed, but more often a slip than meant. */
+/** Warnings about settings that are valid but usually a mistake. */
 export async function topicNotes(call: Call, topic: string): Promise<string> {
   const { flags } = call;
   const notes: string[] = [];
   const ttl = flags.get('message-ttl') ?? '';
   if (/^\d{1,3}$/.test(ttl))
-    notes.push(`Records expire after ${ttl} ms. Give a unit, such as 5m, or switch expiry off with never.`);
+    notes.push(`Records expire after ${ttl} ms. Give a unit, such as 5m, or disable expiry with never.`);
   if (flags.get('dead-letter-topic') === topic)
-    notes.push('A topic that names itself as its dead-letter topic has none.');
+    notes.push('A topic cannot be its own dead-letter topic, so dead-lettering is disabled.');
   const engineSettings = flags.get('engine-settings') ?? '';
   if (/"replicas"\s*:\s*1\b/.test(engineSettings))
     notes.push('With one replica, the loss of one disk loses records. Stored segments drop their other replicas, too.');
@@ -30,7 +30,7 @@ async function isUnknown(call: Call, subject: string): Promise<boolean> {
     await new AdminClient(call).json('GET', `/subjects/${encodeURIComponent(subject)}/versions/latest`);
     return false;
   } catch (error) {
-    // the topic is changed already: a user who may not read the subject goes without the note
+    // the topic has already been changed, so a user who may not read the subject just gets no note
     return error instanceof RobustError && error.code === 'SUBJECT_UNKNOWN';
   }
 }

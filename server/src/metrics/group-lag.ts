@@ -3,11 +3,14 @@ import { addLag, LagReader, NO_LAG } from '../admin/group-lag.ts';
 import type { NodeReports } from '../admin/node-reports.ts';
 import type { PrometheusMetrics, Sample } from './prometheus.ts';
 
-/** Groups and topics with a series of their own: those furthest behind. All others are summed up in one without names. */
+/**
+ * Only the group and topic pairs with the largest lag get their own series. The rest are summed into one series with
+ * empty labels.
+ */
 const MAX_SERIES = 1000;
-/** Of the shards that nobody has used since the start each scrape opens so many, */
-const OPEN_A_SCRAPE = 10;
-/** and all scrapes together so many. */
+/** How many shards, unused since startup, one scrape may open. */
+const MAX_OPENED_PER_SCRAPE = 10;
+/** How many such shards all scrapes together may open. */
 const MAX_OPENED = 1000;
 const OPEN_MS = 10_000;
 
@@ -19,13 +22,13 @@ export interface GroupLagParts {
   readonly logger: Logger;
 }
 
-/** How far consumer groups are behind, looked at only when somebody scrapes. */
+/** Registers consumer lag metrics, which are computed only on scrape. */
 export function addGroupLag(metrics: PrometheusMetrics, parts: GroupLagParts): void {
   let opened = 0;
   let reading: Promise<Reading> | undefined;
   let last: Promise<Reading> = Promise.resolve(NOTHING);
 
-  /** Scrapes at the same time share one. */
+  /** Concurrent scrapes share one read. */
   const read = (): Promise<Reading> => {
     reading ??= readNow().finally(() => {
       reading = undefined;
@@ -40,9 +43,9 @@ export function addGroupLag(metrics: PrometheusMetrics, parts: GroupLagParts): v
     try {
       const reader = new LagReader(groups, storage, parts);
       const found = await furthestBehind(reader);
-      const toOpen = Math.min(OPEN_A_SCRAPE, MAX_OPENED - opened, reader.closed);
+      const toOpen = Math.min(MAX_OPENED_PER_SCRAPE, MAX_OPENED - opened, reader.closed);
       opened += toOpen;
-      // the next scrape has them: this one does not wait
+      // this scrape does not wait; the next one sees the opened shards
       if (toOpen > 0) reader.open(toOpen, OPEN_MS).catch(() => {});
       return found;
     } catch (err) {
@@ -54,13 +57,13 @@ export function addGroupLag(metrics: PrometheusMetrics, parts: GroupLagParts): v
 
   metrics.gauges(
     'robust_group_lag_records',
-    'Records between the committed position of a consumer group in a topic and the end. The 1,000 largest; the others are summed up without names',
+    "Records between a consumer group's committed offset and the end of a topic. The 1,000 largest series are listed; the rest are summed into one with empty labels",
     async () => (await read()).series,
   );
   metrics.gauges(
     'robust_group_lag_unknown_shards',
-    'Committed positions without a lag, since their shard was not used since the start, or cannot be served',
-    // of what the metric before it has read in the same scrape
+    'Committed offsets whose lag is unknown, because their shard has not been used since startup or is unavailable',
+    // reuses what the previous metric read in the same scrape
     async () => [{ value: (await last).unknownShards, labels: {} }],
   );
 }
@@ -84,7 +87,7 @@ async function furthestBehind(reader: LagReader): Promise<Reading> {
     for (const [topic, lag] of topics) {
       total = addLag(total, lag);
       series.push({ value: lag.records, labels: { group, topic } });
-      // sorted now and then, so that a scrape holds no more than that of any number of groups
+      // sort and trim periodically, so that a scrape's memory is bounded for any number of groups
       if (series.length === 2 * MAX_SERIES) cut();
     }
   cut();

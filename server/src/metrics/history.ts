@@ -4,7 +4,7 @@ import type { PrometheusMetrics } from './prometheus.ts';
 const STEP_MS = 5000;
 const POINTS = 3_600_000 / STEP_MS;
 
-/** Of one node. Rates are per second, since the point before. */
+/** A sample of one node's metrics. Rates are per second since the previous point. */
 export interface Point {
   /** Wall time in ms. */
   readonly time: number;
@@ -15,7 +15,7 @@ export interface Point {
   readonly mqttConnections: number;
   readonly kafkaConnections: number;
   readonly residentBytes: number;
-  /** The share of its time that the event loop worked, from 0 to 1. */
+  /** Event loop utilization, from 0 to 1. */
   readonly busy: number;
 }
 

@@ -2,7 +2,7 @@ import type { Clock } from '@robustmq/core';
 import type { MetaMember } from '@robustmq/meta';
 import type { PrometheusMetrics } from './prometheus.ts';
 
-/** A member whose disk hangs does not answer, and the scrape must not hang with it. */
+/** A member with a hung disk does not respond, and the scrape must not hang with it. */
 const TIMEOUT_MS = 1000;
 
 type Status = Awaited<ReturnType<MetaMember['status']>>;
@@ -16,7 +16,7 @@ export function addMetaMetrics(
   let reading: Promise<Status | undefined> | undefined;
   let scraped: Status | undefined;
 
-  /** Scrapes share a request for as long as it is unanswered. */
+  /** Scrapes share a request while it is pending. */
   const read = (): Promise<Status | undefined> | undefined => {
     const asked = member();
     if (asked === undefined) return undefined;
@@ -44,7 +44,7 @@ export function addMetaMetrics(
       return value === undefined ? [] : [{ value, labels: {} }];
     });
 
-  gauge('robust_meta_leader', 'Id of the node that leads Meta; 0 when this node knows of none', ({ leader }) => leader);
+  gauge('robust_meta_leader', 'Id of the Meta leader; 0 if this node knows of none', ({ leader }) => leader);
   gauge('robust_meta_term', "Meta's Raft term; it rises with every election", ({ term }) => term);
   gauge(
     'robust_meta_lag_entries',
@@ -53,12 +53,12 @@ export function addMetaMetrics(
   );
   gauge(
     'robust_meta_voters',
-    'Members of Meta that vote',
+    'Voting members of Meta',
     ({ members }) => members.filter(({ isVoter }) => isVoter).length,
   );
   gauge(
     'robust_meta_voters_up',
-    'Voters that have answered this node in the last 3 s; Meta needs more than half of them',
+    'Voters that have responded to this node in the last 3 s; Meta needs a majority',
     ({ votersUp }) => votersUp,
   );
 }

@@ -9,12 +9,12 @@ export interface Sample {
   readonly metricName?: string;
 }
 
-/** How long a scrape keeps the event loop: some families look at every shard. */
-const PIECE_MS = 2;
+/** How long a scrape runs before yielding to the event loop: some families visit every shard. */
+const TIME_SLICE_MS = 2;
 
 /**
- * Core's metrics behind prom-client's exposition. What hot paths touch are plain fields of our own; prom-client sees them only when
- * somebody scrapes.
+ * Implements core's metrics on prom-client's exposition. Hot paths update plain fields, which prom-client reads only on
+ * scrape.
  */
 export class PrometheusMetrics implements Metrics {
   readonly #registry = new Registry();
@@ -25,7 +25,7 @@ export class PrometheusMetrics implements Metrics {
     this.#clock = clock;
   }
 
-  /** Adds the process's own: memory, CPU, garbage collection, event loop lag. */
+  /** Adds the process metrics: memory, CPU, garbage collection, event loop lag. */
   addProcessMetrics(): void {
     collectDefaultMetrics({ register: this.#registry });
   }
@@ -38,7 +38,7 @@ export class PrometheusMetrics implements Metrics {
     this.#series(name, help, 'gauge', labels, () => new GaugeSeries(read)).read = read;
   }
 
-  /** Series that come and go: all of them as they are when somebody scrapes. */
+  /** Registers a gauge whose series come and go. `read` returns all current series on each scrape. */
   gauges(name: string, help: string, read: () => Promise<readonly Sample[]>): void {
     // as in #series
     const family = {
@@ -54,7 +54,7 @@ export class PrometheusMetrics implements Metrics {
     return this.#series(name, help, 'histogram', labels, () => new HistogramSeries(buckets));
   }
 
-  /** A counter or gauge, summed up by the values of one label; under `''` what does not have it. */
+  /** Sums a counter or gauge by the values of one label. Series without that label are summed under `''`. */
   sums(name: string, label = ''): Map<string, number> {
     const sums = new Map<string, number>();
     for (const { labels, series } of this.#families.get(name)?.series.values() ?? []) {
@@ -68,9 +68,9 @@ export class PrometheusMetrics implements Metrics {
     return [...this.#families.keys()];
   }
 
-  /** One family after the other, in the order in which they were added. */
+  /** Renders one family at a time, in registration order. */
   async text(): Promise<string> {
-    const pace = new Pace(this.#clock, PIECE_MS);
+    const pace = new Pace(this.#clock, TIME_SLICE_MS);
     const families: string[] = [];
     for (const { name } of this.#registry.getMetricsAsArray()) {
       families.push(await this.#registry.getSingleMetricAsString(name));
@@ -88,13 +88,13 @@ export class PrometheusMetrics implements Metrics {
     if (family === undefined) {
       family = new Family(name, help, type);
       this.#families.set(name, family);
-      // prom-client calls name, help, type and get() of what it is given, and nothing else
+      // prom-client uses only name, help, type and get() of a registered metric
       this.#registry.registerMetric(family as unknown as Metric<string>);
     }
     if (family.type !== type) throw new Error(`metric ${name} is a ${family.type} and a ${type}`);
     const key = JSON.stringify(Object.entries(labels).toSorted());
     const known = family.series.get(key);
-    // one name is one type, so a series that is there is of the class that `make` makes
+    // each name has one type, so an existing series has the class that `make` creates
     if (known !== undefined) return known.series as S;
     const series = make();
     family.series.set(key, { labels, series });

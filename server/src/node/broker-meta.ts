@@ -1,6 +1,6 @@
 import type { Meta, MetaCommitResult, MetaMutation } from '@robustmq/core';
 
-/** The part of Meta below `brokers/NAME/`, with keys that leave this beginning out. */
+/** A view of Meta under `brokers/NAME/`, with that prefix removed from keys. */
 export function brokerMeta(meta: Meta, broker: string): Meta {
   const scope = `brokers/${broker}/`;
   const inner = <T extends { readonly key: string }>(row: T): T => ({ ...row, key: row.key.slice(scope.length) });

@@ -1,17 +1,20 @@
-/** When the data directory was in use last: what tells a clock that is far ahead from one that is right. */
+/** Records when the data directory was last in use, to detect a clock that has jumped far ahead. */
 import { readdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 const FILE = 'CLOCK';
 
-/** Wall time in ms. A directory of an earlier version has no mark: there the newest file of Meta tells. @returns undefined in a new directory */
+/**
+ * Returns wall time in ms. A directory from an earlier version has no mark, so the time of Meta's newest file is used.
+ * @returns undefined for a new directory
+ */
 export async function readClockMark(dataDir: string): Promise<number | undefined> {
   const text = await readFile(join(dataDir, FILE), 'utf8').catch(() => '');
   const marked = /^robustmq clock (\d{1,15})\n$/.exec(text)?.[1];
   return marked === undefined ? newestFile(join(dataDir, 'meta')) : Number(marked);
 }
 
-/** Lost with the power it is older than it could be, which does no harm. */
+/** Does not fsync: after a power loss the mark may be older than it could be, which is harmless. */
 export async function writeClockMark(dataDir: string, wallMs: number): Promise<void> {
   const draft = join(dataDir, `${FILE}.new`);
   await writeFile(draft, `robustmq clock ${Math.floor(wallMs)}\n`, { mode: 0o600 });

@@ -1,16 +1,16 @@
 import { type Meta, type Random, StorageError } from '@robustmq/core';
 
-/** The cluster's id: made once, by whoever asks first. */
+/** The cluster's id, created by the first caller. */
 export function clusterIdOf(meta: Meta, random: Random): Promise<string> {
-  return madeOnce(meta, random, 'cluster/id');
+  return getOrCreate(meta, random, 'cluster/id');
 }
 
-/** By which nodes know each other: who can read the metadata is one. */
+/** The secret that nodes authenticate each other with. Anyone who can read the metadata is trusted as a node. */
 export function clusterSecretOf(meta: Meta, random: Random): Promise<string> {
-  return madeOnce(meta, random, 'cluster/secret');
+  return getOrCreate(meta, random, 'cluster/secret');
 }
 
-async function madeOnce(meta: Meta, random: Random, key: string): Promise<string> {
+async function getOrCreate(meta: Meta, random: Random, key: string): Promise<string> {
   for (let attempt = 0; attempt < 3; attempt++) {
     const known = await meta.get(key);
     if (known !== undefined) return Buffer.from(known.value).toString();

@@ -1,4 +1,4 @@
-/** Settings that match their schema and cannot work: `check` fails on them, and `start` warns and continues. */
+/** Settings that match their schema but cannot work: `check` fails on them, and `start` warns and continues. */
 import { filterCovers, type MappingRule, rulesOf } from '@robustmq/broker-common';
 import { type Config, type ConfigIssue, describeIssue, dotted, type Path, unusable } from '@robustmq/core/config';
 import { ruleProblem } from '../access/rule-problem.ts';
@@ -45,7 +45,7 @@ function mappingIssues(config: Config): ConfigIssue[] {
         .slice(0, index)
         .find((other) => (other.template ?? '{key}') === '{key}' && filterCovers(other.match, match));
       if (earlier === undefined) return [];
-      const message = `"${match}" is never reached: the mapping "${earlier.match}" before it takes all that it matches`;
+      const message = `"${match}" is never reached: the earlier mapping "${earlier.match}" matches all of its names`;
       const hint = 'The first mapping that matches wins: put this one before it';
       return [issueAt(config, ['brokers', name, 'mappings', index], message, hint)];
     });

@@ -3,18 +3,19 @@ import { join } from 'node:path';
 import { isDiskFull, lockDirectory, nodeFileSystem, RobustError, StorageError } from '@robustmq/core';
 import { makePrivate } from './private-files.ts';
 
-/** Of the layout of the data directory. An older server refuses a newer one. */
+/** Version of the data directory layout. An older server refuses a newer layout. */
 export const DATA_FORMAT = 1;
 
-/** What a data directory holds:
+/**
+ * What a data directory holds:
  *
- *     FORMAT              what it is, its format version
- *     CLOCK               when it was in use last
+ *     FORMAT              identifies the directory and its format version
+ *     CLOCK               when it was last in use
  *     CLUSTER             the id of the cluster whose data it holds
  *     LOCK.level/         held while a node runs
  *     meta/               the Meta Service's database
- *     raft/               the same and more, of a member of a cluster
- *     engines/<instance>/ each engine instance's own
+ *     raft/               the metadata and Raft state of a cluster member
+ *     engines/<instance>/ the data of each engine instance
  */
 export interface DataDirectory {
   readonly path: string;
@@ -25,11 +26,11 @@ export interface DataDirectory {
 }
 
 const FORMAT_FILE = 'FORMAT';
-/** What may lie in a directory that is not ours yet. */
-const HARMLESS = new Set(['LOCK.level', 'FORMAT.new', 'lost+found']);
+/** Entries that are allowed in a directory that is not initialized yet. */
+const ALLOWED_ENTRIES = new Set(['LOCK.level', 'FORMAT.new', 'lost+found']);
 
 /**
- * Takes the directory for this process, making it when it is not there.
+ * Locks the directory for this process, creating it if needed.
  * @throws DIRECTORY_LOCKED, FORMAT_TOO_NEW, CORRUPT, DATA_FOREIGN, DISK_FULL, DATA_UNUSABLE
  */
 export async function openDataDirectory(path: string): Promise<DataDirectory> {
@@ -62,43 +63,49 @@ export async function openDataDirectory(path: string): Promise<DataDirectory> {
       });
     const reason = error instanceof Error ? error.message : String(error);
     throw new RobustError('DATA_UNUSABLE', `the data directory ${path} can't be used: ${reason}`, {
-      hint: 'Choose one that this user may write, with --data DIR or data: in the config',
+      hint: 'Choose a directory that this user can write to, with --data DIR or data: in the config',
       cause: error,
     });
   }
 }
 
-/** A directory full of somebody else's files was surely named by mistake. */
+/** A directory that contains unrelated files was almost certainly given by mistake. */
 async function refuseForeign(path: string): Promise<void> {
   const names = await readdir(path);
   if (names.includes(FORMAT_FILE)) return;
-  const foreign = names.filter((name) => !HARMLESS.has(name));
+  const foreign = names.filter((name) => !ALLOWED_ENTRIES.has(name));
   if (foreign.length === 0) return;
-  // a journal on a volume of its own has outlived the disk with the rest
+  // a journal on its own volume has survived the loss of the main disk
   const leftover = foreign.join() === 'engines' ? await clusterDataIn(path) : undefined;
   if (leftover !== undefined) throw leftover;
   throw new RobustError(
     'DATA_FOREIGN',
-    `${path} is not empty and is no data directory of RobustMQ: it has ${foreign.slice(0, 3).join(', ')}`,
-    { hint: `Name an empty or new directory. If it was one of ours, its file ${FORMAT_FILE} is gone: restore it` },
+    `${path} is not empty and is not a RobustMQ data directory: it has ${foreign.slice(0, 3).join(', ')}`,
+    {
+      hint: `Use an empty or new directory. If this was a RobustMQ data directory, its ${FORMAT_FILE} file is missing: restore it`,
+    },
   );
 }
 
 async function checkFormat(path: string): Promise<void> {
   const file = join(path, FORMAT_FILE);
-  const text = await readIfThere(file);
-  if (text === undefined) return writeWhole(path, file, `robustmq data ${DATA_FORMAT}\n`);
+  const text = await readIfExists(file);
+  if (text === undefined) return writeAtomically(path, file, `robustmq data ${DATA_FORMAT}\n`);
   const format = parseFormat(text);
   if (format === undefined)
-    throw new StorageError('CORRUPT', `the file says ${JSON.stringify(text.slice(0, 40))}`, {
+    throw new StorageError('CORRUPT', `the file contains ${JSON.stringify(text.slice(0, 40))}`, {
       where: file,
       hint: `It should hold the line "robustmq data ${DATA_FORMAT}" for data written by this server; restore it`,
     });
   if (format > DATA_FORMAT)
-    throw new StorageError('FORMAT_TOO_NEW', `the data has format ${format}, this server knows up to ${DATA_FORMAT}`, {
-      where: path,
-      hint: 'Start the newer server that wrote it, or use another data directory',
-    });
+    throw new StorageError(
+      'FORMAT_TOO_NEW',
+      `the data has format ${format}, but this server supports only up to ${DATA_FORMAT}`,
+      {
+        where: path,
+        hint: 'Start the newer server that wrote it, or use another data directory',
+      },
+    );
 }
 
 function parseFormat(text: string): number | undefined {
@@ -107,27 +114,30 @@ function parseFormat(text: string): number | undefined {
 }
 
 /**
- * What lies in the directory is known to one Meta only: with another one, all of it would look like litter.
+ * Only one Meta knows the data in this directory; with any other, all of it would look orphaned.
  * @throws DATA_FOREIGN
  */
 export async function refuseOtherCluster(path: string, clusterId: string): Promise<void> {
   const file = join(path, 'CLUSTER');
-  const text = await readIfThere(file);
-  if (text === undefined) return writeWhole(path, file, `${clusterId}\n`);
+  const text = await readIfExists(file);
+  if (text === undefined) return writeAtomically(path, file, `${clusterId}\n`);
   if (text.trim() === clusterId) return;
   throw new RobustError(
     'DATA_FOREIGN',
-    `${path} holds data of the cluster ${text.trim()}, and the metadata is that of ${clusterId}`,
+    `${path} holds data of the cluster ${text.trim()}, but the metadata belongs to ${clusterId}`,
     { hint: 'Check meta in the config, or use an empty data directory' },
   );
 }
 
-/** For a directory without metadata: the error to refuse it with, if it shows that the node was part of a cluster. */
+/**
+ * For a directory without metadata: returns the error to refuse it with, if it shows that the node was part of a
+ * cluster.
+ */
 export async function clusterDataIn(
   path: string,
   journalDir: string = join(path, 'engines', 'journal'),
 ): Promise<RobustError | undefined> {
-  const clusterId = (await readIfThere(join(path, 'CLUSTER')))?.trim() ?? '';
+  const clusterId = (await readIfExists(join(path, 'CLUSTER')))?.trim() ?? '';
   if (clusterId === '' && !(await hasFiles(journalDir))) return undefined;
   const what = clusterId === '' ? `${journalDir} holds a journal` : `it holds data of the cluster ${clusterId}`;
   return new RobustError('DATA_FOREIGN', `${path} has no metadata, but ${what}`, {
@@ -144,8 +154,8 @@ export async function hasFiles(dir: string): Promise<boolean> {
   }
 }
 
-/** Whole or not at all, whatever moment the power fails. */
-async function writeWhole(path: string, file: string, text: string): Promise<void> {
+/** Writes the file atomically, even if the power fails. */
+async function writeAtomically(path: string, file: string, text: string): Promise<void> {
   const draft = `${file}.new`;
   await using handle = await open(draft, 'w', 0o600);
   await handle.writeFile(text);
@@ -154,7 +164,7 @@ async function writeWhole(path: string, file: string, text: string): Promise<voi
   await nodeFileSystem.syncDirectory(path);
 }
 
-async function readIfThere(file: string): Promise<string | undefined> {
+async function readIfExists(file: string): Promise<string | undefined> {
   try {
     return await readFile(file, 'utf8');
   } catch (error) {

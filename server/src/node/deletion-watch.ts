@@ -2,8 +2,8 @@ import { believedTime, type Clock, DeletionClock, type Logger, type Timer } from
 import { readClockMark, writeClockMark } from './clock-mark.ts';
 import type { Problem } from './readiness.ts';
 
-/** How much of the time that a node ran a crash may take from its mark. */
-const MARK_EVERY_MS = 60_000;
+/** How often the mark is written, and so how stale it can be after a crash. */
+const MARK_INTERVAL_MS = 60_000;
 
 export interface DeletionWatchOptions {
   readonly dataDir: string;
@@ -12,15 +12,15 @@ export interface DeletionWatchOptions {
   readonly maxStepMs: number;
 }
 
-/** Keeps the mark in the data directory, and says when deletion waits for an operator. */
+/** Maintains the clock mark in the data directory, and warns when deletion is waiting for an operator. */
 export class DeletionWatch {
   readonly clock: DeletionClock;
   readonly #options: DeletionWatchOptions;
   #timer: Timer | undefined;
-  #told = false;
+  #isLogged = false;
   #marking: Promise<void> = Promise.resolve();
 
-  /** Before Meta is opened: its files may be all that tells when this data was in use. */
+  /** Call before opening Meta: the times of its files may be the only record of when this data was last in use. */
   static async open(options: DeletionWatchOptions): Promise<DeletionWatch> {
     const lastSeen = await readClockMark(options.dataDir);
     return new DeletionWatch(options, new DeletionClock(options.clock, { lastSeen, maxStepMs: options.maxStepMs }));
@@ -29,10 +29,10 @@ export class DeletionWatch {
   private constructor(options: DeletionWatchOptions, clock: DeletionClock) {
     this.#options = options;
     this.clock = clock;
-    this.#look();
+    this.#poll();
   }
 
-  /** For `/readyz` and `status`: data is served all the same. */
+  /** For `/readyz` and `status`. These are only warnings, since data is still served. */
   get warnings(): readonly Problem[] {
     const { held } = this.clock;
     if (held === undefined) return [];
@@ -41,7 +41,7 @@ export class DeletionWatch {
       {
         code: 'CLOCK_AHEAD',
         where: 'clock',
-        detail: `the machine says ${wall}Z, this data was last in use at ${trusted}Z: nothing is deleted for its age. If the time is right: robust-server clock accept`,
+        detail: `the machine's clock says ${wall}Z, but this data was last in use at ${trusted}Z: deletion by age is suspended. If the time is correct: robust-server clock accept`,
       },
     ];
   }
@@ -56,13 +56,13 @@ export class DeletionWatch {
     await this.#mark();
   }
 
-  #look(): void {
+  #poll(): void {
     const [warning] = this.warnings;
-    if (warning !== undefined && !this.#told) this.#options.logger.warn({ code: warning.code }, warning.detail);
-    this.#told = warning !== undefined;
-    this.#timer = this.#options.clock.timer(MARK_EVERY_MS, () => {
+    if (warning !== undefined && !this.#isLogged) this.#options.logger.warn({ code: warning.code }, warning.detail);
+    this.#isLogged = warning !== undefined;
+    this.#timer = this.#options.clock.timer(MARK_INTERVAL_MS, () => {
       this.#mark().catch((err: unknown) => this.#options.logger.warn({ err }, 'the clock mark could not be written'));
-      this.#look();
+      this.#poll();
     });
   }
 

@@ -6,8 +6,8 @@ import { clusterDataIn, hasFiles } from './data-directory.ts';
 import type { MetaWorld } from './open-meta.ts';
 
 /**
- * A node without metadata may be a member that has lost its disk. Founding a cluster, or running alone, it would acknowledge records that its cluster never
- * sees. `cluster init` also looks for running members, in `openRaftMeta`.
+ * A node without metadata may be a member that has lost its disk. If it created a cluster or ran alone, it would
+ * acknowledge records that its cluster never sees. `cluster init` also looks for running members, in `openRaftMeta`.
  * @throws CLUSTER_EXISTS, DATA_FOREIGN, NOT_A_MEMBER
  */
 export async function refuseSecondCluster(config: Config, world: MetaWorld): Promise<void> {

@@ -1,31 +1,31 @@
-/** How full an engine instance is and what it costs, as far as a node can tell from outside. */
+/** The usage and cost of an engine instance, as far as the node can determine from outside the engine. */
 import { statfs } from 'node:fs/promises';
 import { keptBytes } from '@robustmq/core';
 import type { ConfiguredEngine } from '@robustmq/core/config';
 import type { PrometheusMetrics, Sample } from '../metrics/prometheus.ts';
 
 export interface NodeEngine extends ConfiguredEngine {
-  /** What the node has given it. */
+  /** The directory that the node has assigned to it. */
   readonly dir: string;
 }
 
 export interface Fill {
   readonly of: 'disk' | 'memory';
-  /** Of a disk: by anybody. */
+  /** For a disk, includes the space used by other programs. */
   readonly usedBytes: number;
   readonly limitBytes: number;
 }
 
-/** So large that what is paid once, or for small objects, does not show. */
-const A_YEAR = {
+/** A load large enough that one-time costs and small-object overhead are negligible. */
+const REFERENCE_LOAD = {
   ...{ topics: 1, bytesPerSecond: 1e6, recordBytes: 1000, retentionMs: 365 * 86_400_000 },
   ...{ segmentBytes: 2 ** 28, segmentMs: 3_600_000, archived: true, manifestIntervalMs: 60_000 },
 };
 
-/** For a GB of records with all its copies, by the engine's own forecast. */
+/** The monthly cost of a GB of records, including all copies, according to the engine's forecast. */
 export function perGbMonthOf({ definition, config }: ConfiguredEngine, nodes: number): number | undefined {
-  const forecast = definition.forecast?.(config, { ...A_YEAR, nodes });
-  return forecast && (forecast.storagePerMonth * 1e9) / Math.min(forecast.storedBytes, keptBytes(A_YEAR));
+  const forecast = definition.forecast?.(config, { ...REFERENCE_LOAD, nodes });
+  return forecast && (forecast.storagePerMonth * 1e9) / Math.min(forecast.storedBytes, keptBytes(REFERENCE_LOAD));
 }
 
 export async function fillOf(engine: NodeEngine, metrics: PrometheusMetrics): Promise<Fill | undefined> {
@@ -50,7 +50,7 @@ async function diskOf({ definition, config, dir }: NodeEngine): Promise<Fill | u
   if (definition.name !== 'journal' && (placement !== 'node' || durability === 'none')) return undefined;
   const disk = await statfs(typeof config.dir === 'string' ? config.dir : dir).catch(() => undefined);
   if (disk === undefined || disk.blocks === 0) return undefined;
-  // as df counts: what is reserved for root is no room
+  // as in df, blocks reserved for root do not count as capacity
   const usedBytes = (disk.blocks - disk.bfree) * disk.bsize;
   return { of: 'disk', usedBytes, limitBytes: usedBytes + disk.bavail * disk.bsize };
 }

@@ -4,14 +4,14 @@ import type { RunningNode } from './node.ts';
 export interface ProcessGuard {
   /** The node to mark as failed. */
   watch(node: RunningNode): void;
-  /** Resolves when something nobody caught has happened. */
+  /** Resolves on an uncaught exception or unhandled rejection. */
   readonly failed: Promise<void>;
   hasFailed(): boolean;
 }
 
 /**
- * An error that nobody caught leaves a state that nobody knows. It is logged, `/readyz` fails, and the node stops with a code that is
- * not 0: what was acknowledged is on the disk, and a supervisor starts it again.
+ * An uncaught error leaves the node in an unknown state. It is logged, `/readyz` fails, and the node stops with a
+ * non-zero exit code. Acknowledged records are on disk, and a supervisor restarts the node.
  */
 export function guardProcess(logger: Logger): ProcessGuard {
   let node: RunningNode | undefined;
@@ -21,12 +21,12 @@ export function guardProcess(logger: Logger): ProcessGuard {
     resolve = done;
   });
   const fail = (what: string) => (error: unknown) => {
-    // the first one says it; a second while stopping must not start a storm
+    // report only the first error, so that more errors during the stop do not cascade
     if (failed) return;
     logger.error({ err: error instanceof Error ? error : new Error(String(error)) }, what);
     failed = true;
     node?.fail(`${what}: ${error instanceof Error ? error.message : String(error)}`);
-    // before there is a node, there is nothing to stop in order
+    // before the node exists, there is nothing to stop gracefully
     if (node === undefined) process.exit(70);
     resolve();
   };

@@ -3,16 +3,19 @@ import type { Config, ConfiguredEngine } from '@robustmq/core/config';
 
 const NAME = 'journal';
 
-/** The journal that a node of a cluster has: the configured one, or one that nobody has to configure. */
+/** The journal of a cluster node: the configured one, or else a default instance. */
 export async function journalOf({ engines }: Pick<Config, 'engines'>): Promise<ConfiguredEngine> {
   const known = engines.find(({ definition, name }) => definition.name === NAME || name === NAME);
   if (known !== undefined) return known;
   const { default: journal } = await import('@robustmq/engine-journal');
-  const definition = journal as EngineDefinition; // opened with the configuration that it asks for
+  const definition = journal as EngineDefinition; // it is opened with its own configuration type
   return { name: NAME, use: NAME, definition, source: 'first-party', config: {} };
 }
 
-/** The configuration as it holds in a cluster: new topics lie on the journal, unless it names another engine for them. */
+/**
+ * The effective configuration in a cluster: new topics are stored in the journal, unless another default engine is
+ * configured.
+ */
 export function withJournal(config: Config, journal: ConfiguredEngine): Config {
   const { engines, policy, draft } = config;
   const isChosen = draft.exactOrigin(['defaults', 'engine']).kind !== 'default';

@@ -1,4 +1,7 @@
-/** `process.exit` joins worker threads and libuv's thread pool, so it never returns while one of them is blocked on a disk. */
+/**
+ * `process.exit` joins worker threads and libuv's thread pool, so it never returns while one of them is blocked on a
+ * disk.
+ */
 import { type Logger, sleep, systemClock } from '@robustmq/core';
 
 const FILE_OPERATIONS_TIMEOUT_MS = 1000;

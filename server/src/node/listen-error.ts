@@ -2,12 +2,12 @@ import { RobustError } from '@robustmq/core';
 
 const REASONS: Readonly<Record<string, string>> = {
   EADDRINUSE: 'is in use by another program',
-  EACCES: 'needs more rights than this user has',
+  EACCES: 'needs more privileges than this user has',
   EADDRNOTAVAIL: 'is not an address of this machine',
   ENOTFOUND: 'is not a name that can be resolved',
 };
 
-/** Names the setting when a port can't be had; anything else stays as it is. */
+/** Turns a bind failure into an error that names the setting. Other errors are returned unchanged. */
 export function listenError(
   error: unknown,
   where: { readonly setting: string; readonly host: string; readonly port: number },
@@ -19,7 +19,7 @@ export function listenError(
     code === 'EADDRINUSE' ? 'PORT_IN_USE' : 'BIND_FAILED',
     `${where.setting}: ${where.host}:${where.port} ${reason}`,
     {
-      hint: `Choose another, for example with --set ${where.setting}=0 (0 takes a free port)`,
+      hint: `Choose another, for example with --set ${where.setting}=0 (0 picks a free port)`,
       cause: error,
     },
   );

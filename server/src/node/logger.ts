@@ -7,22 +7,22 @@ export interface LogOptions {
 }
 
 export interface NodeLogger extends Logger {
-  /** For it and all its children, at once. */
+  /** Applies immediately to this logger and all its children. */
   setLevel(level: LogOptions['level']): void;
 }
 
-/** The node's log, on standard error: standard output belongs to what a command answers. */
+/** The node's log. It goes to standard error, because standard output is for command results. */
 export function createLogger(options: LogOptions, sink: { write(line: string): unknown } = process.stderr): NodeLogger {
   const base = { level: 'debug', base: null, timestamp: pino.stdTimeFunctions.isoTime };
   const formatters = { level: (level: string) => ({ level }) };
   const stream = options.format === 'json' ? sink : { write: (line: string) => sink.write(toText(line)) };
-  let least = LEVELS.indexOf(options.level);
-  // pino's children keep the level that they were made with
+  let minLevel = LEVELS.indexOf(options.level);
+  // pino's child loggers keep the level they were created with
   const levelled = (inner: Logger): Logger => {
     const at =
       (level: LogOptions['level']): Logger['info'] =>
       (fields, message) => {
-        if (LEVELS.indexOf(level) >= least) inner[level](fields, message);
+        if (LEVELS.indexOf(level) >= minLevel) inner[level](fields, message);
       };
     return {
       ...{ debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') },
@@ -32,7 +32,7 @@ export function createLogger(options: LogOptions, sink: { write(line: string): u
   return {
     ...levelled(pino({ ...base, formatters }, stream)),
     setLevel: (level) => {
-      least = LEVELS.indexOf(level);
+      minLevel = LEVELS.indexOf(level);
     },
   };
 }
@@ -41,7 +41,7 @@ const LEVELS: readonly LogOptions['level'][] = ['debug', 'info', 'warn', 'error'
 
 /** `2026-01-02T03:04:05.678Z warn  message key=value`, and an error's stack, code and advice below. */
 function toText(line: string): string {
-  // pino wrote it a moment ago
+  // the line comes from pino, so it is valid JSON
   const { level, time, msg, err, ...fields } = JSON.parse(line) as Record<string, unknown>;
   const rest = Object.entries(fields)
     .map(
@@ -55,8 +55,8 @@ function toText(line: string): string {
 function errorText(err: unknown): string {
   if (typeof err !== 'object' || err === null || !('stack' in err)) return '';
   const { stack, code, hint } = err as { readonly stack: unknown; readonly code?: unknown; readonly hint?: unknown };
-  const said = [stack, code === undefined ? [] : `code: ${code}`, hint === undefined ? [] : `what to do: ${hint}`];
-  return said
+  const parts = [stack, code === undefined ? [] : `code: ${code}`, hint === undefined ? [] : `what to do: ${hint}`];
+  return parts
     .flat()
     .map((text) => `\n  ${String(text).replaceAll('\n', '\n  ')}`)
     .join('');

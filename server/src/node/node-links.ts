@@ -11,21 +11,21 @@ export interface ClusterLinks {
   readonly nodes: NodeLinks;
   /** For the storage layer. */
   readonly peers: Peers;
-  /** The other nodes may use what this one owns; by what it knows of them they are found. */
+  /** Serves this node's shards to the other nodes, and uses the storage's node list to find their addresses. */
   serve(storage: Storage): void;
   close(): Promise<void>;
 }
 
 export interface LinksWorld {
   readonly node: { readonly id: number; readonly clusterId: string };
-  /** What all nodes of the cluster know and nobody else does. */
+  /** The secret shared by all nodes of the cluster. */
   readonly secret: string;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
 }
 
-/** Opens the way to the other nodes, and theirs to this one. @throws PORT_IN_USE, BIND_FAILED, TLS_INVALID */
+/** Opens the inbound and outbound links to the other nodes. @throws PORT_IN_USE, BIND_FAILED, TLS_INVALID */
 export async function openLinks({ cluster }: Pick<Config, 'cluster'>, world: LinksWorld): Promise<ClusterLinks> {
   const { host, port, advertised, tls } = cluster;
   const { node, secret, clock, random, logger } = world;

@@ -73,34 +73,38 @@ export interface NodeWorld {
   readonly logger: Logger;
   readonly clock?: Clock;
   readonly random?: Random;
-  /** Puts something between the node and its Meta: delays and faults in tests. */
+  /** Wraps the node's Meta, so that tests can inject delays and faults. */
   readonly wrapMeta?: (meta: Meta) => Meta;
-  /** Founds a cluster with this node, or lets it join one, if it is not a member yet. */
+  /** Creates or joins a cluster, if the node is not a member yet. */
   readonly begin?: Beginning | undefined;
-  /** Aborted when the node should stop although it has not started yet. */
+  /** Abort it to stop the node during startup. */
   readonly signal?: AbortSignal;
 }
 
 export interface RunningNode {
   readonly config: Config;
   readonly clusterId: string;
-  /** Of the user `admin`, where this start has made it up: to be shown once. */
+  /** The password of the user `admin`, if this start generated it. It is shown only once. */
   readonly firstPassword?: string;
   readonly storage: Storage;
   readonly metrics: PrometheusMetrics;
   status(): NodeStatus;
   listeners(): readonly Listener[];
-  /** Takes over what can change while it runs. @returns settings that need a restart; @throws as `Storage.setPolicy` */
+  /**
+   * Applies the settings that can change at runtime.
+   * @returns settings that need a restart;
+   * @throws as `Storage.setPolicy`
+   */
   reload(config: Config): readonly string[];
-  /** Marks the node as failed: `/readyz` says so from now on. */
+  /** Marks the node as failed, which `/readyz` reports from then on. */
   fail(detail: string): void;
   /** Drains and closes, in the reverse of the start order. Idempotent. @throws STOP_TIMED_OUT */
   stop(): Promise<void>;
 }
 
 /**
- * Assembles a node: data directory, Generic Server (Admin HTTP), Meta, engines (the journal is one), storage, brokers, in this order. When a step fails, what
- * was opened is closed again. Without a `world` it logs to standard error.
+ * Assembles a node in this order: data directory, Generic Server (Admin API), Meta, engines (including the journal),
+ * storage, brokers. If a step fails, everything opened so far is closed. Without a `world` it logs to standard error.
  */
 export async function startNode(
   config: Config,
@@ -171,7 +175,7 @@ export async function startNode(
     const memory = new MemoryShare('requests', config.memory.requestBytes);
     metrics.gauge('robust_memory_used_bytes', 'Memory that requests hold between socket and engine', () => memory.used);
     metrics.gauge('robust_memory_limit_bytes', 'Limit for the memory that requests hold', () => memory.limit);
-    metrics.gauge('robust_ready', '1 when the node is ready, as /readyz says', () => (readiness.get().ready ? 1 : 0));
+    metrics.gauge('robust_ready', '1 when /readyz reports the node as ready', () => (readiness.get().ready ? 1 : 0));
     metrics.gauge('robust_warnings', 'Warnings in the body of /readyz', () => readiness.get().warnings.length);
 
     const { auditFile } = config.access;
@@ -179,7 +183,7 @@ export async function startNode(
     if (audit !== undefined) shutdown.add('audit log', () => audit.close());
     const { access, warnings: loginWarnings } = await accessOf(config, { clock, random, logger, audit });
     readiness.warningSources.push(loginWarnings);
-    // two brokers of the same protocol keep their groups in one place
+    // two brokers of the same protocol share one group store
     const groups = (): ConsumerGroups | undefined => brokers.find((broker) => broker.groups !== undefined)?.groups;
     const reports = new NodeReports(new OwnReports({ clock, metrics, readiness, clients, nodeId: () => nodeId }));
     const history = new History(metrics, machineClock);
@@ -229,17 +233,20 @@ export async function startNode(
     const closeMeta = once(() => opened.close());
     shutdown.add('meta', closeMeta);
     const meta = world.wrapMeta?.(opened) ?? opened;
-    // before an engine finds its part of Meta empty
+    // must run before an engine can find its part of Meta empty
     await steps.take('meta', () => refuseHalfRestored(meta));
     clusterId = await steps.take('the cluster id in meta', () => clusterIdOf(meta, random));
     await refuseOtherCluster(config.data, clusterId);
-    // before anything is given out
+    // must run before any offset is assigned
     if (member?.isRecovered === true) {
       const shards = await steps.take('shards of a recovered cluster', () => passLostCommits(meta, random));
-      logger.warn({ shards }, 'the other members are lost: shards go on behind all that these may have known');
+      logger.warn(
+        { shards },
+        'the other members are lost: shards continue beyond any offsets that those may have assigned',
+      );
       await member.passed();
     }
-    // others may use this etcd, too, or join this member
+    // other nodes may share this etcd, or join this member
     if (config.meta.use === 'etcd' || member?.isFounder === true)
       await foundCluster(meta, { id: clusterId, founder: nodeId, random });
     member?.letIn();
@@ -253,21 +260,21 @@ export async function startNode(
     schemas = new Schemas({ meta, clock: machineClock, random, logger, metrics });
     shutdown.add('schemas', async () => schemas?.close());
 
-    // where there is no cluster this Meta is one node's: whatever other id it had before is over
+    // without a cluster this Meta belongs to one node, so any earlier node id in it is gone
     const isAlone = (await steps.take('the cluster in meta', () => founderOf(meta))) === undefined;
-    // with metadata in an etcd there may be two nodes, and a majority of two is both
+    // no journal with etcd: such a cluster may have only two nodes, and a majority of two is both
     const journal = member === undefined ? undefined : await journalOf(config);
     const asInCluster = (given: Config): Config => (journal === undefined ? given : withJournal(given, journal));
     const inForce = asInCluster(config);
     const node = { id: nodeId, clusterId };
     if (!isAlone) {
-      const opened = await steps.take('the way to other nodes', async () => {
-        const { openLinks } = await import('./node-links.ts'); // a node alone starts sooner without
+      const opened = await steps.take('links to other nodes', async () => {
+        const { openLinks } = await import('./node-links.ts'); // imported lazily so that a single node starts faster
         const secret = await clusterSecretOf(meta, random);
         return await openLinks(config, { node, secret, clock: machineClock, random, logger });
       });
       links = opened;
-      shutdown.add('the way to other nodes', () => opened.close());
+      shutdown.add('links to other nodes', () => opened.close());
     }
 
     const engines = new Map<string, EngineInstance>();
@@ -313,7 +320,7 @@ export async function startNode(
     readiness.storage = storage;
     const closeStorage = once(() => storage.close());
     shutdown.add('storage', closeStorage);
-    // what is still in flight after that is given up
+    // requests still in flight after the drain are aborted
     shutdown.addStorageClient('storage (drain)', () => shutdown.drain(storage.drain(), giveUp));
     snapshots = new NodeSnapshots({ ...common, config, storage, node, nodes: links?.nodes });
     admin.serve(storage);
@@ -323,7 +330,7 @@ export async function startNode(
       const others = { nodes, node: nodeId, up: () => storage.nodes?.() ?? [] };
       reports.join(others);
       clusterGroups = new ClusterGroups({ ...others, groups });
-      // brokers ask each other while they open
+      // brokers call each other while they open
       await steps.take('the other nodes', () => storage.announce([listener]));
     }
 
@@ -382,7 +389,7 @@ export async function startNode(
         isMetaAvailable,
         abandon: () => {
           giveUp();
-          // a failure of either is logged when its turn to close comes
+          // a failure of either is logged when the shutdown reaches that part
           closeStorage().catch(() => {});
           if (!isMetaAvailable()) closeMeta().catch(() => {});
         },
@@ -402,7 +409,7 @@ export async function startNode(
     };
   } catch (error) {
     expedite.abort();
-    // another plug-in's close may hang as its open did
+    // closing another plug-in may hang, just as this open did
     await shutdown.drain(shutdown.closeAll());
     throw error;
   }
@@ -452,10 +459,10 @@ async function makeEngineDir(dir: string): Promise<void> {
     await nodeFileSystem.mkdir(dir);
   } catch (cause) {
     const full = isDiskFull(cause);
-    throw new StorageError(full ? 'DISK_FULL' : 'IO_ERROR', `the directory of the engine can't be made`, {
+    throw new StorageError(full ? 'DISK_FULL' : 'IO_ERROR', `the engine's directory can't be created`, {
       where: dir,
       outcome: 'none',
-      hint: full ? 'Free space there, then start again' : `The system says: ${(cause as NodeJS.ErrnoException).code}`,
+      hint: full ? 'Free space there, then start again' : `System error: ${(cause as NodeJS.ErrnoException).code}`,
       cause,
     });
   }

@@ -20,26 +20,29 @@ export interface MetaWorld {
   readonly random: Random;
   readonly logger: Logger;
   readonly signal?: AbortSignal;
-  /** Told whom to ask how it goes, where that may take long. */
+  /** Receives an object for checking Meta's health while it opens, where opening may take long. */
   readonly opening?: (meta: Pick<LevelMeta, 'health'>) => void;
-  /** Makes the node a member of a cluster, if it is none. */
+  /** Makes the node a member of a cluster, if it is not one yet. */
   readonly begin?: Beginning | undefined;
 }
 
-/** Opens what `meta` in the config names, and the part of a cluster where the node has one. @throws as `openLevelMeta`, `openRaftMeta`, `openEtcdMeta` */
+/**
+ * Opens the metadata store configured in `meta`, including the node's cluster membership if it has one.
+ * @throws as `openLevelMeta`, `openRaftMeta`, `openEtcdMeta`
+ */
 export async function openMeta(config: Config, world: MetaWorld): Promise<LevelMeta> {
   const { meta, node, cluster, draft, roles = NODE_ROLES } = config;
   const { data, begin, ...rest } = world;
   if (meta.use === 'etcd') {
     if (begin === undefined) return openEtcdMeta({ ...meta, ...rest });
-    throw new RobustError('USAGE', 'a node whose metadata is in an etcd has no other members to found or join', {
-      hint: 'Leave out --cluster and --join: nodes with the same etcd are a cluster. Or set meta.use to raft',
+    throw new RobustError('USAGE', 'a node whose metadata is in etcd cannot create or join a Raft cluster', {
+      hint: 'Omit --cluster and --join: nodes that share an etcd form a cluster. Or set meta.use to raft',
     });
   }
   if (meta.use === 'level' && begin === undefined && !(await isRaftMember(data.raftDir))) {
     if (hasRole(config, 'meta') && hasRole(config, 'broker')) return openLevelMeta({ ...rest, dir: data.metaDir });
     throw new RobustError('ROLES_INVALID', `a node with the roles [${roles.join(', ')}] cannot run alone`, {
-      hint: 'Leave out roles, or make it part of a cluster: robust-server cluster init, or cluster join HOST:PORT',
+      hint: 'Omit roles, or make the node part of a cluster: robust-server cluster init, or cluster join HOST:PORT',
     });
   }
   const isChosen = draft.exactOrigin(['node', 'id']).kind !== 'default';

@@ -1,6 +1,6 @@
 import type { PluginTable } from '@robustmq/core/config';
 
-/** The engines and brokers that come with the server. Imported when a config uses them. */
+/** The built-in engines and brokers. Each is imported only when a configuration uses it. */
 export const FIRST_PARTY_ENGINES: PluginTable = new Map<string, () => Promise<unknown>>([
   ['local-file', () => import('@robustmq/engine-local-file')],
   ['memory', () => import('@robustmq/engine-memory')],

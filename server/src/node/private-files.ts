@@ -1,4 +1,7 @@
-/** Removes the permissions of group and others from existing data, which holds all records, password hashes and the cluster's secret. */
+/**
+ * Removes the permissions of group and others from existing data, which holds all records, password hashes and the
+ * cluster's secret.
+ */
 import type { Stats } from 'node:fs';
 import { chmod, lstat, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -12,9 +15,9 @@ const FILES_AT_ONCE = 64;
 const ENGINE_FILES = /^(LOCK\.level|wal|segments|(INSTANCE|MARKER|PROBE|checkpoint)(\.new|\.tmp)?)$/;
 
 /**
- * Makes `dir` and its contents private. A subdirectory is changed after its contents and skipped once it is private, so only the first start
- * visits every file, and an interrupted one is completed by the next. Symbolic links below `dir` and files of other users stay as they are.
- * Failures are left to whoever opens the files.
+ * Makes `dir` and its contents private. A subdirectory is changed after its contents and skipped once it is private, so
+ * only the first start visits every file, and an interrupted one is completed by the next. Symbolic links below `dir`
+ * and files of other users stay as they are. Failures are left to whoever opens the files.
  */
 export async function makePrivate(dir: string): Promise<void> {
   const found = await stat(dir).catch(() => undefined);

@@ -15,9 +15,9 @@ export interface NodeStatus {
   readonly listeners: readonly Listener[];
   readonly engines: StorageStatus['engines'];
   readonly loops: StorageStatus['loops'];
-  /** What is wrong, for an operator; empty when all is well. */
+  /** Problems that need an operator; empty when the node is healthy. */
   readonly problems: readonly Problem[];
-  /** What should be looked at, though the node serves its topics. */
+  /** Issues that need attention, although the node still serves its topics. */
   readonly warnings: readonly Problem[];
 }
 
@@ -27,15 +27,15 @@ export interface Problem {
   readonly detail: string;
 }
 
-/** As people read it, wherever it is told. */
+/** The text form of a problem, used wherever one is displayed. */
 export function problemText({ code, where, detail }: Problem): string {
   return `${code} ${where}: ${detail}`;
 }
 
-/** What `/readyz` tells, put together from those who know. */
+/** Assembles the state that `/readyz` reports from the node's components. */
 export class Readiness {
   phase: Phase = 'starting';
-  /** What the start is at. */
+  /** The current startup step. */
   step = 'the node';
   storage: Storage | undefined;
   meta: Pick<LevelMeta, 'health'> | undefined;
@@ -45,7 +45,7 @@ export class Readiness {
   readonly warningSources: (() => readonly Problem[])[] = [];
   #failure: Problem | undefined;
 
-  /** For good: something happened that nothing here can heal. */
+  /** Marks the node as permanently failed, after an unrecoverable error. */
   fail(detail: string): void {
     this.phase = 'failed';
     this.#failure ??= { code: 'NODE_FAILED', where: 'process', detail };
@@ -72,10 +72,10 @@ export class Readiness {
     for (const problem of storage?.problems ?? [])
       problems.push(full.has(problem.where) ? { ...problem, code: 'DISK_FULL' } : problem);
     const warnings = [...(this.deletion?.warnings ?? []), ...(storage?.warnings ?? [])];
-    const isTold = (instance: string): boolean =>
+    const isReported = (instance: string): boolean =>
       [...problems, ...warnings].some(({ where }) => where.includes(instance));
     for (const { instance, health } of engines)
-      if (isBad(health) && !isTold(instance))
+      if (isUnhealthy(health) && !isReported(instance))
         problems.push({
           code: health.status === 'full' ? 'DISK_FULL' : 'ENGINE_UNHEALTHY',
           where: instance,
@@ -89,6 +89,6 @@ export class Readiness {
   }
 }
 
-function isBad(health: EngineHealth): boolean {
+function isUnhealthy(health: EngineHealth): boolean {
   return health.status === 'full' || health.status === 'failed';
 }

@@ -1,10 +1,10 @@
-/** What a running node takes from a changed configuration. */
+/** Applies a changed configuration to a running node. */
 import { isDeepStrictEqual } from 'node:util';
 import type { Storage } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 
 /** Each of these is read once, when the node starts. */
-const FIXED = [
+const NEEDS_RESTART = [
   'data',
   'node',
   'roles',
@@ -20,10 +20,11 @@ const FIXED = [
 ] as const;
 
 /**
- * Topic rules and defaults are in force when it returns. @returns the settings that have changed and need a restart
- * @throws TOPIC_INVALID, ENGINE_UNKNOWN, NOT_SUPPORTED, RULES_RISK_DATA, and nothing has changed
+ * Topic rules and defaults are in effect when it returns.
+ * @returns the changed settings that need a restart
+ * @throws TOPIC_INVALID, ENGINE_UNKNOWN, NOT_SUPPORTED, RULES_RISK_DATA, in which case nothing has changed
  */
 export function reload(before: Config, now: Config, storage: Storage): readonly string[] {
   storage.setPolicy(now.policy, { protectData: true });
-  return FIXED.filter((name) => !isDeepStrictEqual(before.draft.get([name]), now.draft.get([name])));
+  return NEEDS_RESTART.filter((name) => !isDeepStrictEqual(before.draft.get([name]), now.draft.get([name])));
 }

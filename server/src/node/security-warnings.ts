@@ -1,4 +1,6 @@
-/** Settings that work and leave the node open. `check`, the log, `/readyz` and the dashboard show the same warnings. */
+/**
+ * Settings that work but leave the node exposed. `check`, the log, `/readyz` and the dashboard show the same warnings.
+ */
 import { isLoopback, type Listener } from '@robustmq/core';
 import { type ClientPort, type Config, clientPorts } from '@robustmq/core/config';
 import type { Problem } from './readiness.ts';
@@ -7,7 +9,10 @@ import type { Problem } from './readiness.ts';
 export interface OpenPorts {
   /** A single node does not open the ports for other nodes. */
   readonly listeners: readonly Listener[];
-  /** By broker name. The settings of a plug-in may name its ports in any way. */
+  /**
+   * Listeners of plug-in brokers, by broker name. They cannot be read from the settings, since a plug-in may name its
+   * ports in any way.
+   */
   readonly ofPlugIns: ReadonlyMap<string, readonly Listener[]>;
 }
 

@@ -3,8 +3,8 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 /**
- * Once, when the node is ready: writes the compile cache, so that the next start is fast, and gives back what loading has left behind. V8
- * would keep that (about 15 MB of it, when measured) until a busy day makes it collect.
+ * Called once when the node is ready. Writes the compile cache so that the next start is fast, and frees the garbage
+ * left by module loading (about 15 MB when measured), which V8 would otherwise keep until load forces a collection.
  */
 export function settleMemory(): void {
   flushCompileCache();

@@ -1,7 +1,10 @@
 /** Stops the parts of a node in the reverse of their start order, within a deadline. */
 import { type Clock, type Logger, RobustError, type Timer } from '@robustmq/core';
 
-/** Brokers and storage drain one after the other. A short `node.drainTimeoutMs` does not shorten the time they have together. */
+/**
+ * Brokers and storage drain one after the other. A short `node.drainTimeoutMs` does not shorten the time they have
+ * together.
+ */
 const MIN_GRACEFUL_MS = 20_000;
 /** Time to close files and threads after that. With the default settings the whole stop stays below 30 s. */
 const CLOSE_MS = 8000;
@@ -18,7 +21,10 @@ export interface StopSteps {
   /** Finishes the requests of clients. */
   drain(): Promise<unknown>;
   isMetaAvailable(): boolean;
-  /** Fails everything that still waits for storage or for Meta, so that the remaining parts close at once. Called at most once. */
+  /**
+   * Fails everything that still waits for storage or for Meta, so that the remaining parts close at once. Called at
+   * most once.
+   */
   abandon(): void;
 }
 
@@ -43,12 +49,18 @@ export class Shutdown {
     this.#open.push({ name, close });
   }
 
-  /** Registers a part that keeps all its state in storage, such as a broker. Once storage is abandoned it can save nothing, so the stop waits for it only briefly. */
+  /**
+   * Registers a part that keeps all its state in storage, such as a broker. Once storage is abandoned it can save
+   * nothing, so the stop waits for it only briefly.
+   */
   addStorageClient(name: string, close: () => Promise<void>): void {
     this.add(name, () => Promise.race([close(), this.#storageGone.promise]));
   }
 
-  /** Drains, then closes every part. @throws STOP_TIMED_OUT: some parts are still open, and may hold threads that never return */
+  /**
+   * Drains, then closes every part.
+   * @throws STOP_TIMED_OUT: some parts are still open, and may hold threads that never return
+   */
   async stop(steps: StopSteps): Promise<void> {
     const { clock, drainTimeoutMs } = this.#options;
     const gracefulMs = Math.max(MIN_GRACEFUL_MS, 2 * drainTimeoutMs);
@@ -87,7 +99,7 @@ export class Shutdown {
     const { clock, logger, drainTimeoutMs } = this.#options;
     return new Promise((resolve) => {
       const timer = clock.timer(drainTimeoutMs, () => {
-        logger.warn({}, `draining took longer than ${drainTimeoutMs} ms, going on without`);
+        logger.warn({}, `draining took longer than ${drainTimeoutMs} ms; continuing the shutdown`);
         onTimeout();
         resolve();
       });

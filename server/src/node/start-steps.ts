@@ -1,20 +1,20 @@
 import { type Clock, isDiskFull, isStorageError, type Logger, RobustError, StorageError } from '@robustmq/core';
 
-/** A step that takes longer gets a line in the log. */
+/** A step that takes longer than this is logged. */
 const SLOW_MS = 10_000;
-/** What a step may still take once the node is told to stop: enough for one that listens to its signal. */
+/** How long a step may keep running after the node is told to stop: enough for one that honors its signal. */
 const GRACE_MS = 1000;
 
 export interface StartStepsOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Aborted when the node should stop although it has not started. */
+  /** Abort it to stop the node during startup. */
   readonly signal: AbortSignal;
-  /** Told the name of each step as it begins. */
+  /** Called with the name of each step as it begins. */
   readonly onStep: (what: string) => void;
 }
 
-/** The steps of a start. A plug-in may never come back from its `open`: the log names it, and a signal still ends the node. */
+/** Runs the startup steps. If a plug-in's `open` never returns, the log names it and a signal still stops the node. */
 export class StartSteps {
   readonly #options: StartStepsOptions;
 
@@ -22,7 +22,7 @@ export class StartSteps {
     this.#options = options;
   }
 
-  /** @throws START_INTERRUPTED; DISK_FULL when that is behind it; what `run` throws */
+  /** @throws START_INTERRUPTED; DISK_FULL if a full disk is the cause; otherwise what `run` throws */
   async take<T>(what: string, run: () => Promise<T>): Promise<T> {
     const { clock, logger, signal, onStep } = this.#options;
     if (signal.aborted) throw interrupted(`before ${what} was opened`);
@@ -31,14 +31,14 @@ export class StartSteps {
     let leave = (): void => {};
     const left = new Promise<never>((_, reject) => {
       leave = () => {
-        clock.timer(GRACE_MS, () => reject(new Error(`opening ${what} did not end`)));
+        clock.timer(GRACE_MS, () => reject(new Error(`opening ${what} did not finish`)));
       };
       signal.addEventListener('abort', leave, { once: true });
     });
     try {
       return await Promise.race([run(), left]);
     } catch (error) {
-      // what fails now fails because it was told to stop
+      // any failure at this point is caused by the stop request
       if (signal.aborted) throw interrupted(`while ${what} was being opened`, error);
       if (!isDiskFull(error) || isStorageError(error, 'DISK_FULL')) throw error;
       throw new StorageError('DISK_FULL', `no space left for ${what}`, {
@@ -55,7 +55,7 @@ export class StartSteps {
 
 function interrupted(when: string, cause?: unknown): RobustError {
   return new RobustError('START_INTERRUPTED', `the node was told to stop ${when}`, {
-    hint: 'What was open has been closed again',
+    hint: 'Everything that was opened has been closed',
     cause,
   });
 }

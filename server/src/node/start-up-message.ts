@@ -3,7 +3,7 @@ import { VERSION } from '../version.ts';
 import type { RunningNode } from './node.ts';
 import { problemText } from './readiness.ts';
 
-/** What an operator wants to know first: where it listens, where the data is, what to try. */
+/** The startup banner: where the node listens, where its data is, and what to try next. */
 export function startUpText(node: RunningNode, self = 'robust-server'): string {
   const { config } = node;
   const listeners = node.listeners();
@@ -31,7 +31,7 @@ Try:
 ${nextCommands(listeners, self, config.access.anonymous === 'refused')}`;
 }
 
-/** The same as one line of data. Not `ready`: it serves all but what its problems tell of. */
+/** The same as one line of JSON. If `ready` is false, the node still serves everything except what `problems` lists. */
 export function startUpJson(node: RunningNode): string {
   const { config } = node;
   const { ready, uptimeMs, problems, warnings, nodeId } = node.status();
@@ -57,7 +57,7 @@ export function startUpJson(node: RunningNode): string {
   })}\n`;
 }
 
-/** `login`: where clients have to authenticate. */
+/** `login` is true if clients have to authenticate. */
 function nextCommands(listeners: readonly Listener[], self: string, login: boolean): string {
   const mqtt = listeners.find(({ protocol }) => protocol === 'mqtt');
   const kafka = listeners.find(({ protocol }) => protocol === 'kafka');

@@ -2,7 +2,9 @@ import { mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { type BlobStore, isDiskFull, nodeFileSystem, type Random, StorageError } from '@robustmq/core';
 
-/** Snapshots in a directory. They hold every record and the keys of passwords: only their owner may read them. */
+/**
+ * Stores snapshots in a directory. They contain every record and the password keys, so only their owner may read them.
+ */
 export function directoryStore(root: string, random: Random): BlobStore {
   const attempt = async <T>(path: string, work: () => Promise<T>, ifMissing?: () => T): Promise<T> => {
     try {
@@ -12,11 +14,11 @@ export function directoryStore(root: string, random: Random): BlobStore {
       if (code === 'ENOENT' && ifMissing !== undefined) return ifMissing();
       const details = { where: path, outcome: 'none', cause } as const;
       if (!isDiskFull(cause))
-        throw new StorageError('IO_ERROR', `the directory of snapshots can't be used (${code})`, {
+        throw new StorageError('IO_ERROR', `the snapshot directory can't be used (${code})`, {
           ...details,
-          hint: 'Check snapshots.dir, and that this user may use it',
+          hint: 'Check snapshots.dir, and that this user can access it',
         });
-      throw new StorageError('DISK_FULL', 'the disk of the snapshots is full', {
+      throw new StorageError('DISK_FULL', 'the snapshot disk is full', {
         ...details,
         hint: 'Free space there, for instance with `robust-server snapshot prune`',
       });
@@ -25,7 +27,7 @@ export function directoryStore(root: string, random: Random): BlobStore {
   const at = (name: string): string => join(root, name);
   return {
     where: root,
-    put: (name, bytes) => attempt(at(name), () => writeWhole(at(name), bytes, random)),
+    put: (name, bytes) => attempt(at(name), () => writeAtomically(at(name), bytes, random)),
     get: (name, maxBytes) =>
       attempt<Uint8Array | undefined>(
         at(name),
@@ -43,7 +45,7 @@ export function directoryStore(root: string, random: Random): BlobStore {
         at(name),
         async () => {
           await rm(at(name), { force: true });
-          // a manifest must not come back after its data has gone
+          // a deleted manifest must not reappear after its data is gone
           await nodeFileSystem.syncDirectory(dirname(at(name)));
         },
         () => {},
@@ -52,13 +54,13 @@ export function directoryStore(root: string, random: Random): BlobStore {
   };
 }
 
-async function writeWhole(path: string, bytes: Uint8Array, random: Random): Promise<void> {
+async function writeAtomically(path: string, bytes: Uint8Array, random: Random): Promise<void> {
   const folder = dirname(path);
   const first = await mkdir(folder, { recursive: true, mode: 0o700 });
   if (first !== undefined)
     for (let made = folder; made.length >= first.length; made = dirname(made))
       await nodeFileSystem.syncDirectory(dirname(made));
-  // no snapshot has such a name; what is empty is whole at once
+  // no snapshot can have the temporary name; an empty file is created atomically, so it needs none
   const draft = bytes.length === 0 ? path : join(folder, `.${basename(path)}.${random.uuid()}`);
   try {
     {

@@ -16,11 +16,11 @@ import type { Config } from '@robustmq/core/config';
 import type { SnapshotManifest, TakeOptions } from '@robustmq/core/snapshot';
 import { VERSION } from '../version.ts';
 
-/** Mistakes of the caller, which need no stack trace in the log. */
-const SLIPS: readonly string[] = ['INVALID_ARGUMENT', 'SNAPSHOT_EXISTS', 'SNAPSHOTS_OFF'];
+/** Caller errors, which need no stack trace in the log. */
+const CALLER_ERRORS: readonly string[] = ['INVALID_ARGUMENT', 'SNAPSHOT_EXISTS', 'SNAPSHOTS_OFF'];
 
 const SERVICE = 'snapshot.pause';
-const PATIENCE_MS = 5000;
+const TIMEOUT_MS = 5000;
 
 export interface NodeSnapshotsOptions {
   readonly config: Config;
@@ -34,17 +34,17 @@ export interface NodeSnapshotsOptions {
   readonly metrics: Metrics;
 }
 
-/** Takes snapshots when asked, and does this node's part when another one takes one. */
+/** Takes snapshots on request, and does this node's part when another node takes one. */
 export class NodeSnapshots {
   readonly #options: NodeSnapshotsOptions;
   #takenAt = 0;
 
   constructor(options: NodeSnapshotsOptions) {
     this.#options = options;
-    options.nodes?.serve(SERVICE, async (request) => toBytes(this.#answer(fromBytes(request))));
+    options.nodes?.serve(SERVICE, async (request) => toBytes(this.#handle(fromBytes(request))));
     options.metrics.gauge(
       'robust_snapshot_last_timestamp_seconds',
-      'When the newest snapshot that this node has finished since its start was taken; 0: none',
+      'Time of the latest snapshot that this node has completed since startup; 0 if none',
       () => this.#takenAt / 1000,
     );
   }
@@ -57,35 +57,35 @@ export class NodeSnapshots {
     const parts = { ...asked, storage, meta, clock, random, cluster: node.clusterId, server: VERSION };
     try {
       const manifest = await withSnapshotStore(config, { clock, random, logger, signal: asked.signal }, (store) =>
-        takeSnapshot({ ...parts, store, ask: (request) => this.#askAll(request) }),
+        takeSnapshot({ ...parts, store, ask: (request) => this.#callAll(request) }),
       );
       const { name, takenAt, bytes, newBytes } = manifest;
       this.#takenAt = takenAt;
       logger.info({ snapshot: name, bytes, newBytes }, 'a snapshot was taken');
       return manifest;
     } catch (cause) {
-      const error = asked.signal.aborted ? new StorageError('ABORTED', 'the snapshot was given up', { cause }) : cause;
-      const isSlip = error instanceof RobustError && SLIPS.includes(error.code);
-      logger.warn(isSlip ? { why: error.message } : { err: error }, 'a snapshot was not taken');
+      const error = asked.signal.aborted ? new StorageError('ABORTED', 'the snapshot was cancelled', { cause }) : cause;
+      const isCallerError = error instanceof RobustError && CALLER_ERRORS.includes(error.code);
+      logger.warn(isCallerError ? { why: error.message } : { err: error }, 'a snapshot was not taken');
       throw error;
     }
   }
 
-  /** Waits for all, also when one fails: the next request must not overtake this one. */
-  async #askAll(request: PauseRequest): Promise<PauseAnswer[]> {
+  /** Waits for all nodes, even if one fails, so that the next request cannot overtake this one. */
+  async #callAll(request: PauseRequest): Promise<PauseAnswer[]> {
     const { storage, meta, nodes, node } = this.#options;
-    if (nodes === undefined) return [this.#answer(request)];
-    // this node's view may lag, and must not miss one that has just got shards
+    if (nodes === undefined) return [this.#handle(request)];
+    // read the nodes from Meta: the local view may lag and miss a node that has just received shards
     const up = request.type === 'ends' ? (await registeredNodes(meta)).filter(({ isUp }) => isUp) : storage.nodes?.();
-    const own = this.#answer(request);
+    const own = this.#handle(request);
     const asked = (up ?? [])
       .filter(({ id }) => id !== node.id)
-      .map(({ id }) => nodes.call(id, SERVICE, toBytes(request), { timeoutMs: PATIENCE_MS }));
+      .map(({ id }) => nodes.call(id, SERVICE, toBytes(request), { timeoutMs: TIMEOUT_MS }));
     await Promise.allSettled(asked);
     return [own, ...(await Promise.all(asked)).map((bytes) => fromBytes<PauseAnswer>(bytes))];
   }
 
-  #answer(request: PauseRequest): PauseAnswer {
+  #handle(request: PauseRequest): PauseAnswer {
     return this.#options.storage.pauseForSnapshot?.(request) ?? {};
   }
 }

@@ -2,7 +2,10 @@ import { type ArchiveContext, type BlobStore, RobustError } from '@robustmq/core
 import type { Config } from '@robustmq/core/config';
 import { directoryStore } from './directory-store.ts';
 
-/** Opens where the configuration keeps snapshots, for as long as `run` takes. No request ever names the place. @throws SNAPSHOTS_OFF */
+/**
+ * Opens the configured snapshot store for the duration of `run`. A request can never choose the location.
+ * @throws SNAPSHOTS_OFF
+ */
 export async function withSnapshotStore<T>(
   { snapshots = {}, engines }: Pick<Config, 'snapshots' | 'engines'>,
   world: Omit<ArchiveContext, 'config'>,
@@ -14,8 +17,8 @@ export async function withSnapshotStore<T>(
       ? await engine?.definition.openBlobs?.({ ...world, config: engine.config })
       : directoryStore(snapshots.dir, world.random);
   if (store === undefined)
-    throw new RobustError('SNAPSHOTS_OFF', 'the configuration names no place for snapshots', {
-      hint: 'Set snapshots.dir to a directory, or snapshots.engine to an instance of the engine s3. Commands other than snapshot create do not ask the node: give them -c FILE or --dir DIR',
+    throw new RobustError('SNAPSHOTS_OFF', 'no snapshot location is configured', {
+      hint: 'Set snapshots.dir to a directory, or snapshots.engine to an instance of the s3 engine. Commands other than snapshot create do not contact the node: give them -c FILE or --dir DIR',
     });
   try {
     return await run(store);

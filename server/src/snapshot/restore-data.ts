@@ -14,22 +14,22 @@ import { openEtcdMeta, openLevelMeta } from '@robustmq/meta';
 import { openDataDirectory } from '../node/data-directory.ts';
 import { openEngine } from '../node/node.ts';
 
-/** A node has run in a directory with one of these. It is refused before anything in it is opened. */
-const OF_A_NODE = ['CLUSTER', 'raft'];
+/** A directory with one of these entries has been used by a node. It is refused before anything in it is opened. */
+const NODE_MARKERS = ['CLUSTER', 'raft'];
 
 /** @throws DATA_NOT_EMPTY, and as `openDataDirectory` and `restoreSnapshot` */
 export async function restoreData(
   config: Config,
   options: Pick<RestoreSnapshotOptions, 'folder' | 'manifest' | 'signal' | 'progress'>,
 ): Promise<TopicRestored[]> {
-  if ((await namesIn(config.data)).some((name) => OF_A_NODE.includes(name)))
-    throw notEmpty(`${config.data} holds the data of a node`, 'Name a new directory with --data');
+  if ((await namesIn(config.data)).some((name) => NODE_MARKERS.includes(name)))
+    throw notEmpty(`${config.data} holds the data of a node`, 'Choose a new directory with --data');
   const { abortIfOngoing } = await import('@robustmq/broker-kafka');
   const world = { clock: systemClock, random: systemRandom, logger: silentLogger };
   const data = await openDataDirectory(config.data);
   const engines = new Map<string, OpenEngineInstance>();
   try {
-    // also where the configuration says raft: `cluster init` takes this database over
+    // even if the configuration says raft: `cluster init` later adopts this database
     const meta = await (config.meta.use === 'etcd'
       ? openEtcdMeta({ ...config.meta, ...world })
       : openLevelMeta({ ...world, dir: data.metaDir }));
@@ -54,13 +54,16 @@ export async function restoreData(
   }
 }
 
-/** With the old node's configuration it is the old node's directory, and opening it would write there. */
+/**
+ * If the old node's configuration is reused, this is the old node's directory, and opening the engine would write to
+ * it.
+ */
 async function refuseUsedDirectory({ name, config: { dir } }: ConfiguredEngine): Promise<void> {
   if (typeof dir === 'string' && (await namesIn(dir)).some((entry) => entry !== 'lost+found'))
     throw notEmpty(`${dir}, the directory of engine ${name}, is in use`, `Set engines.${name}.dir to a new directory`);
 }
 
-/** What keeps it from being read is told by whoever opens it. */
+/** Read errors are ignored here; the code that opens the directory reports them. */
 function namesIn(dir: string): Promise<string[]> {
   return readdir(dir).catch(() => []);
 }

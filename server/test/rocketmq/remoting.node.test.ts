@@ -240,7 +240,7 @@ test('wrong requests get an answer that says why, and what is no frame ends the 
       const fields = [...names.map((each) => [each, name]), ...numbers.map((each) => [each, number])];
       if (code === Request.DELETE_TOPIC_IN_BROKER) continue;
       const { remark = '' } = await wire.ask(code, Object.fromEntries(fields), odd);
-      expect(remark, `request ${code}`).not.toContain('an error in the broker');
+      expect(remark, `request ${code}`).not.toContain('internal error in the broker');
     }
   expect(errors).toEqual([]);
   wire.socket.write('GET / HTTP/1.1\r\n\r\n');

@@ -15,7 +15,10 @@ const BUSY = ['storage.maintenanceIntervalMs=10', 'storage.deleteGraceMs=0'];
 const TABLE = { overrides: { cleanup: 'compact', segment: { bytes: 1024 }, minDirtyRatio: 0 } } as const;
 const SOON = { timeout: 30_000, interval: 10 };
 
-/** `beforePut`: called before each file of data is stored; the first is stored after the cut, and before any record is read. */
+/**
+ * `beforePut`: called before each file of data is stored; the first is stored after the cut, and before any record is
+ * read.
+ */
 function take(
   site: Site,
   node: SiteNode,

@@ -44,7 +44,10 @@ export const BAD_DISKS: Scenarios = {
   },
 };
 
-/** Moves the victim's journal to a volume of its own, and back afterwards. The restarts for that are not part of the measured outage. */
+/**
+ * Moves the victim's journal to a volume of its own, and back afterwards. The restarts for that are not part of the
+ * measured outage.
+ */
 async function withJournalVolume(stage: Stage, meanwhile: (volume: string) => Promise<void>): Promise<void> {
   const { nodes, disks, workload, victim } = stage;
   const volume = `${nodes.diskOf(victim)}-journal`;
@@ -71,7 +74,10 @@ async function withJournalVolume(stage: Stage, meanwhile: (volume: string) => Pr
   await disks.discard(volume);
 }
 
-/** Waits until appends, sent one after the other, no longer wait for the slow disk. The load's producers pipeline, and would hide that. */
+/**
+ * Waits until appends, sent one after the other, no longer wait for the slow disk. The load's producers pipeline, and
+ * would hide that.
+ */
 function fastAppends({ nodes }: Stage, topic: string): Promise<void> {
   return until('appends that do not wait for the slow disk', async () => {
     const wire = await KafkaWire.open(await nodes.portOf(topic, 0), PROBE_TIMEOUT_MS);

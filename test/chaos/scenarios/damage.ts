@@ -22,7 +22,7 @@ interface Target {
 const SEGMENTS: Target = { what: "the journal's segment files", dir: `${JOURNAL}/segments`, files: /./, count: 10 };
 const JOURNAL_LOG: Target = {
   ...{ what: "the journal's write-ahead log or checkpoint", dir: JOURNAL, files: /^(wal\/.|checkpoint$)/, count: 1 },
-  refusal: { says: /CORRUPT[\s\S]*copies again/, follow: startWithEmptyJournal },
+  refusal: { says: /CORRUPT[\s\S]*restores its copies/, follow: startWithEmptyJournal },
 };
 const META_STATE: Target = { what: "Meta's state", dir: 'raft/rows', files: /\.(ldb|log)$|^MANIFEST/, count: 2 };
 const RAFT_LOG: Target = {

@@ -3,7 +3,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { othersServe, RECOVERY_LIMIT_MS, type Scenarios, type Stage } from '../scenario.ts';
 
 const FAILURES = 3;
-/** A node that has just started gets no shards for a minute anyway. This is longer, and shorter than the two minutes after repeated failures. */
+/**
+ * A node that has just started gets no shards for a minute anyway. This is longer, and shorter than the two minutes
+ * after repeated failures.
+ */
 const WATCH_MS = 75_000;
 const BUSY_LOOPS = 8;
 const OVERLOAD_MS = 30_000;

@@ -5,7 +5,10 @@ import { othersServe, pick, type Scenario, type Scenarios, type Stage } from '..
 /** Longer than an election and the controller take. */
 const NOTICED_MS = 3000;
 
-/** Clients and the object store reach all nodes all the time, so that a node that is cut off can acknowledge what it must not. */
+/**
+ * Clients and the object store reach all nodes all the time, so that a node that is cut off can acknowledge what it
+ * must not.
+ */
 export const PARTITIONS: Scenarios = {
   'partition-leader': partition('the leader of Meta and the others do not reach each other', (stage, leader) =>
     stage.nodes.others(leader).flatMap((other) => between(stage, leader, other)),

@@ -23,7 +23,8 @@ export const RESTORES: Scenarios = {
   },
   'restored-journal': {
     what: "the same with only the journal's directory restored",
-    // Meta is intact, so topics on other engines may be served. The history shows whether the journal has lost anything.
+    // Meta is intact, so topics on other engines may be served. The history shows whether the journal has lost
+    // anything.
     run: (stage) => restore(stage, JOURNAL, () => sleep(WITHOUT_WITNESS_MS)),
   },
   'three-copies': {

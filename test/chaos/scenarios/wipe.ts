@@ -64,7 +64,10 @@ export async function startWithEmptyJournal({ nodes }: Stage, id: number): Promi
   await nodes.start(id);
 }
 
-/** Before copies are destroyed: until the journal has made good what it lost the last time. A disk that fails sooner is a second failure. */
+/**
+ * Before copies are destroyed: until the journal has made good what it lost the last time. A disk that fails sooner is
+ * a second failure.
+ */
 export async function allCopies({ nodes, workload }: Stage): Promise<void> {
   await workload.served();
   // on a busy machine replicas lag under load, and new segments lack copies all the time

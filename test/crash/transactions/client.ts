@@ -45,7 +45,10 @@ export class Refusal extends Error {
   }
 }
 
-/** Finds who serves one partition, group or transactional id by asking the nodes in turn, former owners too. One request at a time. */
+/**
+ * Finds who serves one partition, group or transactional id by asking the nodes in turn, former owners too. One request
+ * at a time.
+ */
 export class Client {
   /** Requests that had no answer: they may still take effect. */
   unanswered = 0;

@@ -31,7 +31,10 @@ export class Partition {
     await this.#client.ask('Produce', produceTo(this.topic, { batch, index: this.index, transactionalId }));
   }
 
-  /** As Kafka's consumers with read_committed: a producer is skipped from the first offset of an aborted transaction up to its marker. */
+  /**
+   * As Kafka's consumers with read_committed: a producer is skipped from the first offset of an aborted transaction up
+   * to its marker.
+   */
   async consume(from: number): Promise<Consumed> {
     const request = fetchOne(this.topic, from, { partition: this.index, isolationLevel: 1, partitionMaxBytes: 30_000 });
     const { responses } = await this.#client.ask<{ responses: [{ partitions: [Fetched] }] }>('Fetch', request);

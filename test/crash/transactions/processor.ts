@@ -29,7 +29,10 @@ export function outputsOn(network: Network): Partition[] {
   ];
 }
 
-/** Consumes a partition of the input, and commits results (`NAME OFFSET ATTEMPT`) together with its group's offset; or fails to, in several ways. */
+/**
+ * Consumes a partition of the input, and commits results (`NAME OFFSET ATTEMPT`) together with its group's offset; or
+ * fails to, in several ways.
+ */
 export class Processor {
   readonly name: string;
   readonly groupId: string;

@@ -5,8 +5,9 @@ import type { Partition } from './partition.ts';
 import { outputsOn, TOPICS } from './processor.ts';
 
 /**
- * Of a snapshot that was taken under `load`, which has ended: each output has exactly the results up to the offset of their group, and no transaction is left
- * open. @returns these offsets
+ * Of a snapshot that was taken under `load`, which has ended: each output has exactly the results up to the offset of
+ * their group, and no transaction is left open.
+ * @returns these offsets
  */
 export async function expectRestored(load: ExactlyOnce, restored: Network): Promise<number[]> {
   const outputs = outputsOn(restored);

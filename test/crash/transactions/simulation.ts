@@ -29,7 +29,10 @@ interface SimulatedNode {
   readonly services: Map<string, Parameters<core.Nodes['serve']>[1]>;
 }
 
-/** The load on three nodes in one thread, on a virtual clock. Nodes die and stand still, shards move, and ends and verifications go astray. */
+/**
+ * The load on three nodes in one thread, on a virtual clock. Nodes die and stand still, shards move, and ends and
+ * verifications go astray.
+ */
 export class Simulation implements Network {
   readonly #clock = new VirtualClock();
   readonly #meta = new MemoryMeta();

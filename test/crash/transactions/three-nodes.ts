@@ -1,6 +1,7 @@
 /**
- * `npm test -- crash-cluster [--rounds N] [--seed S]`: transactions on three real servers, with coordinators, groups and partitions spread over them. In a round
- * each node is killed with -9 once and stands still once, until the others commit without it.
+ * `npm test -- crash-cluster [--rounds N] [--seed S]`: transactions on three real servers, with coordinators, groups
+ * and partitions spread over them. In a round each node is killed with -9 once and stands still once, until the others
+ * commit without it.
  */
 import { shardOf } from '@robustmq/broker-common';
 import { FaultRunner } from '../../support/fault-runner.ts';
@@ -41,7 +42,9 @@ async function play(): Promise<void> {
   await spread();
 }
 
-/** A node that was down owns nothing. Each node gets a partition, one processor's coordinator and another one's group. */
+/**
+ * A node that was down owns nothing. Each node gets a partition, one processor's coordinator and another one's group.
+ */
 async function spread(): Promise<void> {
   const move = (topic: string, shard: number, turn: number): Promise<void> =>
     runner.move(topic, shard, nodes.ids[turn % nodes.ids.length]);

@@ -79,7 +79,9 @@ export class Consumer {
     this.#poll = undefined;
   }
 
-  /** KIP-320: the leader that Metadata names must have the log up to the last position, in an epoch no older than that. */
+  /**
+   * KIP-320: the leader that Metadata names must have the log up to the last position, in an epoch no older than that.
+   */
   async #validate({ topic, partition }: Partition): Promise<{ key: string; error: string }> {
     const name = this.#client.full(topic);
     const [{ topicId, partitions }] = (await this.#client.call('any', Metadata, metadataOf([name]))).topics;

@@ -6,7 +6,9 @@ import type { Identity } from './members.ts';
 
 export class Offsets {
   readonly #client: Client;
-  /** By `group topic/partition`: the first transactional id that sent an offset, and whether another writer followed. */
+  /**
+   * By `group topic/partition`: the first transactional id that sent an offset, and whether another writer followed.
+   */
   readonly #writers = new Map<string, { first: string; isOverwritten: boolean }>();
 
   constructor(client: Client) {

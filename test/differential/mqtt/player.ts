@@ -169,7 +169,9 @@ class Player {
     await link?.closed();
   }
 
-  /** `isCutShort`: its session ended during its delay. mosquitto 2.0.11 does not publish it then, against MQTT-3.1.2-8. */
+  /**
+   * `isCutShort`: its session ended during its delay. mosquitto 2.0.11 does not publish it then, against MQTT-3.1.2-8.
+   */
   async #awaitWill(will: Will, isCutShort = false): Promise<void> {
     const { broker, events } = this.#stage;
     const watcher = this.#watcher;

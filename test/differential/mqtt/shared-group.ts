@@ -8,7 +8,9 @@ export class SharedGroup {
   readonly #stage: Stage;
   /** Payloads of QoS 1 and 2 that were published while the group had a member. */
   readonly #owed: string[] = [];
-  /** Members that have been away since before a fault. Only their sessions know of what was published for them alone. */
+  /**
+   * Members that have been away since before a fault. Only their sessions know of what was published for them alone.
+   */
   #absent: Client[] = [];
   readonly #forAbsent = new Set<string>();
 

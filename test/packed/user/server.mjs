@@ -1,4 +1,5 @@
-// The packed server from its command line: start, create topics, publish, read, stop; one of them on a third party's engine.
+// The packed server from its command line: start, create topics, publish, read, stop; one of them on a third party's
+// engine.
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';

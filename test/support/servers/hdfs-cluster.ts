@@ -10,7 +10,9 @@ import type { DataNode, HdfsDaemon, HdfsOptions, HdfsPair, HdfsServer, PairedNam
 export type DaemonName = 'nn1' | 'nn2' | 'dn' | 'jn' | 'zk' | 'zkfc1' | 'zkfc2';
 export type PairKind = 'no' | 'manual' | 'automatic';
 
-/** Where the daemons of one cluster run: as processes, or in a container. Its words are those of docker/hdfs/hdfs.sh. */
+/**
+ * Where the daemons of one cluster run: as processes, or in a container. Its words are those of docker/hdfs/hdfs.sh.
+ */
 export interface HdfsHost {
   readonly name: string;
   /** Leaves the daemon running. */

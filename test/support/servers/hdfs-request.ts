@@ -45,7 +45,10 @@ export function at(nameNode: At, method: string, pathAndQuery: string, patientMs
   return ask(method, `${nameNode.httpAddress}/webhdfs/v1${pathAndQuery}`, '', patientMs);
 }
 
-/** By the NameNode alone: a DataNode, which makes files for WebHDFS, may ask one that stands still, and be heard when it wakes up. */
+/**
+ * By the NameNode alone: a DataNode, which makes files for WebHDFS, may ask one that stands still, and be heard when it
+ * wakes up.
+ */
 export async function makeDirectory(nameNode: At, path: string, user: string): Promise<string> {
   const { said } = await at(nameNode, 'PUT', `${path}?op=MKDIRS&user.name=${user}`);
   return said;
@@ -77,7 +80,10 @@ export async function bytesOf(nameNode: At, path: string, range = '', patientMs?
   return body;
 }
 
-/** All that is not a directory, and directories that are empty: by its name below the directory, these with a slash at their end. */
+/**
+ * All that is not a directory, and directories that are empty: by its name below the directory, these with a slash at
+ * their end.
+ */
 export async function namesBelow(nameNode: At, directory: string, above = ''): Promise<string[]> {
   const { body } = await at(nameNode, 'GET', `${directory}?op=LISTSTATUS`);
   // as WebHDFS documents it

@@ -19,11 +19,19 @@ import {
 export interface HdfsOptions {
   /** Hadoop's own, such as `{ 'dfs.blocksize': 1048576 }`. They win over those that tests get otherwise. */
   readonly settings?: Readonly<Record<string, string | number | boolean>>;
-  /** Nothing is tuned for tests: a close sleeps 400 ms, permissions count, a block has 1 MiB at least, a restart stays in safe mode for 30 s. */
+  /**
+   * Nothing is tuned for tests: a close sleeps 400 ms, permissions count, a block has 1 MiB at least, a restart stays
+   * in safe mode for 30 s.
+   */
   readonly hadoopDefaults?: boolean;
-  /** All that the DataNode may store. A new block takes `dfs.blocksize` of it, 128 MiB by default, until it is closed. */
+  /**
+   * All that the DataNode may store. A new block takes `dfs.blocksize` of it, 128 MiB by default, until it is closed.
+   */
   readonly capacityBytes?: number;
-  /** It answers by TLS alone, as its settings say, with certificates of this authority (PEM), and to requests with these headers. */
+  /**
+   * It answers by TLS alone, as its settings say, with certificates of this authority (PEM), and to requests with these
+   * headers.
+   */
   readonly https?: {
     readonly ca: string;
     headers(url: string): Promise<Readonly<Record<string, string>>>;
@@ -53,7 +61,10 @@ export interface NameNode extends HdfsDaemon {
 }
 
 export interface PairedNameNode extends NameNode {
-  /** Of a pair that does not fail over by itself. `active` does not ask the other one, which the journal shuts out. A second or two. */
+  /**
+   * Of a pair that does not fail over by itself. `active` does not ask the other one, which the journal shuts out. A
+   * second or two.
+   */
   transition(to: 'active' | 'standby'): Promise<void>;
 }
 
@@ -74,7 +85,9 @@ export interface HdfsServer {
   pause(): Promise<void>;
   resume(): Promise<void>;
   start(): Promise<void>;
-  /** A class of Hadoop's with its words, such as one of its commands, to its end. A second or two: Java starts for it. */
+  /**
+   * A class of Hadoop's with its words, such as one of its commands, to its end. A second or two: Java starts for it.
+   */
   run(...words: string[]): Promise<void>;
   /** Ends all, and removes what was stored. */
   stop(): Promise<void>;
@@ -102,7 +115,10 @@ export async function startHdfs(options: HdfsOptions = {}, given?: HdfsPorts): P
   return startCluster(await nativeHost(ports, 'no', options), ports, options);
 }
 
-/** Two NameNodes with a journal, the first active where failover is not automatic; one DataNode. Ready when the other one can take over. */
+/**
+ * Two NameNodes with a journal, the first active where failover is not automatic; one DataNode. Ready when the other
+ * one can take over.
+ */
 export async function startHdfsPair(options: HdfsPairOptions = {}): Promise<HdfsPair> {
   const kind = options.automatic === true ? 'automatic' : 'manual';
   const ports = await freePorts();

@@ -14,7 +14,10 @@ import {
   VERSITYGW,
 } from './s3-server.ts';
 
-/** Another one, such as from a mirror: ROBUST_MINIO_IMAGE. Docker Hub gives MinIO's to nobody without an account any more. */
+/**
+ * Another one, such as from a mirror: ROBUST_MINIO_IMAGE. Docker Hub gives MinIO's to nobody without an account any
+ * more.
+ */
 const PUBLISHED_MINIO = process.env.ROBUST_MINIO_IMAGE ?? 'quay.io/minio/minio:RELEASE.2025-09-07T16-13-09Z';
 /** Where the server listens and stores, inside. */
 const PORT = 9000;

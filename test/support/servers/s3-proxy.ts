@@ -22,7 +22,10 @@ export type S3Fault =
   | { readonly how: 'truncate' }
   /** Right in all but the bytes: those of a range one further on. */
   | { readonly how: 'shift-range' }
-  /** 200 and an object from its first byte, where a range was asked for. Zeros stand for what the server was not asked: Range is signed, so it is forwarded. */
+  /**
+   * 200 and an object from its first byte, where a range was asked for. Zeros stand for what the server was not asked:
+   * Range is signed, so it is forwarded.
+   */
   | { readonly how: 'ignore-range' }
   /** What the same LIST was answered first, however long ago. */
   | { readonly how: 'stale-list' };
@@ -52,17 +55,23 @@ export interface S3Proxy {
   close(): Promise<void>;
 }
 
-/** `asked`: the server has not heard of it. `half`: it was sent half of a PART. `done`: it has carried it out, nobody has heard of that. `answered`: the reply is out. */
+/**
+ * `asked`: the server has not heard of it. `half`: it was sent half of a PART. `done`: it has carried it out, nobody
+ * has heard of that. `answered`: the reply is out.
+ */
 export type S3Moment = 'asked' | 'half' | 'done' | 'answered';
 
 export interface S3ProxyOptions {
-  /** Called at each moment of each request, which waits for it. A client that has gone when it resolves is not asked for: the server hears nothing more of what it wanted. */
+  /**
+   * Called at each moment of each request, which waits for it. A client that has gone when it resolves is not asked
+   * for: the server hears nothing more of what it wanted.
+   */
   pause?(what: S3Request, moment: S3Moment): Promise<void> | undefined;
 }
 
 /**
- * Counts the requests to an S3 server, and spoils those that a rule names. What it forwards is what came, the Host header with it: it is part of what
- * the client has signed, and neither MinIO nor versitygw asks it to be its own.
+ * Counts the requests to an S3 server, and spoils those that a rule names. What it forwards is what came, the Host
+ * header with it: it is part of what the client has signed, and neither MinIO nor versitygw asks it to be its own.
  *
  *     const proxy = await s3Proxy(server);
  *     const lost = proxy.rule({ kind: 'PUT', key: /\/wal\//, nth: 3, fault: { how: 'lose-reply' } });

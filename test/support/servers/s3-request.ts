@@ -22,7 +22,10 @@ export interface S3Request {
   readonly bytes: number;
 }
 
-/** What a request is, from its first lines alone. Addresses with the bucket in the path only: that is how tests reach a server. */
+/**
+ * What a request is, from its first lines alone. Addresses with the bucket in the path only: that is how tests reach a
+ * server.
+ */
 export function s3Request({ method = 'GET', url = '/', headers }: IncomingMessage): S3Request {
   const { pathname, searchParams } = new URL(url, 'http://s3.invalid');
   const [, bucket = '', path = ''] = /^\/([^/]*)\/?(.*)$/.exec(pathname) ?? [];

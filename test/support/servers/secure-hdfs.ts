@@ -14,7 +14,10 @@ import { type Kdc, startKdc } from './kdc.ts';
 
 const PASSWORD = 'of-a-test';
 
-/** An HDFS with Kerberos, tokens for blocks, and TLS alone; who asks it in this process does so as its superuser, until another keytab is set. */
+/**
+ * An HDFS with Kerberos, tokens for blocks, and TLS alone; who asks it in this process does so as its superuser, until
+ * another keytab is set.
+ */
 export interface SecureHdfs {
   readonly server: HdfsServer;
   readonly caFile: string;

@@ -1,4 +1,7 @@
-/** `npm run try:hdfs`: a small HDFS to try things on, until Ctrl-C; then it and what was stored are gone. With `--pair` two NameNodes that fail over by themselves. */
+/**
+ * `npm run try:hdfs`: a small HDFS to try things on, until Ctrl-C; then it and what was stored are gone. With `--pair`
+ * two NameNodes that fail over by themselves.
+ */
 import { once } from 'node:events';
 import { startHdfs, startHdfsPair } from './hdfs-server.ts';
 

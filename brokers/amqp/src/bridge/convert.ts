@@ -78,13 +78,13 @@ export function toMqtt(message: Message, topic: string, timestamp: number): Mqtt
   return { topic, payload, qos: deliveryMode === 2 ? 1 : 0, retain: false, timestamp, properties };
 }
 
-/** The others would route, delay or key the copy, or stand for a property. */
+/** Excludes headers that would route, delay or key the copy, and those that represent a property. */
 function isCopied(name: string): boolean {
   if (name === REPLY_TOPIC_HEADER || name === CORRELATION_HEADER) return false;
   return !name.startsWith(RESERVED_PREFIX) && !KEY_HEADERS.some((header) => header === name);
 }
 
-/** A body of AMQP 1.0 that is a single string or binary value loses its encoding. */
+/** An AMQP 1.0 body that is a single string or binary value is unwrapped. */
 function payloadOf({ body, properties }: Message): { payload: Uint8Array; contentType?: string; isText?: boolean } {
   const { type, contentType } = properties;
   const given = contentType === undefined ? {} : { contentType };
@@ -104,7 +104,7 @@ function responseTopicOf({ headers, replyTo }: Properties): string | undefined {
   return topicNameProblem(name) === undefined ? name : undefined;
 }
 
-/** `replyTo` is a routing key, or an address of AMQP 1.0, of which only those of `amq.topic` can be reached. */
+/** `replyTo` is a routing key or an AMQP 1.0 address. Only addresses on `amq.topic` are reachable from MQTT. */
 function routingKeyIn(replyTo: string): string | undefined {
   if (!replyTo.startsWith('/')) return replyTo;
   try {

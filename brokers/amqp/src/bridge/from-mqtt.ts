@@ -11,41 +11,41 @@ import { MAX_HEADERS } from '../limits.ts';
 import { type Message, NO_FIELDS } from '../model/message.ts';
 import type { AmqpSettings } from '../settings.ts';
 import type { KnownQueue } from '../topology/catalog.ts';
+import { ClientContext } from '../topology/client-context.ts';
 import { Publishing } from '../topology/publishing.ts';
 import { type Destinations, route } from '../topology/route.ts';
 import type { Topology } from '../topology/topology.ts';
-import { Visitor } from '../topology/visitor.ts';
 import { isShortString } from '../v10/field-values.ts';
 import { encodeTable } from '../v091/codec/field-table.ts';
 import { toAmqp } from './convert.ts';
 
-/** Room in a content header frame for all properties but the headers. */
+/** Bytes reserved in a content header frame for all properties except the headers. */
 const PROPERTY_BYTES = 1024;
 
 /** Routes the messages of one MQTT publisher through `amq.topic`, with that publisher's permissions. */
 export class FromMqtt implements AmqpSender {
   readonly #settings: AmqpSettings;
   readonly #bridge: Bridge;
-  readonly #visitor: Visitor;
+  readonly #client: ClientContext;
   readonly #budget: TurnBudget;
   #publishing: Publishing | undefined;
 
   constructor(ctx: BrokerContext<AmqpSettings>, topology: Topology, bridge: Bridge, principal: Principal) {
     this.#settings = ctx.config;
     this.#bridge = bridge;
-    this.#visitor = new Visitor(ctx, topology, bridge.virtualHost, principal, principal.name);
+    this.#client = new ClientContext(ctx, topology, bridge.virtualHost, principal, principal.name);
     this.#budget = new TurnBudget(ctx.clock);
   }
 
   prepare(given: MqttMessage): Promise<BridgeCopy | undefined> | undefined {
-    const { topology, vhost, mayWrite } = this.#visitor;
+    const { topology, vhost, mayWrite } = this.#client;
     const message = toAmqp(given);
     const host = topology.catalog.host(vhost);
     const exchange = host?.exchanges.get(message.exchange);
     if (host === undefined || exchange === undefined) return undefined;
     const found = this.#budget.run(route(topology.catalog, host, exchange, message, mayWrite));
     if (!(found instanceof Promise) && found.queues.length === 0 && found.forbidden === undefined) return undefined;
-    return this.#copyOf(message, found, given.topic).catch((error: unknown) => Promise.reject(refusalOf(error)));
+    return this.#copyOf(message, found, given.topic).catch((error: unknown) => Promise.reject(toStorageError(error)));
   }
 
   async #copyOf(
@@ -53,49 +53,49 @@ export class FromMqtt implements AmqpSender {
     found: Destinations | Promise<Destinations>,
     name: string,
   ): Promise<BridgeCopy | undefined> {
-    const visitor = this.#visitor;
+    const client = this.#client;
     const { queues: routed, forbidden } = await found;
     if (forbidden !== undefined) {
-      // for the audit file
-      visitor.allow('write', 'queue', forbidden.name, forbidden.resource);
-      throw visitor.refusal('queue', forbidden.name);
+      // records the denial in the audit log
+      client.allow('write', 'queue', forbidden.name, forbidden.resource);
+      throw client.refusal('queue', forbidden.name);
     }
     const queues = withoutQueueOn(this.#bridge.mqtt.topicOf(name), routed);
     if (queues.length === 0) return undefined;
-    if (message.exchange !== '') visitor.allow('write', 'exchange', message.exchange);
+    if (message.exchange !== '') client.allow('write', 'exchange', message.exchange);
     checkSize(message, this.#settings);
-    this.#publishing ??= new Publishing(visitor);
+    this.#publishing ??= new Publishing(client);
     const enqueue = await this.#publishing.prepare(message, queues);
     return {
       store: (done) =>
         enqueue({
           published: (_, outcome) =>
-            done(outcome === 'stored' || outcome === 'unroutable' ? undefined : refusalOf(outcome)),
+            done(outcome === 'stored' || outcome === 'unroutable' ? undefined : toStorageError(outcome)),
         }),
     };
   }
 }
 
-/** A queue on the topic that stores the MQTT message reads it from there. */
+/** Drops the queue backed by the topic that stores the MQTT message, since that queue reads the message from there. */
 export function withoutQueueOn(topic: string, queues: readonly KnownQueue[]): KnownQueue[] {
   return queues.filter(({ identity, resource }) => identity.node !== undefined || resource.name !== topic);
 }
 
-/** MQTT allows more than an AMQP consumer can be sent. */
+/** MQTT allows messages that are too large to send to an AMQP consumer. */
 function checkSize({ routingKey, properties: { headers = NO_FIELDS }, body }: Message, settings: AmqpSettings): void {
-  if (!isShortString(routingKey)) throw new StorageError('TOPIC_INVALID', 'a routing key may have 255 bytes');
+  if (!isShortString(routingKey)) throw new StorageError('TOPIC_INVALID', 'a routing key may have at most 255 bytes');
   if (body.length > settings.maxMessageBytes)
-    throw new StorageError('BATCH_TOO_LARGE', `an AMQP message may have ${settings.maxMessageBytes} bytes`);
+    throw new StorageError('BATCH_TOO_LARGE', `an AMQP message may have at most ${settings.maxMessageBytes} bytes`);
   const room = settings.maxFrameBytes - PROPERTY_BYTES;
   if (headers.size > MAX_HEADERS || (headers.size > 0 && encodeTable(headers).length > room))
     throw new StorageError(
       'BATCH_TOO_LARGE',
-      `an AMQP message may have ${MAX_HEADERS} headers of ${room} bytes in all`,
+      `an AMQP message may have at most ${MAX_HEADERS} headers totalling ${room} bytes`,
     );
 }
 
 /** The error from which the MQTT broker takes its reason code. */
-function refusalOf(error: unknown): StorageError {
+function toStorageError(error: unknown): StorageError {
   if (isStorageError(error)) return error;
   if (error === 'refused') return new StorageError('BACKPRESSURE', 'an AMQP queue is full or cannot store the message');
   const message = error instanceof Error ? error.message : String(error);

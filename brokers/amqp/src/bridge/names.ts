@@ -1,4 +1,4 @@
-/** The exchange at which MQTT and AMQP meet. */
+/** The exchange that bridges MQTT and AMQP. */
 export const TOPIC_EXCHANGE = 'amq.topic';
 /** RabbitMQ's header for MQTT's response topic, as a routing key. */
 export const REPLY_TOPIC_HEADER = 'x-reply-to-topic';

@@ -94,7 +94,7 @@ function endpointsTo(destinationType: Binding['destinationType']): Endpoint[] {
   };
   const one = async (call: Call): Promise<HostBinding> => {
     const key = call.param('key');
-    // some tools encode the key once more, as RabbitMQ's links do, and some do not
+    // some tools encode the key twice, as RabbitMQ's links do, and some do not
     return found(
       (await between(call)).find(
         (each) => propertiesKey(each) === key || (each.arguments.size === 0 && each.routingKey === key),
@@ -132,9 +132,9 @@ function listed(binding: HostBinding): Json {
   return { ...bindingOut(binding), properties_key: propertiesKey(binding) };
 }
 
-/** Tells the bindings between two ends apart. */
+/** Distinguishes bindings that have the same source and destination. */
 function propertiesKey({ routingKey, arguments: table }: Binding): string {
-  // by way of UTF-8, since a key from the wire may be no valid text
+  // round-trip through UTF-8, since a key from the wire may not be valid text
   const key = encodeURIComponent(Buffer.from(routingKey).toString()).replaceAll('~', '%7E').replaceAll('%20', '+');
   return table.size === 0 ? key || '~' : `${key}~${digestOf([comparableTable(table)]).slice(0, 8)}`;
 }

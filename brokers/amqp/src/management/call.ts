@@ -15,7 +15,7 @@ import type { Session } from '../topology/session.ts';
 import type { Topology } from '../topology/topology.ts';
 import type { OpenVirtualHosts } from '../topology/virtual-hosts.ts';
 
-export interface Managed {
+export interface ManagementContext {
   readonly ctx: BrokerContext;
   readonly hosts: OpenVirtualHosts;
   connections(): Iterable<ClientConnection>;
@@ -30,7 +30,7 @@ export function endpoint(
   summary: string,
   handle: Endpoint['handle'],
 ): Endpoint {
-  const [method, path] = request.split(' ') as [HttpRoute['method'], string]; // as its type says
+  const [method, path] = request.split(' ') as [HttpRoute['method'], string]; // guaranteed by the type of `request`
   return { method, path: `/api/${path}`, summary, handle };
 }
 
@@ -40,19 +40,19 @@ export function ok(body: object): HttpAnswer {
   return { status: 200, body };
 }
 
-export function made(isNew: boolean): HttpAnswer {
+export function createdOrDone(isNew: boolean): HttpAnswer {
   return isNew ? { status: 201 } : DONE;
 }
 
-/** One request. What changes something goes through a session, as it would over AMQP, and is checked there. */
+/** One management API request. Changes go through a session, as they would over AMQP, and are authorized there. */
 export class Call {
-  readonly managed: Managed;
+  readonly managed: ManagementContext;
   readonly topology: Topology;
   readonly request: HttpRequest;
-  /** For work on long lists. */
+  /** Yields to the event loop while long lists are processed. */
   readonly pace: Pace;
 
-  constructor(managed: Managed, request: HttpRequest) {
+  constructor(managed: ManagementContext, request: HttpRequest) {
     this.managed = managed;
     this.topology = managed.hosts.topology;
     this.request = request;
@@ -63,17 +63,17 @@ export class Call {
     return this.request.params[name] ?? '';
   }
 
-  /** That of the path. @throws NOT_FOUND */
+  /** The virtual host named in the path. @throws NOT_FOUND */
   get host(): KnownHost {
     return found(this.topology.catalog.host(this.param('vhost')));
   }
 
-  /** That of the path, or all where it names none. */
+  /** The virtual host named in the path, or all of them if the path names none. */
   get hosts(): KnownHost[] {
     return this.request.params.vhost === undefined ? this.topology.catalog.hosts() : [this.host];
   }
 
-  /** It holds nothing, so it need not be closed. */
+  /** The session holds no resources, so it need not be closed. */
   session(vhost: string = this.host.name): Promise<Session> {
     return this.managed.hosts.open(vhost, this.request.principal);
   }
@@ -82,14 +82,14 @@ export class Call {
     return wouldAllow(this.managed.ctx.authorizer, this.request.principal, operation, resource);
   }
 
-  /** Something to the cluster as a whole. @throws ACCESS_REFUSED */
+  /** Authorizes a cluster-level operation. @throws ACCESS_REFUSED */
   allow(operation: Operation, about: string): void {
     const { principal } = this.request;
     if (this.managed.ctx.authorizer.authorize(principal, operation, { type: 'cluster', about })) return;
     throw new AmqpError('ACCESS_REFUSED', `user '${principal.name}' may not ${about}`);
   }
 
-  /** Writes the audit line of a change to the cluster that has been made. */
+  /** Writes the audit log entry for a completed cluster-level change. */
   changed(about: string): void {
     this.managed.ctx.authorizer.changed?.(this.request.principal, 'alter', { type: 'cluster' }, about);
   }
@@ -101,7 +101,7 @@ export class Call {
     return isNew;
   }
 
-  /** What one may not see is not there. @throws NOT_FOUND */
+  /** A resource that the user may not describe is reported as missing. @throws NOT_FOUND */
   visible<T extends { readonly resource: Resource }>(known: T | undefined): T {
     return found(known !== undefined && this.may('describe', known.resource) ? known : undefined);
   }

@@ -43,6 +43,6 @@ const importAll: Endpoint['handle'] = async (call) => {
 export const definitionEndpoints: readonly Endpoint[] = [
   endpoint('GET definitions', 'Virtual hosts, exchanges, queues and bindings as one document', exportAll),
   endpoint('GET definitions/{vhost}', 'The definitions of one virtual host', exportAll),
-  endpoint('POST definitions', 'Imports definitions; the answer lists what was not taken over', importAll),
+  endpoint('POST definitions', 'Imports definitions; the response lists what was skipped', importAll),
   endpoint('POST definitions/{vhost}', 'Imports definitions into one virtual host', importAll),
 ];

@@ -1,5 +1,5 @@
 import type { KnownExchange } from '../topology/catalog.ts';
-import { type Call, DONE, type Endpoint, endpoint, made, ok } from './call.ts';
+import { type Call, createdOrDone, DONE, type Endpoint, endpoint, ok } from './call.ts';
 import { exchangeIn, type Json, objectIn, tableOut } from './json.ts';
 import { byName, listing } from './listing.ts';
 
@@ -13,7 +13,7 @@ export const exchangeEndpoints: readonly Endpoint[] = [
     const declared = exchangeIn(exchangeNameOf(call), objectIn(call.request.body));
     const isNew = !call.host.exchanges.has(declared.name);
     await (await call.session()).declareExchange(declared);
-    return made(isNew);
+    return createdOrDone(isNew);
   }),
   endpoint('DELETE exchanges/{vhost}/{name}', 'Deletes an exchange; takes if-unused', async (call) => {
     const ifUnused = call.request.query['if-unused'] === 'true';
@@ -22,7 +22,7 @@ export const exchangeEndpoints: readonly Endpoint[] = [
   }),
 ];
 
-/** A path can't have an empty part. */
+/** The default exchange is called `amq.default` in paths, because a path segment cannot be empty. */
 export function exchangeNameOf(call: Call, param = 'name'): string {
   return call.param(param) === 'amq.default' ? '' : call.param(param);
 }

@@ -4,13 +4,13 @@ import { comparableTable } from '../topology/fields.ts';
 import { bindingIn } from './bindings.ts';
 import { badRequest, type Call } from './call.ts';
 import { exchangeIn, type Json, nameIn, objectIn, queueIn } from './json.ts';
-import { someAtOnce } from './listing.ts';
+import { mapInBatches } from './listing.ts';
 import { hostNameIn } from './node.ts';
 import { RIGHTS, rulesFor } from './permissions.ts';
 import { applyPolicy, type Subject } from './policies.ts';
 
 export interface ImportReport {
-  /** By section of the file, with what was there already. */
+  /** Counts per section of the file, including items that already existed. */
   readonly imported: Record<string, number>;
   readonly skipped: {
     readonly section: string;
@@ -21,22 +21,25 @@ export interface ImportReport {
 }
 
 const SECTIONS = ['vhosts', 'policies', 'exchanges', 'queues', 'bindings', 'users', 'permissions'];
-/** They share commits. */
-const BINDINGS_AT_ONCE = 400;
-/** Each is matched against all names in one go. */
-const POLICIES_AT_ONCE = 1;
+/** Concurrent bindings share commits. */
+const BINDING_CONCURRENCY = 400;
+/** Each policy is matched against all names in one synchronous step. */
+const POLICY_CONCURRENCY = 1;
 
-/** Takes over what it can of a definitions file, and names all the rest. It removes and changes nothing, so it may be repeated. */
+/**
+ * Imports what it can from a definitions file and reports the rest. It never removes or changes existing objects, so it
+ * is safe to repeat.
+ */
 export class Import {
   readonly #call: Call;
-  /** Into which everything goes, where the path names one. */
-  readonly #only: string | undefined;
+  /** The virtual host that everything is imported into, if the path names one. */
+  readonly #targetVhost: string | undefined;
   readonly #sections = new Map<string, readonly Json[]>();
   readonly #report: ImportReport = { imported: {}, skipped: [] };
 
   constructor(call: Call, file: Json) {
     this.#call = call;
-    this.#only = call.request.params['vhost'] === undefined ? undefined : call.host.name;
+    this.#targetVhost = call.request.params['vhost'] === undefined ? undefined : call.host.name;
     for (const [section, items] of Object.entries(file))
       if (Array.isArray(items))
         this.#sections.set(
@@ -50,7 +53,7 @@ export class Import {
 
   async run(): Promise<ImportReport> {
     const call = this.#call;
-    if (this.#only === undefined) await this.#each('vhosts', (item) => this.#addHost(item));
+    if (this.#targetVhost === undefined) await this.#each('vhosts', (item) => this.#addHost(item));
     const policyOf = await this.#applyPolicies();
     await this.#each('exchanges', async (item) => {
       const [vhost, declared] = [this.#vhostOf(item), { ...exchangeIn(item['name'], item), ...policyOf(item) }];
@@ -78,11 +81,11 @@ export class Import {
       this.#skip(
         'users',
         user,
-        'passwords and tags cannot be taken over: robust-server user add NAME --role none, or --role admin',
+        'passwords and tags cannot be imported; run: robust-server user add NAME --role none, or --role admin',
       );
     for (const [section, items] of this.#sections)
       if (!SECTIONS.includes(section))
-        for (const item of items) this.#skip(section, item, 'the node has no counterpart');
+        for (const item of items) this.#skip(section, item, 'this section is not supported');
     return this.#report;
   }
 
@@ -90,14 +93,14 @@ export class Import {
     await this.#call.addHost(hostNameIn(item['name']));
     const type = item['default_queue_type'] ?? objectIn(item['metadata'], 'metadata')['default_queue_type'];
     if (type === 'quorum' || type === 'stream')
-      this.#skip('vhosts', item, 'it is made, but without its default_queue_type');
+      this.#skip('vhosts', item, 'created, but without its default_queue_type');
   }
 
   async #applyPolicies(): Promise<(item: Json) => { readonly policy?: FieldTable }> {
     const subjects = new Map<Json, Subject>();
     const add = (item: Json, type: unknown): unknown =>
       subjects.set(item, {
-        vhost: this.#only ?? String(item['vhost']),
+        vhost: this.#targetVhost ?? String(item['vhost']),
         name: String(item['name']),
         type: String(type),
       });
@@ -117,7 +120,7 @@ export class Import {
         applied,
       );
       const without = unknown.length === 0 ? '' : `, and without ${unknown.join(', ')}`;
-      this.#skip('policies', policy, `it holds only for the queues and exchanges of this file${without}`);
+      this.#skip('policies', policy, `applied only to the queues and exchanges in this file${without}`);
     });
     return (item) => {
       const subject = subjects.get(item);
@@ -128,7 +131,11 @@ export class Import {
 
   #checkPolicy(item: Json, wanted: FieldTable | undefined, has: FieldTable | undefined): void {
     if (wanted !== undefined && has !== undefined && comparableTable(wanted) !== comparableTable(has))
-      this.#skip('policies', item, 'what has this name was there before, and does not get its policy');
+      this.#skip(
+        'policies',
+        item,
+        'a queue or exchange with this name already exists, so the policy was not applied to it',
+      );
   }
 
   async #addPermissions(): Promise<void> {
@@ -138,12 +145,12 @@ export class Import {
     );
     await this.#each('permissions', async (item) => {
       const [user, vhost] = [nameIn(item['user'], 'user'), nameIn(item['vhost'], 'vhost')];
-      // to rules these two names mean more than one user
-      if (user === '*' || user === 'anonymous') throw badRequest('no user can have this name');
-      if (this.#only !== undefined || topology.catalog.host(vhost) === undefined)
+      // in access rules, these two names match more than one user
+      if (user === '*' || user === 'anonymous') throw badRequest('this user name is reserved');
+      if (this.#targetVhost !== undefined || topology.catalog.host(vhost) === undefined)
         throw badRequest('its vhost is not imported');
       const { accessControl } = managed.ctx;
-      if (accessControl === undefined) throw badRequest('this node has no rules');
+      if (accessControl === undefined) throw badRequest('this node has no access rules');
       for (const right of RIGHTS) {
         const patternIn = (name: string): string => String(byUser.get(JSON.stringify([user, name]))?.[right] ?? '');
         const patterns = new Map(topology.catalog.hosts().map(({ name }) => [name, patternIn(name)]));
@@ -163,8 +170,8 @@ export class Import {
   }
 
   async #each(section: string, take: (item: Json) => Promise<void>): Promise<void> {
-    const atOnce = { bindings: BINDINGS_AT_ONCE, policies: POLICIES_AT_ONCE }[section];
-    const taken = await someAtOnce(
+    const atOnce = { bindings: BINDING_CONCURRENCY, policies: POLICY_CONCURRENCY }[section];
+    const taken = await mapInBatches(
       this.#call,
       this.#items(section),
       (item) => this.#try(section, item, () => take(item)),
@@ -173,16 +180,16 @@ export class Import {
     this.#report.imported[section] = taken.filter(Boolean).length;
   }
 
-  /** A failure of the node, other than a refusal, ends the import. */
+  /** A rejected item is skipped; any other failure aborts the import. */
   async #try(section: string, item: Json, take: () => Promise<void>, about = ''): Promise<boolean> {
-    // a long import ends when its user loses the permission
+    // abort a long import if the user loses the permission meanwhile
     if (!this.#call.may('alter')) this.#call.allow('alter', 'import definitions');
     try {
       await take();
       return true;
     } catch (error) {
       if (!(error instanceof RobustError) || isStorageError(error)) throw error;
-      this.#skip(section, item, about + (error as RobustError).message); // narrowed to nothing by the line above
+      this.#skip(section, item, about + (error as RobustError).message); // the line above narrows the type to never
       return false;
     }
   }
@@ -192,7 +199,7 @@ export class Import {
   }
 
   #vhostOf(item: Json): string {
-    return this.#only ?? nameIn(item['vhost'], 'vhost');
+    return this.#targetVhost ?? nameIn(item['vhost'], 'vhost');
   }
 
   #skip(section: string, { vhost, name, user, source, destination }: Json, reason: string): void {

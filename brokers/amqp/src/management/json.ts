@@ -1,4 +1,4 @@
-/** Between JSON, as RabbitMQ's tools write it, and the values of AMQP. */
+/** Converts between the JSON of RabbitMQ's tools and AMQP values. */
 import { MAX_VALUES } from '../limits.ts';
 import type { FieldTable, FieldValue } from '../model/message.ts';
 import type { ExchangeDeclaration, QueueDeclaration } from '../model/port.ts';
@@ -13,13 +13,13 @@ export function objectIn(value: unknown, what = 'the body'): Json {
   // Erlang writes an empty table as a list
   if (value === undefined || value === null || (Array.isArray(value) && value.length === 0)) return {};
   if (typeof value !== 'object' || Array.isArray(value)) throw badRequest(`${what} must be an object`);
-  return value as Json; // just seen
+  return value as Json; // checked above
 }
 
-/** What has to fit into a short string. */
+/** Reads a value that must fit in an AMQP short string. */
 export function nameIn(value: unknown, what: string): string {
   if (typeof value === 'string' && Buffer.byteLength(value) <= MAX_NAME_BYTES) return value;
-  throw badRequest(`${what} must be a text of up to ${MAX_NAME_BYTES} bytes`);
+  throw badRequest(`${what} must be a string of up to ${MAX_NAME_BYTES} bytes`);
 }
 
 export function exchangeIn(name: unknown, json: Json): ExchangeDeclaration {
@@ -55,7 +55,7 @@ function declaredIn(name: unknown, json: Json): Omit<QueueDeclaration, 'exclusiv
   };
 }
 
-/** rabbitmqadmin sends them as texts. */
+/** rabbitmqadmin sends booleans as strings. */
 function flagIn(json: Json, name: string, otherwise: boolean): boolean {
   const value = json[name] ?? otherwise;
   if (value === true || value === 'true') return true;

@@ -4,35 +4,38 @@ import type { Json } from './json.ts';
 import { matches } from './patterns.ts';
 
 const MAX_PAGE_SIZE = 500;
-const AT_ONCE = 32;
-/** Short, because any user may send a pattern, and the node does nothing else meanwhile. */
+const DEFAULT_CONCURRENCY = 32;
+/** Kept short, because any user may send a pattern and matching blocks the event loop. */
 const MATCH_MS = 100;
 
-/** A list with RabbitMQ's parameters `name`, `use_regex`, `page`, `page_size` and `columns`. Only what is on the page is looked at. */
+/**
+ * Lists items with RabbitMQ's parameters `name`, `use_regex`, `page`, `page_size` and `columns`. Only the items on the
+ * requested page are inspected.
+ */
 export async function listing<T extends { readonly name: string }>(
   call: Call,
   all: readonly T[],
   show: (item: T) => Json | Promise<Json>,
 ): Promise<HttpAnswer> {
   const { query } = call.request;
-  const filtered = named(all, query['name'], query['use_regex'] === 'true');
+  const filtered = filterByName(all, query['name'], query['use_regex'] === 'true');
   const columns = query['columns']?.split(',').map((column) => column.split('.')[0]);
   const narrow = async (item: T): Promise<Json> => {
     const json = await show(item);
     return columns ? Object.fromEntries(Object.entries(json).filter(([name]) => columns.includes(name))) : json;
   };
-  if (query['page'] === undefined) return ok(await someAtOnce(call, filtered, narrow));
+  if (query['page'] === undefined) return ok(await mapInBatches(call, filtered, narrow));
   const [page, size] = [Number(query['page']), Number(query['page_size'] ?? 100)];
   if (!(Number.isInteger(page) && Number.isInteger(size) && page > 0 && size > 0 && size <= MAX_PAGE_SIZE))
-    throw badRequest(`page counts from 1, and page_size is 1 to ${MAX_PAGE_SIZE}`);
-  const items = await someAtOnce(call, filtered.slice((page - 1) * size, page * size), narrow);
+    throw badRequest(`page must be at least 1, and page_size must be 1 to ${MAX_PAGE_SIZE}`);
+  const items = await mapInBatches(call, filtered.slice((page - 1) * size, page * size), narrow);
   return ok({
     ...{ items, item_count: items.length, filtered_count: filtered.length, total_count: all.length },
     ...{ page, page_size: size, page_count: Math.ceil(filtered.length / size) },
   });
 }
 
-function named<T extends { readonly name: string }>(
+function filterByName<T extends { readonly name: string }>(
   all: readonly T[],
   wanted: string | undefined,
   isPattern: boolean,
@@ -48,15 +51,15 @@ function named<T extends { readonly name: string }>(
   return all.filter((_, at) => fits[at]);
 }
 
-export async function someAtOnce<T, R>(
+export async function mapInBatches<T, R>(
   { pace }: Call,
   items: readonly T[],
   work: (item: T) => Promise<R>,
-  atOnce: number = AT_ONCE,
+  concurrency: number = DEFAULT_CONCURRENCY,
 ): Promise<R[]> {
   const results: R[] = [];
-  for (let at = 0; at < items.length; at += atOnce) {
-    results.push(...(await Promise.all(items.slice(at, at + atOnce).map(work))));
+  for (let at = 0; at < items.length; at += concurrency) {
+    results.push(...(await Promise.all(items.slice(at, at + concurrency).map(work))));
     await pace.turn();
   }
   return results;

@@ -6,7 +6,7 @@ import { badRequest, type Endpoint, endpoint, ok } from './call.ts';
 import { exchangeNameOf } from './exchanges.ts';
 import { type Json, nameIn, objectIn, tableIn, tableOut } from './json.ts';
 
-/** One answer ends with the message that reaches either. */
+/** A response ends with the message that reaches either limit. */
 const MAX_MESSAGES = 1000;
 const MAX_BYTES = 16 * 1024 * 1024;
 
@@ -16,7 +16,7 @@ const OUTCOMES = new Map<unknown, Parameters<Delivery['settle']>[0]>([
   ['ack_requeue_false', 'ack'],
   ['reject_requeue_false', 'reject'],
 ]);
-const TEXTS = [
+const STRING_PROPERTIES = [
   'contentType',
   'contentEncoding',
   'correlationId',
@@ -34,7 +34,7 @@ export const messageEndpoints: readonly Endpoint[] = [
     const json = objectIn(call.request.body);
     const { payload, payload_encoding: encoding = 'string' } = json;
     if (typeof payload !== 'string' || (encoding !== 'string' && encoding !== 'base64'))
-      throw badRequest('payload must be a text, and payload_encoding string or base64');
+      throw badRequest('payload must be a string, and payload_encoding must be string or base64');
     const message = {
       exchange: exchangeNameOf(call),
       routingKey: nameIn(json['routing_key'] ?? '', 'routing_key'),
@@ -43,7 +43,7 @@ export const messageEndpoints: readonly Endpoint[] = [
     };
     const session = await call.session();
     const outcome = await new Promise<Parameters<PublishSink['published']>[1]>((resolve) => {
-      void session.publish(message, { published: (_, told) => resolve(told) }, 0);
+      void session.publish(message, { published: (_, result) => resolve(result) }, 0);
     });
     if (outcome instanceof AmqpError) throw outcome;
     if (outcome === 'refused') throw badRequest('a queue has refused the message');
@@ -51,7 +51,7 @@ export const messageEndpoints: readonly Endpoint[] = [
   }),
   endpoint(
     'POST queues/{vhost}/{name}/get',
-    'Takes messages, and puts them back or not as ackmode says',
+    'Gets messages, and requeues or removes them according to ackmode',
     async (call) => {
       const { count = 1, ackmode, encoding, truncate = MAX_BYTES } = objectIn(call.request.body);
       const outcome = OUTCOMES.get(ackmode);
@@ -90,12 +90,12 @@ export const messageEndpoints: readonly Endpoint[] = [
 
 function propertiesIn(json: Json): Properties {
   const has = (name: string): boolean => json[name] !== undefined;
-  const whole = (name: string, most: number): number => {
+  const whole = (name: string, max: number): number => {
     const value = Number(json[name]);
-    if (Number.isInteger(value) && value >= 0 && value <= most) return value;
-    throw badRequest(`${name} must be a whole number from 0 to ${most}`);
+    if (Number.isInteger(value) && value >= 0 && value <= max) return value;
+    throw badRequest(`${name} must be a whole number from 0 to ${max}`);
   };
-  const texts = TEXTS.filter((name) => has(snakeCase(name)));
+  const texts = STRING_PROPERTIES.filter((name) => has(snakeCase(name)));
   return {
     ...Object.fromEntries(texts.map((name) => [name, nameIn(json[snakeCase(name)], snakeCase(name))])),
     ...(has('headers') && { headers: tableIn(json['headers']) }),

@@ -1,19 +1,19 @@
-/** What is said of the broker as a whole: totals, virtual hosts, connections. */
+/** Broker-wide endpoints: totals, virtual hosts, connections. */
 import type { ClientConnection } from '../services.ts';
 import { DEFAULT_HOST } from '../topology/catalog.ts';
 import { RABBITMQ_VERSION } from '../version.ts';
-import { badRequest, type Call, DONE, type Endpoint, endpoint, found, made, ok } from './call.ts';
+import { badRequest, type Call, createdOrDone, DONE, type Endpoint, endpoint, found, ok } from './call.ts';
 import { visibleExchanges } from './exchanges.ts';
 import { type Json, nameIn } from './json.ts';
-import { listing, someAtOnce } from './listing.ts';
+import { listing, mapInBatches } from './listing.ts';
 import { queueOut, visibleQueues } from './queues.ts';
 
 /** RabbitMQ's names for features that this broker has. */
 const FEATURE_FLAGS = ['implicit_default_bindings', 'quorum_queue', 'stream_queue'];
 
 export const nodeEndpoints: readonly Endpoint[] = [
-  endpoint('GET overview', 'Totals of what the user may see', async (call) => {
-    const queues = await someAtOnce(call, visibleQueues(call), queueOut);
+  endpoint('GET overview', 'Totals over the objects visible to the user', async (call) => {
+    const queues = await mapInBatches(call, visibleQueues(call), queueOut);
     const sum = (name: string): number => queues.reduce((total, queue) => total + Number(queue[name] ?? 0), 0);
     const counts = ['messages', 'messages_ready', 'messages_unacknowledged'];
     return ok({
@@ -31,10 +31,10 @@ export const nodeEndpoints: readonly Endpoint[] = [
       },
     });
   }),
-  endpoint('GET whoami', 'The user', async (call) =>
+  endpoint('GET whoami', 'The authenticated user', async (call) =>
     ok({ name: call.request.principal.name, tags: [call.may('alter') ? 'administrator' : 'management'] }),
   ),
-  endpoint('GET feature-flags', 'Features of RabbitMQ that the node has', async () =>
+  endpoint('GET feature-flags', 'RabbitMQ feature flags that the node supports', async () =>
     ok(FEATURE_FLAGS.map((name) => ({ name, state: 'enabled', stability: 'stable', provided_by: 'rabbit' }))),
   ),
   endpoint('GET health/checks/alarms', 'Fails while the storage of a queue is full on this node', async (call) => {
@@ -47,7 +47,7 @@ export const nodeEndpoints: readonly Endpoint[] = [
     const alarms = [{ node: nodeName(call), resource: 'disk' }];
     return { status: 503, body: { status: 'failed', reason: 'the storage of a queue is full', alarms } };
   }),
-  endpoint('GET aliveness-test/{vhost}', 'Whether the virtual host is there', async (call) => {
+  endpoint('GET aliveness-test/{vhost}', 'Checks that the virtual host exists', async (call) => {
     visibleHost(call);
     return ok({ status: 'ok' });
   }),
@@ -59,10 +59,10 @@ export const nodeEndpoints: readonly Endpoint[] = [
     ),
   ),
   endpoint('GET vhosts/{vhost}', 'One virtual host', async (call) => ok({ name: visibleHost(call) })),
-  endpoint('PUT vhosts/{vhost}', 'Makes a virtual host', async (call) => {
+  endpoint('PUT vhosts/{vhost}', 'Creates a virtual host', async (call) => {
     const name = hostNameIn(call.param('vhost'));
     call.allow('alter', `make the vhost ${name}`);
-    return made(await call.addHost(name));
+    return createdOrDone(await call.addHost(name));
   }),
   endpoint('DELETE vhosts/{vhost}', 'Deletes a virtual host with all its queues and their messages', async (call) => {
     call.allow('alter', `delete the vhost ${call.param('vhost')}`);
@@ -111,7 +111,7 @@ function connectionOf(call: Call): Listed {
   return found(connectionsOf(call).find(({ name }) => name === call.param('name')));
 }
 
-/** Operators see all, the others their own. */
+/** Operators see all connections; other users see only their own. */
 function connectionsOf(call: Call): Listed[] {
   const [node, seesAll, now] = [nodeName(call), call.may('alter'), call.managed.ctx.clock.wall()];
   return [...call.managed.connections()].flatMap((connection) => {

@@ -1,7 +1,10 @@
 import { runInNewContext } from 'node:vm';
 import { badRequest } from './call.ts';
 
-/** Which names fit a client's pattern. `timeoutMs` is for all of them: a pattern can backtrack for longer than anybody waits. */
+/**
+ * Tests each name against a client's pattern. `timeoutMs` covers all names, because a pattern can backtrack almost
+ * indefinitely.
+ */
 export function matches(
   pattern: string,
   flags: string,
@@ -12,6 +15,6 @@ export function matches(
     const context = { names, expression: new RegExp(pattern, flags) };
     return runInNewContext('names.map((name) => expression.test(name))', context, { timeout: timeoutMs });
   } catch {
-    throw badRequest('its pattern is no regular expression of JavaScript, or takes too long');
+    throw badRequest('the pattern is not a valid JavaScript regular expression, or takes too long');
   }
 }

@@ -1,4 +1,7 @@
-/** RabbitMQ's permissions are regular expressions; the node's rules know names and beginnings of names. No rule allows more in a vhost than the permission did. */
+/**
+ * RabbitMQ's permissions are regular expressions, while access rules support only names and prefixes. A generated rule
+ * never allows more in a vhost than the permission did.
+ */
 import type { AccessRule, RuleOperation } from '@robustmq/core';
 import type { QueueStore } from '../model/stored-queue.ts';
 import { DEFAULT_HOST } from '../topology/catalog.ts';
@@ -17,31 +20,31 @@ export interface Permission {
   readonly user: string;
   readonly vhost: string;
   readonly right: Right;
-  /** The user's pattern for this right in each vhost that there is; empty where it has none. */
+  /** The user's pattern for this right in each existing vhost; empty where the user has none. */
   readonly patterns: ReadonlyMap<string, string>;
 }
 
-/** Those that deny come first. @throws PRECONDITION_FAILED where rules can't say it */
+/** Deny rules come first. @throws PRECONDITION_FAILED if the permission cannot be expressed as rules */
 export function rulesFor(
   { user, vhost, right, patterns }: Permission,
   store: Pick<QueueStore, 'topicOf'>,
 ): AccessRule[] {
   const rules = (effect: AccessRule['effect'], name: string): AccessRule[] =>
     OPERATIONS[right].map((operation) => ({ effect, user, host: '*', operation, resource: 'topic', name }));
-  const beginning = (host: string, text: string): string => {
+  const topicPrefix = (host: string, text: string): string => {
     const topic = store.topicOf(host, `${text}x`);
     if (store.topicOf(host, `${text}yz`) === `${topic.slice(0, -1)}yz`) return topic.slice(0, -1);
-    throw badRequest(`names that begin with '${text}' have topics that begin differently`);
+    throw badRequest(`names that begin with '${text}' do not map to topics with a common prefix`);
   };
   const names = namesIn(patterns.get(vhost) ?? '');
   const allowed = names.map(({ text, isWhole }) =>
-    isWhole ? store.topicOf(vhost, text) : `${beginning(vhost, text)}*`,
+    isWhole ? store.topicOf(vhost, text) : `${topicPrefix(vhost, text)}*`,
   );
   const denied: string[] = [];
-  // the topics of other vhosts are topics, too, which a wide rule for / takes in
+  // a broad rule for / would also match the topics of other vhosts
   for (const [other, pattern] of vhost === DEFAULT_HOST ? patterns : []) {
     if (other === vhost) continue;
-    const theirs = beginning(other, '');
+    const theirs = topicPrefix(other, '');
     const reaches = (name: string): boolean =>
       name.startsWith(theirs) || (name.endsWith('*') && theirs.startsWith(name.slice(0, -1)));
     if (!allowed.some(reaches) || EVERYTHING.test(pattern)) continue;
@@ -53,7 +56,10 @@ export function rulesFor(
 
 const NOTHING = /^(\^\$)?$/;
 const EVERYTHING = /^\^?\.[*+]\$?$/;
-/** `^name$`, `^beginning`, `^beginning.*`. A dot is taken for a dot, which is what people mean. */
+/**
+ * Matches `^name$`, `^prefix` and `^prefix.*`. An unescaped dot is treated as a literal dot, which is what people
+ * usually mean.
+ */
 const SIMPLE = /^\^((?:[^\\^$*+?()[\]{}|]|\\[^\w*])+?)(\$|\.\*\$?|)$/;
 
 function namesIn(pattern: string): { readonly text: string; readonly isWhole: boolean }[] {
@@ -63,8 +69,7 @@ function namesIn(pattern: string): { readonly text: string; readonly isWhole: bo
   const choices = inner === undefined ? pattern.split('|') : inner.split('|').map((each) => `^${each}${end}`);
   return choices.map((choice) => {
     const [, text, tail] = SIMPLE.exec(choice) ?? [];
-    if (text === undefined)
-      throw badRequest(`${pattern} is more than names and beginnings of names: add rules by hand`);
+    if (text === undefined) throw badRequest(`${pattern} cannot be expressed as names and prefixes: add rules by hand`);
     return { text: text.replaceAll(/\\(.)/g, '$1'), isWhole: tail === '$' };
   });
 }

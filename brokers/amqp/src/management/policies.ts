@@ -1,11 +1,14 @@
-/** The node has no policies. Those of a definitions file are applied once, to the queues and exchanges that come with it. */
+/**
+ * The node does not support policies. Policies in a definitions file are applied once, to the queues and exchanges in
+ * that file.
+ */
 import type { FieldTable } from '../model/message.ts';
 import { comparableTable } from '../topology/fields.ts';
 import { badRequest } from './call.ts';
 import { type Json, objectIn, tableIn, tableOut } from './json.ts';
 import { matches } from './patterns.ts';
 
-/** The keys that have an argument as counterpart: for queues it is the key with `x-` before it. */
+/** Policy keys that have an equivalent queue argument, which is the key prefixed with `x-`. */
 const QUEUE_KEYS = [
   'message-ttl',
   'expires',
@@ -20,7 +23,7 @@ const QUEUE_KEYS = [
   'consumer-timeout',
 ];
 const ALTERNATE = 'alternate-exchange';
-/** For one pattern and all names. */
+/** Timeout for matching one pattern against all names. */
 const MATCH_MS = 1000;
 
 export interface Subject {
@@ -39,10 +42,14 @@ const APPLIES: ReadonlyMap<unknown, (type: string) => boolean> = new Map<unknown
   ['streams', (type) => type === 'stream'],
 ]);
 
-/** Gives its arguments to each subject that it fits and that has none yet: call it for the highest priority first. @returns its keys that have no counterpart */
+/**
+ * Applies the policy's arguments to each matching subject that has no policy yet, so call it in descending order of
+ * priority.
+ * @returns the policy's unsupported keys
+ */
 export function applyPolicy(policy: Json, subjects: readonly Subject[], applied: Map<Subject, FieldTable>): string[] {
   const applies = APPLIES.get(policy['apply-to'] ?? 'all');
-  if (applies === undefined) throw badRequest('its apply-to is not known');
+  if (applies === undefined) throw badRequest('its apply-to value is unknown');
   const definition = tableIn(objectIn(policy['definition'], 'definition'));
   const ofExchanges = new Map([...definition].filter(([key]) => key === ALTERNATE));
   const ofQueues = new Map(
@@ -60,7 +67,7 @@ export function applyPolicy(policy: Json, subjects: readonly Subject[], applied:
   return [...definition.keys()].filter((key) => key !== ALTERNATE && !QUEUE_KEYS.includes(key));
 }
 
-/** Policies that give the same arguments to the same names again. */
+/** Builds policies that, when imported, give the same arguments to the same names. */
 export function policiesOut(
   vhost: string,
   kind: 'queues' | 'exchanges',

@@ -2,7 +2,7 @@ import type { HttpAnswer, Shard } from '@robustmq/core';
 import type { KnownQueue } from '../topology/catalog.ts';
 import { isReplyQueue } from '../topology/direct-replies.ts';
 import { textOf } from '../topology/fields.ts';
-import { type Call, DONE, type Endpoint, endpoint, found, made, ok } from './call.ts';
+import { type Call, createdOrDone, DONE, type Endpoint, endpoint, found, ok } from './call.ts';
 import { type Json, objectIn, queueIn, tableOut } from './json.ts';
 import { byName, listing } from './listing.ts';
 
@@ -17,7 +17,7 @@ export const queueEndpoints: readonly Endpoint[] = [
     const declared = queueIn(call.param('name'), objectIn(call.request.body));
     const isNew = !call.host.queues.has(declared.name);
     await (await call.session()).ensureQueue(declared);
-    return made(isNew);
+    return createdOrDone(isNew);
   }),
   endpoint('DELETE queues/{vhost}/{name}', 'Deletes a queue; takes if-empty and if-unused', async (call) => {
     const { query } = call.request;

@@ -1,15 +1,17 @@
-/** The part of RabbitMQ's management HTTP that tools need most, in its shapes and with its statuses. */
+/**
+ * The subset of RabbitMQ's management HTTP API that tools need most, with the same response shapes and status codes.
+ */
 import type { HttpAnswer, HttpRoute } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { bindingEndpoints } from './bindings.ts';
-import { Call, type Managed } from './call.ts';
+import { Call, type ManagementContext } from './call.ts';
 import { definitionEndpoints } from './definitions.ts';
 import { exchangeEndpoints } from './exchanges.ts';
 import { messageEndpoints } from './messages.ts';
 import { nodeEndpoints } from './node.ts';
 import { queueEndpoints } from './queues.ts';
 
-export function managementRoutes(managed: Managed): HttpRoute[] {
+export function managementRoutes(managed: ManagementContext): HttpRoute[] {
   const endpoints = [
     nodeEndpoints,
     queueEndpoints,

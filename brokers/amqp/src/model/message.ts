@@ -1,11 +1,17 @@
-/** A message as both versions of AMQP see it. Its terms are those of 0-9-1; what only 1.0 can say travels in `sections`. */
+/**
+ * The message model shared by both AMQP versions. It uses 0-9-1 terms; data that only 1.0 can express is carried in
+ * `sections`.
+ */
 
-/** A value of a field table, with its letter in RabbitMQ's grammar: it leaves with the type that it came with. */
+/**
+ * A field table value, tagged with its type letter from RabbitMQ's grammar so that it is delivered with the type it was
+ * published with.
+ */
 export type FieldValue =
   | { readonly type: 't'; readonly value: boolean }
   | { readonly type: 'b' | 'B' | 's' | 'u' | 'I' | 'i' | 'f' | 'd'; readonly value: number }
   | { readonly type: 'l' | 'T'; readonly value: bigint }
-  // `digits` is kept as 32 bits without a sign, and means a signed number (RabbitMQ's errata, 3)
+  // `digits` is stored as an unsigned 32-bit value but represents a signed number (RabbitMQ's errata, 3)
   | { readonly type: 'D'; readonly value: { readonly scale: number; readonly digits: number } }
   | { readonly type: 'S' | 'x'; readonly value: Uint8Array }
   | { readonly type: 'A'; readonly value: readonly FieldValue[] }
@@ -27,7 +33,7 @@ export interface Properties {
   /** Milliseconds, in decimal. */
   readonly expiration?: string;
   readonly messageId?: string;
-  /** Seconds since 1970, as the publisher said them. */
+  /** Seconds since 1970, as set by the publisher. */
   readonly timestamp?: bigint;
   readonly type?: string;
   readonly userId?: string;
@@ -40,14 +46,14 @@ export interface Message {
   readonly routingKey: string;
   readonly properties: Properties;
   readonly body: Uint8Array;
-  /** Of a publisher with AMQP 1.0: what its receivers need beyond the rest. Stored as it is. */
+  /** Set by AMQP 1.0 publishers: the additional data that 1.0 receivers need. Stored unchanged. */
   readonly sections?: Uint8Array;
 }
 
-/** About what the objects of a decoded value take, however few bytes it has on the wire. */
+/** Approximate heap overhead of a decoded value, regardless of its size on the wire. */
 const VALUE_BYTES = 128;
 
-/** An estimate, for limits on memory. */
+/** An estimate, used for memory limits. */
 export function sizeInMemory({ properties: { headers }, body, sections }: Message): number {
   return body.length + (sections?.length ?? 0) + tableSizeInMemory(headers);
 }

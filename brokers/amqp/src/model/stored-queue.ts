@@ -1,4 +1,7 @@
-/** Between the topology, which knows what queues there are, and the queues themselves. No permission is asked here. */
+/**
+ * The interface between the topology, which tracks which queues exist, and the queue implementations. No permissions
+ * are checked here.
+ */
 import type { Steps, StoredPrincipal } from '@robustmq/broker-common';
 import type { RecordToWrite } from '@robustmq/core';
 import type { Message } from './message.ts';
@@ -6,26 +9,32 @@ import type { PublishSink, Queue, QueueDeclaration } from './port.ts';
 
 export interface QueueIdentity extends QueueDeclaration {
   readonly vhost: string;
-  /** Never given twice: a queue that is declared anew is another one. */
+  /** Never reused: a queue that is deleted and declared again gets a new id. */
   readonly id: string;
-  /** Of a queue that lies in memory: on which node. Else its messages lie in a topic. */
+  /** The node that holds an in-memory queue. Undefined if the messages are stored in a topic. */
   readonly node: number | undefined;
-  /** Whose rights its dead letters have; another user may take the route over. Earlier releases stored none. */
+  /**
+   * The user whose permissions apply to its dead letters; another user may take over the route. Earlier releases stored
+   * none.
+   */
   deadLetterUser?: StoredPrincipal | undefined;
 }
 
 export interface QueueStore {
-  /** Before a queue is made. @throws PRECONDITION_FAILED for wrong arguments */
+  /** Validates a declaration before the queue is created. @throws PRECONDITION_FAILED for invalid arguments */
   check(queue: QueueDeclaration): void;
-  /** The name of the topic that holds, or would hold, a queue's messages: rules of access speak of it. */
+  /** The name of the topic that holds, or would hold, a queue's messages. Access rules refer to this name. */
   topicOf(vhost: string, queue: string): string;
   /** Whether the queue's topic exists, and the queue would override its retention or refuse records of its writers. */
   restrictsTopic(vhost: string, queue: QueueDeclaration): Promise<boolean>;
   /** Counts and logs a message that was routed to no queue. */
   unroutable(vhost: string, exchange: string): void;
-  /** Makes what holds its messages. Idempotent. */
+  /** Creates the queue's storage. Idempotent. */
   create(queue: QueueIdentity): Promise<void>;
-  /** Each node is told of each queue that there is, and gets its way to it: the node that serves it lets messages expire also without consumers. */
+  /**
+   * Returns a handle to the queue. Every node calls this for every queue, so the serving node expires messages even
+   * without consumers.
+   */
   open(queue: QueueIdentity): StoredQueue;
   /** Removes its messages. Idempotent. */
   destroy(queue: QueueIdentity): Promise<void>;
@@ -35,9 +44,12 @@ export interface QueueStore {
 export interface StoredQueue extends Queue {
   /** As `HostSession.publish`, for this queue alone. */
   enqueue(message: Message, sink: PublishSink, token: number): Promise<void> | undefined;
-  /** Of a queue that is a topic: what `enqueue` would append after so long, and where. For schemas and delays. */
+  /**
+   * Topic-backed queues only: the record that `enqueue` would append after this delay, and its shard. Used for schemas
+   * and delayed delivery.
+   */
   recordOf?(message: Message, delayMs: number): { readonly shard: number; readonly record: RecordToWrite };
-  /** The queue is gone: its consumers on this node are cancelled. */
+  /** Called when the queue is gone. Cancels its consumers on this node. */
   close(): void;
 }
 
@@ -46,8 +58,8 @@ export interface DeadLetterTarget {
   readonly queue: StoredQueue;
 }
 
-/** What the store asks of the topology. */
-export interface QueueSurroundings {
+/** What the queue store needs from the topology. */
+export interface TopologyCallbacks {
   /** The queues that a dead letter goes to. @throws ACCESS_REFUSED */
   route(source: QueueIdentity, letter: Message): Steps<readonly DeadLetterTarget[]>;
   /** An auto-delete queue has lost its last consumer, or `x-expires` has passed. */

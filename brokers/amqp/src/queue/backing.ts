@@ -1,27 +1,27 @@
-/** The two sides of a queue's dispatcher: where its messages lie, and what the node gives it. */
+/** The two dependencies of a queue's dispatcher: its message storage, and the node's shared services. */
 import type { Publisher, Queues, TurnBudget } from '@robustmq/broker-common';
 import type { BrokerContext, MemoryShare } from '@robustmq/core';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
-import type { QueueIdentity, QueueSurroundings } from '../model/stored-queue.ts';
+import type { QueueIdentity, TopologyCallbacks } from '../model/stored-queue.ts';
 import type { DeathReason } from './death.ts';
 import type { InFlight } from './in-flight.ts';
 import type { LateClaims } from './late-claims.ts';
-import type { Item, Line } from './line.ts';
 import type { Losses } from './losses.ts';
+import type { Item, ReadyList } from './ready-list.ts';
 import type { QueueRules } from './rules.ts';
 
 /** What all queues of a node share. */
-export interface Shared
+export interface QueueServices
   extends Pick<BrokerContext, 'storage' | 'node' | 'nodes' | 'clock' | 'random' | 'logger' | 'metrics'> {
-  readonly surroundings: QueueSurroundings;
+  readonly surroundings: TopologyCallbacks;
   readonly queues: Queues;
   readonly publisher: Publisher;
-  /** For the messages of queues that lie in memory. */
+  /** Memory budget for the messages of in-memory queues. */
   readonly queueMemory: MemoryShare;
-  /** What unfinished messages of all queues on the log take of memory. */
+  /** Memory used by the unfinished messages of all topic-backed queues. */
   readonly unfinished: { weight: number };
-  /** For deliveries, expiry and dead letters. */
+  /** Time budget for deliveries, expiry and dead-lettering. */
   readonly budget: TurnBudget;
   readonly losses: Losses;
   readonly claims: LateClaims;
@@ -34,36 +34,39 @@ export interface QueueSpec {
 }
 
 export interface Backing {
-  /** By priority, where the queue has priorities. */
-  readonly lines: readonly Line[];
-  /** Dead letters that were sent to their queues, and are not stored there yet. */
+  /** The ready lists, one per priority if the queue has priorities. */
+  readonly lines: readonly ReadyList[];
+  /** Dead letters that were sent to their target queues but are not stored there yet. */
   readonly letters: InFlight;
-  /** So much is unfinished that no further message may leave its line for the first time. */
+  /** Too many messages are unfinished, so no further message may be taken from a ready list for the first time. */
   readonly isFull: boolean;
-  /** So many dead letters wait that no further message may expire or be pushed out. */
-  readonly isBurying: boolean;
-  /** How often a message may be given back, beside what the queue's arguments say. */
+  /** Too many dead letters are pending, so no further message may expire or be dropped on overflow. */
+  readonly hasDeadLetterBacklog: boolean;
+  /** How often a message may be requeued, independently of the queue's arguments. */
   readonly returnLimit: number;
   /** Calls `changed` whenever the dispatcher may have something to do. */
   start(changed: () => void): void;
   enqueue(message: Message, sink: PublishSink, token: number): Promise<void> | undefined;
-  /** Lines may have room; `isWanted`: somebody consumes. */
+  /** Refills ready lists that have capacity. `isWanted` is true if the queue is being consumed. */
   refill(isWanted: boolean): void;
-  /** A client is about to take a message without being a consumer. */
+  /** Signals that a client is about to get a message without being a consumer. */
   demand(): void;
-  /** Resolves when the lines know all that was stored before; `isCounted`: their counts are exact, too. */
+  /**
+   * Resolves when the ready lists reflect everything stored before the call. With `isCounted`, their counts are exact
+   * too.
+   */
   sync(isCounted: boolean): Promise<void> | undefined;
-  /** These three are of an item that has left its line. */
+  /** These three methods apply to an item that was taken from its ready list. */
   returned(item: Item): void;
   finished(item: Item): void;
-  died(item: Item, reason: DeathReason): void;
-  /** Empties the lines, durably. @returns how many there were */
+  deadLetter(item: Item, reason: DeathReason): void;
+  /** Durably empties the ready lists. @returns the number of messages removed */
   purge(): Promise<number>;
-  /** Resolves when the messages that are done so far are stored as done, and their dead letters are sent. */
+  /** Resolves when the messages finished so far are stored as finished, and their dead letters are sent. */
   flush(): Promise<void>;
-  /** Stores what it can of what is not stored yet. Never rejects. */
+  /** Stores as much pending state as possible. Never rejects. */
   stop(): Promise<void>;
 }
 
-/** For messages whose fate nobody asks for. */
-export const NOBODY: PublishSink = { published() {} };
+/** A sink for messages whose outcome is ignored. */
+export const NULL_SINK: PublishSink = { published() {} };

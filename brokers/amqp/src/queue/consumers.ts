@@ -3,67 +3,67 @@ import type { Consumer } from '../model/port.ts';
 import type { QueueSpec } from './backing.ts';
 import { Arguments } from './rules.ts';
 
-export interface Seat {
+export interface ConsumerEntry {
   readonly consumer: Consumer;
   readonly priority: number;
-  /** It has asked for messages. */
+  /** The consumer has called `pump` at least once. */
   isStarted: boolean;
 }
 
-/** The consumers of a queue, and whose turn it is. */
+/** The consumers of a queue, served round-robin within each priority. */
 export class Consumers {
   readonly #spec: QueueSpec;
-  /** In the order in which they came. */
-  readonly #seats = new Set<Seat>();
+  /** In subscription order. */
+  readonly #entries = new Set<ConsumerEntry>();
   /** Highest priority first. */
-  readonly #ranks: { readonly priority: number; readonly seats: Seat[]; turn: number }[] = [];
+  readonly #priorityGroups: { readonly priority: number; readonly seats: ConsumerEntry[]; turn: number }[] = [];
 
   constructor(spec: QueueSpec) {
     this.#spec = spec;
   }
 
   get size(): number {
-    return this.#seats.size;
+    return this.#entries.size;
   }
 
   /** @throws ACCESS_REFUSED, PRECONDITION_FAILED */
-  add(consumer: Consumer): Seat {
+  add(consumer: Consumer): ConsumerEntry {
     const { identity, rules } = this.#spec;
     const where = `queue '${identity.name}' in vhost '${identity.vhost}'`;
-    const priority = new Arguments(consumer.arguments, where).whole('x-priority') ?? 0;
-    const [first] = this.#seats;
+    const priority = new Arguments(consumer.arguments, where).integer('x-priority') ?? 0;
+    const [first] = this.#entries;
     const isTaken = consumer.exclusive && (first !== undefined || rules.hasSingleActiveConsumer);
     if (isTaken || first?.consumer.exclusive === true)
       throw new AmqpError('ACCESS_REFUSED', `${where} in exclusive use`);
     const seat = { consumer, priority, isStarted: false };
-    this.#seats.add(seat);
-    const rank = this.#ranks.find((each) => each.priority === priority);
+    this.#entries.add(seat);
+    const rank = this.#priorityGroups.find((each) => each.priority === priority);
     if (rank !== undefined) rank.seats.push(seat);
     else {
-      this.#ranks.push({ priority, seats: [seat], turn: 0 });
-      this.#ranks.sort((a, b) => b.priority - a.priority);
+      this.#priorityGroups.push({ priority, seats: [seat], turn: 0 });
+      this.#priorityGroups.sort((a, b) => b.priority - a.priority);
     }
     return seat;
   }
 
-  /** @returns false when it had gone before */
-  delete(seat: Seat): boolean {
-    const rank = this.#ranks.find(({ priority }) => priority === seat.priority);
-    if (!this.#seats.delete(seat) || rank === undefined) return false;
+  /** @returns false if the consumer was already removed */
+  delete(seat: ConsumerEntry): boolean {
+    const rank = this.#priorityGroups.find(({ priority }) => priority === seat.priority);
+    if (!this.#entries.delete(seat) || rank === undefined) return false;
     const at = rank.seats.indexOf(seat);
     rank.seats.splice(at, 1);
     if (at < rank.turn) rank.turn--;
-    if (rank.seats.length === 0) this.#ranks.splice(this.#ranks.indexOf(rank), 1);
+    if (rank.seats.length === 0) this.#priorityGroups.splice(this.#priorityGroups.indexOf(rank), 1);
     return true;
   }
 
-  /** Who takes the next message; with `isTaken` the turn goes on. */
+  /** The consumer that gets the next message. With `isTaken`, the round-robin position advances. */
   next(isTaken: boolean): Consumer | undefined {
     if (this.#spec.rules.hasSingleActiveConsumer) {
-      const [active] = this.#seats;
+      const [active] = this.#entries;
       return active !== undefined && isReady(active) ? active.consumer : undefined;
     }
-    for (const rank of this.#ranks) {
+    for (const rank of this.#priorityGroups) {
       const { seats } = rank;
       for (let tried = 0; tried < seats.length; tried++) {
         const at = (rank.turn + tried) % seats.length;
@@ -77,6 +77,6 @@ export class Consumers {
   }
 }
 
-function isReady({ isStarted, consumer }: Seat): boolean {
+function isReady({ isStarted, consumer }: ConsumerEntry): boolean {
   return isStarted && consumer.credit() > 0;
 }

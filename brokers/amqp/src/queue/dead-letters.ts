@@ -1,25 +1,25 @@
-/** What queues in memory and on topics share in sending dead letters. */
+/** Dead-letter helpers shared by in-memory and topic-backed queues. */
 import type { Steps } from '@robustmq/broker-common';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { DeadLetterTarget } from '../model/stored-queue.ts';
-import { NOBODY } from './backing.ts';
+import { NULL_SINK } from './backing.ts';
 import type { InFlight } from './in-flight.ts';
 
-/** Dead letters of a queue that may wait before no further message expires or is pushed out. */
-export const MAX_DYING = 2000;
+/** Pending dead letters per queue at which expiry and overflow dropping pause. */
+export const MAX_PENDING_DEAD_LETTERS = 2000;
 const RETRY_MS = 1000;
 
-/** When a letter that has failed is tried again. A queue with many retries at most one per ms. */
+/** The delay before a failed dead letter is retried. A queue with many pending retries at most one per ms. */
 export function retryDelayMs(waiting: number): number {
   return Math.max(RETRY_MS, waiting);
 }
 
-/** Hands a letter to its queues without waiting until they have stored it. */
-export function* enqueueLetter(message: Message, targets: readonly DeadLetterTarget[], letters: InFlight): Steps {
-  for (const { queue } of targets) yield queue.enqueue(message, letters, letters.add(NOBODY, 0));
+/** Enqueues a dead letter in its target queues without waiting for it to be stored. */
+export function* enqueueDeadLetter(message: Message, targets: readonly DeadLetterTarget[], letters: InFlight): Steps {
+  for (const { queue } of targets) yield queue.enqueue(message, letters, letters.add(NULL_SINK, 0));
 }
 
-export function isRefusal(error: unknown): error is AmqpError {
+export function isAccessRefused(error: unknown): error is AmqpError {
   return error instanceof AmqpError && error.reply === 'ACCESS_REFUSED';
 }

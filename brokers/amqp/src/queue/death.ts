@@ -1,9 +1,9 @@
-/** A message as a dead letter: `x-death` and the headers beside it, as RabbitMQ writes them. */
+/** Turns a message into a dead letter, with `x-death` and the related headers as RabbitMQ writes them. */
 import type { Steps } from '@robustmq/broker-common';
 import type { FieldTable, FieldValue, Message } from '../model/message.ts';
-import type { DeadLetterTarget, QueueIdentity, QueueSurroundings } from '../model/stored-queue.ts';
+import type { DeadLetterTarget, QueueIdentity, TopologyCallbacks } from '../model/stored-queue.ts';
 import { bytesOf } from '../v091/codec/text.ts';
-import { type QueueRules, textIn, wholeIn } from './rules.ts';
+import { integerIn, type QueueRules, textIn } from './rules.ts';
 
 export type DeathReason = 'rejected' | 'expired' | 'maxlen' | 'delivery_limit';
 
@@ -17,7 +17,7 @@ export function* deadLetterOf(
   message: Message,
   reason: DeathReason,
   { identity, rules }: { readonly identity: QueueIdentity; readonly rules: QueueRules },
-  surroundings: QueueSurroundings,
+  surroundings: TopologyCallbacks,
   nowMs: number,
 ): Steps<DeadLetter | undefined> {
   const { deadLetterExchange: exchange, deadLetterRoutingKey } = rules;
@@ -40,7 +40,7 @@ export function* deadLetterOf(
       ...(expiration === undefined ? [] : [['original-expiration', text(expiration)] as const]),
     ],
   );
-  death.set('count', { type: 'l', value: BigInt.asIntN(64, BigInt(wholeIn(death.get('count')) ?? 0) + 1n) });
+  death.set('count', { type: 'l', value: BigInt.asIntN(64, BigInt(integerIn(death.get('count')) ?? 0) + 1n) });
   const history = [death, ...deaths.filter((each) => each !== same)];
   headers.set('x-death', { type: 'A', value: history.map((value) => ({ type: 'F', value })) });
   for (const which of before === undefined ? ['first', 'last'] : ['last']) {
@@ -57,7 +57,10 @@ export function* deadLetterOf(
   return { message: letter, targets };
 }
 
-/** It has died in that queue, and no consumer has rejected it since: it would go round for ever. */
+/**
+ * True if the message was already dead-lettered from that queue and no consumer has rejected it since, so it would loop
+ * forever.
+ */
 function isCycle(history: readonly FieldTable[], queue: string): boolean {
   for (const death of history) {
     if (reasonOf(death) === 'rejected') return false;

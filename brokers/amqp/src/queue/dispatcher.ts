@@ -1,23 +1,29 @@
-/** A queue on the node that serves it: who gets which message, and which ones expire or are pushed out. Where they lie is its backing's business. */
+/**
+ * A queue on its serving node. The dispatcher decides which consumer gets which message, and which messages expire or
+ * are dropped on overflow. Its backing stores the messages.
+ */
 import type { Timer } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { Consumer, Delivery, PublishSink, QueueCounts, Subscription } from '../model/port.ts';
-import type { Backing, QueueSpec, Shared } from './backing.ts';
+import type { Backing, QueueServices, QueueSpec } from './backing.ts';
 import { Consumers } from './consumers.ts';
-import { Handed, type Outcome } from './handed.ts';
-import type { Item, Line } from './line.ts';
+import type { Item, ReadyList } from './ready-list.ts';
 import { NEVER } from './rules.ts';
+import { type Outcome, UnackedDelivery } from './unacked-delivery.ts';
 
-/** A message that finds a consumer waiting is delivered although it has expired on its way through the log, up to so long ago. */
+/**
+ * If a consumer is already waiting, a message that expired on its way through the log is still delivered, up to this
+ * long after its expiry.
+ */
 const GRACE_MS = 1000;
-/** How long a count waits for messages that are being dropped: under load there may always be some. */
-const DROP_PATIENCE_MS = 250;
-/** A step of the wall clock is noticed after this. */
+/** How long a count waits for dropping to finish. Under load it may never finish. */
+const DROP_TIMEOUT_MS = 250;
+/** Bounds how long a jump of the wall clock goes unnoticed. */
 const MAX_SLEEP_MS = 60_000;
 
-/** A queue as a node reaches it: its dispatcher, or a relay to that. */
-export interface Server {
+/** A node's access to a queue: either the local dispatcher or a relay to a remote one. */
+export interface QueueServer {
   counts(flush?: boolean): Promise<QueueCounts>;
   renew(): void;
   purge(): Promise<number>;
@@ -26,23 +32,23 @@ export interface Server {
   }): Promise<{ readonly delivery: Delivery; readonly left: number } | undefined>;
   consume(consumer: Consumer): Promise<Subscription>;
   enqueue(message: Message, sink: PublishSink, token: number): Promise<void> | undefined;
-  /** Its consumers hear nothing, and what they settle from now on is ignored. Never rejects. */
+  /** Consumers are not notified, and their later settlements are ignored. Never rejects. */
   stop(): Promise<void>;
 }
 
-export class Dispatcher {
+export class QueueDispatcher {
   readonly backing: Backing;
-  readonly #shared: Shared;
+  readonly #shared: QueueServices;
   readonly #spec: QueueSpec;
   readonly #consumers: Consumers;
-  #held = 0;
+  #unacked = 0;
   #dropped = 0;
-  /** Wall time since when a consumer has had credit and nothing to take. */
+  /** Wall time since which a consumer has had credit but no message. */
   #waitingSince = NEVER;
   #usedAt: number;
   #timer: Timer | undefined;
   #wakeAt = NEVER;
-  /** While it has work left and lets others have their turn. */
+  /** Set while the dispatcher has work left but is yielding to the event loop. */
   #paused: Promise<void> | undefined;
   #isScheduled = false;
   #isWorking = false;
@@ -50,7 +56,7 @@ export class Dispatcher {
   #isBeingDeleted = false;
   #isStopped = false;
 
-  constructor(shared: Shared, spec: QueueSpec, backing: Backing) {
+  constructor(shared: QueueServices, spec: QueueSpec, backing: Backing) {
     this.backing = backing;
     this.#shared = shared;
     this.#spec = spec;
@@ -64,7 +70,7 @@ export class Dispatcher {
     return this.#isStopped;
   }
 
-  /** As far as it is known now. */
+  /** The ready messages known so far. */
   get ready(): { readonly count: number; readonly bytes: number } {
     const sum = { count: 0, bytes: 0 };
     for (const { count, bytes } of this.backing.lines) {
@@ -74,15 +80,15 @@ export class Dispatcher {
     return sum;
   }
 
-  /** Resolves when all that was stored before has been delivered, has been dropped or is ready. */
+  /** Resolves when every message stored before the call is delivered, dropped or ready. */
   async settled(): Promise<void> {
     const { clock } = this.#shared;
-    const giveUpAt = clock.monotonic() + DROP_PATIENCE_MS;
+    const giveUpAt = clock.monotonic() + DROP_TIMEOUT_MS;
     for (let isDropping = true; isDropping; ) {
       const dropped = this.#dropped;
       await this.backing.sync(true);
       if (this.#paused !== undefined) await this.#paused;
-      if (this.#isStopped) throw stopped(this.#spec);
+      if (this.#isStopped) throw queueMovedError(this.#spec);
       this.work();
       isDropping = (dropped !== this.#dropped || this.#paused !== undefined) && clock.monotonic() < giveUpAt;
     }
@@ -91,7 +97,7 @@ export class Dispatcher {
   async counts(): Promise<QueueCounts> {
     await this.settled();
     const { count, bytes } = this.ready;
-    const counts = { messages: count, unacknowledged: this.#held, consumers: this.#consumers.size };
+    const counts = { messages: count, unacknowledged: this.#unacked, consumers: this.#consumers.size };
     return this.#spec.rules.maxBytes < NEVER ? { ...counts, bytes } : counts;
   }
 
@@ -104,36 +110,36 @@ export class Dispatcher {
     return await this.backing.purge();
   }
 
-  async get({ noAck }: { readonly noAck: boolean }): Promise<{ delivery: Handed; left: number } | undefined> {
+  async get({ noAck }: { readonly noAck: boolean }): Promise<{ delivery: UnackedDelivery; left: number } | undefined> {
     this.renew();
     for (;;) {
       this.backing.demand();
       await this.settled();
-      const line = this.#nextLine();
-      // others have taken what was in memory
+      const line = this.#nextReadyList();
+      // other consumers took the messages that were in memory
       if (line === undefined && this.backing.lines.some(({ isStarved }) => isStarved)) continue;
       if (line !== undefined && this.backing.isFull && !line.hasReturned)
         throw new AmqpError(
           'PRECONDITION_FAILED',
           `queue '${this.#spec.identity.name}' has too many unacknowledged messages`,
         );
-      // it waits for its dead letter's turn
+      // the first message has expired and is waiting to be dead-lettered
       if ((line?.first?.expiresAt ?? 0) <= this.#shared.clock.wall()) return undefined;
       const item = line?.shift();
       this.#schedule();
       if (item === undefined) return undefined;
-      const delivery = this.#handOut(item, noAck);
-      // expired messages behind it are not counted. A failed read must not cost the message that was taken
+      const delivery = this.#createDelivery(item, noAck);
+      // exclude expired messages behind it from the count. A failed read must not lose the message already taken
       if (line?.isStarved) await this.settled().catch(() => {});
       else this.work();
       return { delivery, left: this.ready.count };
     }
   }
 
-  /** `cancel` with `isReplaced`: the consumer comes again, so the queue is not unused. */
+  /** `cancel` with `isReplaced` means the consumer will reattach, so the queue does not count as unused. */
   async consume(consumer: Consumer): Promise<{ pump(): void; cancel(isReplaced?: boolean): Promise<void> }> {
     await this.backing.sync(false);
-    if (this.#isStopped) throw stopped(this.#spec);
+    if (this.#isStopped) throw queueMovedError(this.#spec);
     const seat = this.#consumers.add(consumer);
     return {
       pump: () => {
@@ -146,7 +152,7 @@ export class Dispatcher {
         this.#schedule();
         if (this.#consumers.size > 0 || !this.#spec.identity.autoDelete || isReplaced === true) return;
         this.#isBeingDeleted = true;
-        await this.#unused();
+        await this.#deleteUnused();
         this.#isBeingDeleted = false;
         this.#schedule();
       },
@@ -159,7 +165,7 @@ export class Dispatcher {
     return this.backing.stop();
   }
 
-  /** Hands out and drops what can be now. */
+  /** Delivers and drops all messages that it can right now. */
   work(): void {
     if (this.#isStopped || this.#isWorking || this.#paused !== undefined) return;
     this.#isWorking = true;
@@ -170,7 +176,7 @@ export class Dispatcher {
     }
   }
 
-  /** A microtask later: what one socket event gives back is in its place by then. */
+  /** Runs in a microtask, so that all messages requeued by one socket event are back in order first. */
   readonly #schedule = (): void => {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
@@ -192,7 +198,8 @@ export class Dispatcher {
         });
     if (this.#isStopped) return;
     let dueAt = NEVER;
-    if (!backing.isBurying) for (const { first } of backing.lines) dueAt = Math.min(dueAt, first?.expiresAt ?? NEVER);
+    if (!backing.hasDeadLetterBacklog)
+      for (const { first } of backing.lines) dueAt = Math.min(dueAt, first?.expiresAt ?? NEVER);
     const isWaiting = this.#consumers.next(false) !== undefined && !backing.isFull;
     this.#waitingSince = isWaiting ? Math.min(this.#waitingSince, now) : NEVER;
     backing.refill(this.#consumers.size > 0);
@@ -202,7 +209,7 @@ export class Dispatcher {
   /** @returns false when there was nothing to do */
   #step(now: number): boolean {
     const { backing } = this;
-    const line = this.#nextLine();
+    const line = this.#nextReadyList();
     const item = line?.first;
     if (line !== undefined && item !== undefined) {
       const isAwaited = item.timestamp >= this.#waitingSince && item.returns === 0 && now < item.expiresAt + GRACE_MS;
@@ -210,11 +217,11 @@ export class Dispatcher {
       const consumer = mayLeave ? this.#consumers.next(true) : undefined;
       if (consumer !== undefined) {
         line.shift();
-        consumer.deliver(this.#handOut(item, consumer.noAck));
+        consumer.deliver(this.#createDelivery(item, consumer.noAck));
         return true;
       }
     }
-    if (backing.isBurying) return false;
+    if (backing.hasDeadLetterBacklog) return false;
     for (const each of backing.lines) if ((each.first?.expiresAt ?? NEVER) <= now) return this.#drop(each, 'expired');
     const { overflow, maxLength, maxBytes } = this.#spec.rules;
     if (line === undefined || overflow !== 'drop-head' || this.#isBeingDeleted) return false;
@@ -222,11 +229,14 @@ export class Dispatcher {
     return (count > maxLength || bytes > maxBytes) && this.#drop(line, 'maxlen');
   }
 
-  /** The one with the highest priority, or in a topic's shards without priorities the oldest message. None while that may not be in memory yet. */
-  #nextLine(): Line | undefined {
+  /**
+   * The ready list with the highest priority or, without priorities, the shard with the oldest message. Undefined while
+   * the next message may not be in memory yet.
+   */
+  #nextReadyList(): ReadyList | undefined {
     const { lines } = this.backing;
     const hasPriorities = this.#spec.rules.maxPriority > 0;
-    let oldest: Line | undefined;
+    let oldest: ReadyList | undefined;
     for (let at = lines.length - 1; at >= 0; at--) {
       const line = lines[at];
       const first = line?.first;
@@ -237,29 +247,29 @@ export class Dispatcher {
     return oldest;
   }
 
-  #drop(line: Line, reason: 'expired' | 'maxlen'): true {
+  #drop(line: ReadyList, reason: 'expired' | 'maxlen'): true {
     const item = line.shift();
-    if (item !== undefined) this.backing.died(item, reason);
+    if (item !== undefined) this.backing.deadLetter(item, reason);
     this.#dropped++;
     return true;
   }
 
-  #handOut(item: Item, noAck: boolean): Handed {
+  #createDelivery(item: Item, noAck: boolean): UnackedDelivery {
     if (noAck) this.backing.finished(item);
-    else this.#held++;
-    return new Handed(item, this.#spec.rules.type === 'quorum', noAck ? undefined : this.#settle);
+    else this.#unacked++;
+    return new UnackedDelivery(item, this.#spec.rules.type === 'quorum', noAck ? undefined : this.#settle);
   }
 
   readonly #settle = (item: Item, outcome: Outcome): void => {
     if (this.#isStopped) return;
     const { backing } = this;
-    this.#held--;
+    this.#unacked--;
     this.#schedule();
     if (outcome === 'ack') backing.finished(item);
-    else if (outcome === 'reject') backing.died(item, 'rejected');
+    else if (outcome === 'reject') backing.deadLetter(item, 'rejected');
     else if (outcome === 'unsent') backing.lines[item.line]?.putBack(item);
     else if (item.returns >= Math.min(this.#spec.rules.deliveryLimit, backing.returnLimit))
-      backing.died(item, 'delivery_limit');
+      backing.deadLetter(item, 'delivery_limit');
     else {
       item.isRedelivered = true;
       item.returns++;
@@ -268,7 +278,7 @@ export class Dispatcher {
     }
   };
 
-  /** In ms. */
+  /** Milliseconds until `x-expires` deletes the queue. */
   #unusedIn(): number {
     const { expiresMs } = this.#spec.rules;
     if (expiresMs === NEVER || this.#consumers.size > 0) return NEVER;
@@ -285,26 +295,26 @@ export class Dispatcher {
     this.#timer = clock.timer(sleepMs, () => {
       this.#wakeAt = NEVER;
       if (this.#unusedIn() <= 0) {
-        // should it fail, it is tried again after as long
+        // if the deletion fails, it is retried after another expiry period
         this.renew();
-        void this.#unused();
+        void this.#deleteUnused();
       }
       this.work();
     });
   }
 
-  async #unused(): Promise<void> {
+  async #deleteUnused(): Promise<void> {
     const { surroundings, logger } = this.#shared;
     const { identity } = this.#spec;
     await surroundings.unused(identity).catch((err: unknown) => {
-      logger.warn({ err, queue: identity.name }, 'an unused queue cannot be deleted');
+      logger.warn({ err, queue: identity.name }, 'failed to delete an unused queue');
     });
   }
 }
 
-/** For a call that is to be made again, of whoever serves the queue now. */
-export class Moved extends Error {}
+/** The call must be retried on the node that serves the queue now. */
+export class QueueMovedError extends Error {}
 
-export function stopped({ identity }: QueueSpec): Moved {
-  return new Moved(`queue '${identity.name}' is served here no more`);
+export function queueMovedError({ identity }: QueueSpec): QueueMovedError {
+  return new QueueMovedError(`queue '${identity.name}' is no longer served by this node`);
 }

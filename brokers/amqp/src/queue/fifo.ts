@@ -1,4 +1,4 @@
-/** First in, first out, in constant time: `shift` of a long array moves all the rest. */
+/** A FIFO queue with constant-time operations. `Array.shift` moves all remaining elements of a long array. */
 export class Fifo<T> {
   #all: (T | undefined)[] = [];
   #at = 0;

@@ -1,12 +1,15 @@
-/** A node's way to a queue. It follows the queue from one serving node to the next, and takes its consumers along. */
+/**
+ * A node's handle to a queue. When the queue moves to another serving node, the handle follows it and reattaches its
+ * consumers.
+ */
 import { isStorageError, type RecordToWrite, RobustError, StorageError, sleep, type Topic } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { Consumer, PublishSink, QueueCounts, Subscription } from '../model/port.ts';
 import type { StoredQueue } from '../model/stored-queue.ts';
 import { toRecord } from '../record/record.ts';
-import type { QueueSpec, Shared } from './backing.ts';
-import { Moved, type Server } from './dispatcher.ts';
+import type { QueueServices, QueueSpec } from './backing.ts';
+import { QueueMovedError, type QueueServer } from './dispatcher.ts';
 import { InFlight } from './in-flight.ts';
 import { LogBacking } from './log-backing.ts';
 import { LogWriter } from './log-writer.ts';
@@ -19,14 +22,14 @@ import { ServedQueue } from './served.ts';
 import { Stream } from './stream.ts';
 import { topicNameOf } from './topics.ts';
 
-/** How long a call waits for a queue that is between two nodes. */
-const PATIENCE_MS = 30_000;
-/** And for its topic, which an operator may have deleted. */
-const TOPIC_PATIENCE_MS = 5000;
+/** How long a call waits for a queue that is moving between nodes. */
+const CALL_TIMEOUT_MS = 30_000;
+/** How long a call waits for the queue's topic, which an operator may have deleted. */
+const TOPIC_TIMEOUT_MS = 5000;
 const RETRY_MS = 20;
 const MAX_RETRY_MS = 500;
-/** How often a relay looks whether its node is still the one. */
-const LOOK_MS = 500;
+/** How often a relay checks that its target node still owns the queue. */
+const POLL_INTERVAL_MS = 500;
 
 interface Attached {
   readonly consumer: Consumer;
@@ -38,7 +41,7 @@ interface Attached {
 export class QueueHandle implements StoredQueue {
   readonly topicName: string;
   readonly consumerTimeoutMs: number | undefined;
-  readonly #shared: Shared;
+  readonly #shared: QueueServices;
   readonly #spec: QueueSpec;
   readonly #closed: (stopped: Promise<void>) => void;
   readonly #writer: LogWriter | undefined;
@@ -47,13 +50,13 @@ export class QueueHandle implements StoredQueue {
   #topic: Topic | undefined;
   #unfollow: (() => void) | undefined;
   #unguard: (() => void) | undefined;
-  #server: Server | undefined;
+  #server: QueueServer | undefined;
   #stopping: Promise<unknown> = Promise.resolve();
   #isAttaching = false;
   #isClosed = false;
 
-  /** `closed` is given what resolves when all is stored. */
-  constructor(shared: Shared, spec: QueueSpec, closed: (stopped: Promise<void>) => void) {
+  /** `closed` receives a promise that resolves when all state is stored. */
+  constructor(shared: QueueServices, spec: QueueSpec, closed: (stopped: Promise<void>) => void) {
     const { identity } = spec;
     this.#shared = shared;
     this.#spec = spec;
@@ -65,12 +68,12 @@ export class QueueHandle implements StoredQueue {
     this.findTopic();
   }
 
-  /** If this node serves it. */
+  /** The queue, if this node serves it. */
   get served(): ServedQueue | undefined {
     return this.#server instanceof ServedQueue ? this.#server : undefined;
   }
 
-  /** A topic of its name has come or gone. */
+  /** Call this when a topic with the queue's topic name is created or deleted. */
   findTopic(): void {
     const shared = this.#shared;
     const writer = this.#writer;
@@ -80,7 +83,9 @@ export class QueueHandle implements StoredQueue {
     this.#unfollow = undefined;
     this.#topic = topic;
     this.#guard(topic);
-    this.#use(topic && this.#spec.rules.type === 'stream' ? new Stream(shared, this.#spec, topic, writer) : undefined);
+    this.#setServer(
+      topic && this.#spec.rules.type === 'stream' ? new Stream(shared, this.#spec, topic, writer) : undefined,
+    );
     if (topic === undefined) return;
     const isStream = this.#spec.rules.type === 'stream';
     this.#unfollow = shared.storage.follow(topic, {
@@ -88,23 +93,23 @@ export class QueueHandle implements StoredQueue {
         if (index !== 0) return;
         shared.claims.ensure(topic, this.#spec, () => !this.#isClosed);
         if (!isStream)
-          this.#use(new ServedQueue(shared, this.#spec, new LogBacking(shared, this.#spec, topic, writer)));
+          this.#setServer(new ServedQueue(shared, this.#spec, new LogBacking(shared, this.#spec, topic, writer)));
       },
       lost: ({ index }) => {
-        if (index === 0 && !isStream) this.#use(undefined);
+        if (index === 0 && !isStream) this.#setServer(undefined);
       },
     });
   }
 
   enqueue(message: Message, sink: PublishSink, token: number): Promise<void> | undefined {
-    const way = this.#isClosed
+    const target = this.#isClosed
       ? undefined
       : refusesWhenFull(this.#spec.rules)
-        ? this.#reach()
-        : (this.#writer ?? this.#reach());
+        ? this.#resolveServer()
+        : (this.#writer ?? this.#resolveServer());
     const own = this.#inFlight.add(sink, token);
-    if (way === undefined) return void this.#inFlight.published(own, 'refused');
-    return way.enqueue(message, this.#inFlight, own);
+    if (target === undefined) return void this.#inFlight.published(own, 'refused');
+    return target.enqueue(message, this.#inFlight, own);
   }
 
   recordOf(message: Message): { readonly shard: number; readonly record: RecordToWrite } {
@@ -130,7 +135,7 @@ export class QueueHandle implements StoredQueue {
   async consume(consumer: Consumer): Promise<Subscription> {
     if (consumer.isBrowsing && this.#spec.rules.type !== 'stream')
       throw new AmqpError('NOT_IMPLEMENTED', `queue '${this.#spec.identity.name}' cannot be browsed: use a stream`);
-    // who asks for one means to leave the messages where they are, too
+    // a consumer that passes an offset also expects messages to stay in the queue
     if (consumer.arguments.has('x-stream-offset') && this.#spec.rules.type !== 'stream')
       throw new AmqpError(
         'PRECONDITION_FAILED',
@@ -157,13 +162,13 @@ export class QueueHandle implements StoredQueue {
     for (const { consumer } of attached) consumer.cancelled();
   }
 
-  /** As `close`, when it is the node that goes: consumers hear nothing. */
+  /** Like `close`, but for node shutdown: consumers are not notified. */
   stop(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#attached.clear();
     this.#unfollow?.();
-    this.#use(undefined);
+    this.#setServer(undefined);
     this.#closed(this.#stopping.then(() => {}));
   }
 
@@ -179,10 +184,10 @@ export class QueueHandle implements StoredQueue {
   async #countsForGuard(): Promise<QueueCounts> {
     const { id, name } = this.#spec.identity;
     try {
-      const server = this.#reach();
-      if (server === undefined) throw new Moved('no node serves it');
+      const server = this.#resolveServer();
+      if (server === undefined) throw new QueueMovedError('no node serves it');
       if (!(server instanceof Relay)) return await server.counts();
-      // a node of an earlier release answers only through the relay
+      // a node running an earlier release answers only through the relay
       return await countsAt(this.#shared, server.node, id).catch((error: unknown) =>
         isStorageError(error, 'NOT_SUPPORTED') ? server.counts() : Promise.reject(error),
       );
@@ -196,30 +201,30 @@ export class QueueHandle implements StoredQueue {
     }
   }
 
-  #use(server: Server | undefined): void {
+  #setServer(server: QueueServer | undefined): void {
     const before = this.#server;
     this.#server = server;
     if (before !== undefined) this.#stopping = Promise.all([this.#stopping, before.stop()]).then(() => {});
     for (const attached of this.#attached) attached.subscription = undefined;
-    if (this.#attached.size > 0) void this.#attachAgain();
+    if (this.#attached.size > 0) void this.#reattach();
   }
 
-  /** Undefined while nobody serves it. */
-  #reach(): Server | undefined {
+  /** Undefined while no node serves the queue. */
+  #resolveServer(): QueueServer | undefined {
     if (this.#topic === undefined) this.findTopic();
     if (this.#server !== undefined || this.#isClosed) return this.#server;
     const node = this.#owner();
     if (node === undefined || node === this.#shared.node.id) return undefined;
     const relay: Relay = new Relay(this.#shared, this.#spec.identity.id, node, () => {
-      if (this.#server === relay) this.#use(undefined);
+      if (this.#server === relay) this.#setServer(undefined);
     });
-    const look = (): void => {
+    const poll = (): void => {
       if (this.#server !== relay) return;
-      if (this.#owner() === node) this.#shared.clock.timer(LOOK_MS, look);
-      else this.#use(undefined);
+      if (this.#owner() === node) this.#shared.clock.timer(POLL_INTERVAL_MS, poll);
+      else this.#setServer(undefined);
     };
     this.#server = relay;
-    look();
+    poll();
     return relay;
   }
 
@@ -229,8 +234,8 @@ export class QueueHandle implements StoredQueue {
     return this.#spec.identity.node ?? (topic && storage.ownerOf(topic, 0).node);
   }
 
-  /** @throws NOT_FOUND, also when nobody has served it for long; what the queue refuses */
-  async #call<Result>(call: (server: Server) => Promise<Result>): Promise<Result> {
+  /** @throws NOT_FOUND, also if no node serves the queue before the timeout; any error from the queue itself */
+  async #call<Result>(call: (server: QueueServer) => Promise<Result>): Promise<Result> {
     const { clock } = this.#shared;
     const { name, vhost } = this.#spec.identity;
     const where = `queue '${name}' in vhost '${vhost}'`;
@@ -240,34 +245,35 @@ export class QueueHandle implements StoredQueue {
       const hasTopic = this.#writer === undefined || this.#topic !== undefined;
       let why = hasTopic ? 'no node serves it' : `its topic ${this.topicName} is gone`;
       try {
-        const server = this.#reach();
+        const server = this.#resolveServer();
         if (server !== undefined) return await call(server);
       } catch (error) {
-        if (error instanceof AmqpError || !(error instanceof Moved || error instanceof RobustError)) throw error;
+        if (error instanceof AmqpError || !(error instanceof QueueMovedError || error instanceof RobustError))
+          throw error;
         why = error.message;
       }
-      if (clock.monotonic() - since >= (hasTopic ? PATIENCE_MS : TOPIC_PATIENCE_MS))
+      if (clock.monotonic() - since >= (hasTopic ? CALL_TIMEOUT_MS : TOPIC_TIMEOUT_MS))
         throw new AmqpError('NOT_FOUND', `${where} is unavailable: ${why}`);
       await sleep({ clock }, delayMs);
     }
     throw new AmqpError('NOT_FOUND', `no ${where}`);
   }
 
-  async #attach(attached: Attached, server: Server, isNew = false): Promise<void> {
+  async #attach(attached: Attached, server: QueueServer, isNew = false): Promise<void> {
     const subscription = await server.consume(attached.consumer);
-    if (this.#server !== server) throw new Moved('it has moved');
+    if (this.#server !== server) throw new QueueMovedError('it has moved');
     attached.subscription = subscription;
     if (isNew) this.#attached.add(attached);
   }
 
-  /** For as long as it takes. Never rejects. */
-  async #attachAgain(): Promise<void> {
+  /** Retries until all consumers are reattached. Never rejects. */
+  async #reattach(): Promise<void> {
     if (this.#isAttaching) return;
     this.#isAttaching = true;
     const next = (): Attached | undefined => [...this.#attached].find(({ subscription }) => subscription === undefined);
     for (let delayMs = RETRY_MS; next() !== undefined; delayMs = Math.min(2 * delayMs, MAX_RETRY_MS)) {
       await sleep({ clock: this.#shared.clock }, delayMs);
-      const server = this.#reach();
+      const server = this.#resolveServer();
       for (const attached of this.#attached) {
         if (server === undefined || server !== this.#server) break;
         if (attached.subscription === undefined) await this.#attachOne(attached, server);
@@ -276,7 +282,7 @@ export class QueueHandle implements StoredQueue {
     this.#isAttaching = false;
   }
 
-  async #attachOne(attached: Attached, server: Server): Promise<void> {
+  async #attachOne(attached: Attached, server: QueueServer): Promise<void> {
     try {
       await this.#attach(attached, server);
       if (!this.#attached.has(attached)) await attached.subscription?.cancel();

@@ -1,6 +1,6 @@
 import type { PublishSink } from '../model/port.ts';
 
-/** The messages that this node has published to a queue, and whose fate is not known yet. */
+/** Messages that this node has published to a queue and whose outcome is not known yet. */
 export class InFlight implements PublishSink {
   /** Oldest first. */
   readonly #open = new Map<number, { readonly sink: PublishSink; readonly token: number }>();
@@ -12,7 +12,7 @@ export class InFlight implements PublishSink {
     this.#onRefused = onRefused;
   }
 
-  /** @returns the token under which this hears of it */
+  /** @returns the token with which to report the outcome to this sink */
   add(sink: PublishSink, token: number): number {
     this.#open.set(++this.#last, { sink, token });
     return this.#last;
@@ -28,7 +28,7 @@ export class InFlight implements PublishSink {
     this.#waiting = this.#waiting.filter(({ left }) => left > 0);
   }
 
-  /** Resolves when those of now are settled. */
+  /** Resolves when all messages currently in flight are settled. */
   settled(): Promise<void> | undefined {
     if (this.#open.size === 0) return undefined;
     return new Promise((resolve) => this.#waiting.push({ last: this.#last, left: this.#open.size, resolve }));

@@ -3,17 +3,20 @@ import { expiresAt, type RecordCursor, type RecordHeader, type Shard, type Store
 import { type Message, tableSizeInMemory } from '../model/message.ts';
 import { toMessage } from '../record/record.ts';
 import type { QueueSpec } from './backing.ts';
-import { ITEM_BYTES, type Item } from './line.ts';
+import { ITEM_BYTES, type Item } from './ready-list.ts';
 import { NEVER } from './rules.ts';
 
-/** What a record says beside its value. */
+/** Everything in a record except its value. */
 interface Envelope {
   readonly message: Message;
   readonly headers: readonly RecordHeader[];
   readonly weight: number;
 }
 
-/** Records of one read as items. Most have the headers of the one before, which are decoded once. */
+/**
+ * Converts the records of one read into items. Consecutive records usually have identical headers, which are decoded
+ * only once.
+ */
 export class ItemReader {
   readonly #shard: Shard;
   readonly #spec: QueueSpec;
@@ -59,7 +62,7 @@ export class ItemReader {
       message: { ...message, body },
       weight: weight + body.length,
       timestamp,
-      // the topic's messageTtlMs is for its other readers
+      // the topic's messageTtlMs applies only to its other readers
       expiresAt: Math.min(expiresAt({ timestamp, headers }, undefined), byQueue),
       returns: 0,
       isRedelivered: false,

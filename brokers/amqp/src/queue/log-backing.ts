@@ -1,56 +1,62 @@
-/** The messages of a queue that lie in a topic. One loop reads for all its lines; `LogKeeper` writes what becomes of them. */
+/**
+ * The backing of a queue whose messages are stored in a topic. One loop reads for all its ready lists; `ProgressWriter`
+ * stores the outcomes.
+ */
 import { DEFAULT_MAX_DELIVERIES, deadLetterTopicOf } from '@robustmq/broker-common';
 import { Pace, type Shard, sleep, type Topic } from '@robustmq/core';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
-import type { Backing, QueueSpec, Shared } from './backing.ts';
+import type { Backing, QueueServices, QueueSpec } from './backing.ts';
 import type { DeathReason } from './death.ts';
-import { stopped } from './dispatcher.ts';
+import { queueMovedError } from './dispatcher.ts';
 import type { InFlight } from './in-flight.ts';
-import type { Item } from './line.ts';
-import { LogKeeper } from './log-keeper.ts';
-import { LogLine } from './log-line.ts';
+import { LogReadyList } from './log-ready-list.ts';
 import type { LogWriter } from './log-writer.ts';
 import { Ownership } from './ownership.ts';
+import { ProgressWriter } from './progress-writer.ts';
+import type { Item } from './ready-list.ts';
 import { NEVER } from './rules.ts';
-import { beginIn, progressOf } from './topics.ts';
+import { initProgress, progressOf } from './topics.ts';
 
-/** Of a queue: messages that have been delivered and are not done, and what they take of memory. */
+/** Per-queue limits on the count and memory of messages that are delivered but not finished. */
 const MAX_UNFINISHED = 100_000;
 const MAX_UNFINISHED_WEIGHT = 256 * 1024 * 1024;
-/** Of all queues of a node. Beyond it each may still have a little, so that none stands still for the others. */
+/**
+ * The limit for all queues of a node. Above it each queue still gets a small allowance, so that no queue is stalled by
+ * the others.
+ */
 const MAX_NODE_WEIGHT = 1024 * 1024 * 1024;
-const OWN_WEIGHT = 256 * 1024;
-/** A message that is held for so long gets memory of its own. */
+const MIN_QUEUE_WEIGHT = 256 * 1024;
+/** A message held for this long is copied out of the shared read buffer. */
 const COPY_MS = 1000;
-/** After so long without a message that leaves, what was read ahead is given up. */
+/** Read-ahead is discarded when no message has left the queue for this long. */
 const IDLE_MS = 10_000;
-/** How often an idle queue looks whether its topic has got more shards. */
-const LOOK_MS = 60_000;
+/** How often an idle queue checks whether its topic has gained shards. */
+const POLL_INTERVAL_MS = 60_000;
 const RETRY_MS = 100;
 const MAX_RETRY_MS = 2000;
 
-/** Something that needs the lines to be up to date, and to stand still. */
-interface Errand {
+/** An operation that needs the ready lists to be up to date and not changing. */
+interface Task {
   readonly isCounted: boolean;
   run(): void;
   failed(error: unknown): void;
 }
 
 export class LogBacking implements Backing {
-  readonly lines: LogLine[] = [];
-  readonly #shared: Shared;
+  readonly lines: LogReadyList[] = [];
+  readonly #shared: QueueServices;
   readonly #spec: QueueSpec;
-  readonly #first: Shard;
+  readonly #firstShard: Shard;
   readonly #ownership: Ownership;
   readonly #writer: LogWriter;
-  readonly #keeper: LogKeeper;
-  /** Its length decides what is dropped, so it must be known at all times. */
+  readonly #progressWriter: ProgressWriter;
+  /** The queue has a length limit, which decides what is dropped, so its length must be known at all times. */
   readonly #isLimited: boolean;
   #changed = (): void => {};
-  #errands: Errand[] = [];
-  /** Its number, and for each shard from where on no earlier dispatcher has handed out anything. */
-  #turn: { readonly number: number; untouched(shard: number): number } | undefined;
+  #tasks: Task[] = [];
+  /** The dispatcher epoch, and for each shard the first offset that no earlier dispatcher can have delivered. */
+  #epoch: { readonly number: number; untouched(shard: number): number } | undefined;
   #isWanted = false;
   #accounted = 0;
   #copiedAt = 0;
@@ -60,17 +66,17 @@ export class LogBacking implements Backing {
   #watching: AbortController | undefined;
   /** When the last wait began, and the sum of its positions. */
   #watched = { at: 0, tails: -1 };
-  /** A shard may have more than its line knows. */
-  #hasNews = false;
+  /** A shard may have records that its ready list does not know of. */
+  #mayHaveNewRecords = false;
   #isStopped = false;
 
-  constructor(shared: Shared, spec: QueueSpec, topic: Topic, writer: LogWriter) {
+  constructor(shared: QueueServices, spec: QueueSpec, topic: Topic, writer: LogWriter) {
     this.#shared = shared;
     this.#spec = spec;
-    this.#first = shared.storage.shard(topic, 0);
-    this.#ownership = new Ownership(this.#first, shared.clock);
+    this.#firstShard = shared.storage.shard(topic, 0);
+    this.#ownership = new Ownership(this.#firstShard, shared.clock);
     this.#writer = writer;
-    this.#keeper = new LogKeeper(shared, spec, this.lines, () => this.#changed());
+    this.#progressWriter = new ProgressWriter(shared, spec, this.lines, () => this.#changed());
     this.#isLimited = Math.min(spec.rules.maxLength, spec.rules.maxBytes) < NEVER;
   }
 
@@ -81,20 +87,20 @@ export class LogBacking implements Backing {
       count += line.unfinished.size;
       weight += line.unfinishedWeight;
     }
-    if (weight >= OWN_WEIGHT && this.#shared.unfinished.weight >= MAX_NODE_WEIGHT) return true;
+    if (weight >= MIN_QUEUE_WEIGHT && this.#shared.unfinished.weight >= MAX_NODE_WEIGHT) return true;
     return count >= MAX_UNFINISHED || weight >= MAX_UNFINISHED_WEIGHT;
   }
 
   get letters(): InFlight {
-    return this.#keeper.letters;
+    return this.#progressWriter.letters;
   }
 
-  get isBurying(): boolean {
-    return this.#keeper.isBurying;
+  get hasDeadLetterBacklog(): boolean {
+    return this.#progressWriter.hasDeadLetterBacklog;
   }
 
   get returnLimit(): number {
-    const { topic } = this.#first;
+    const { topic } = this.#firstShard;
     const isSet = deadLetterTopicOf(topic) !== undefined && this.#spec.rules.deliveryLimit === NEVER;
     return isSet ? (topic.settings.maxDeliveries ?? DEFAULT_MAX_DELIVERIES) - 1 : NEVER;
   }
@@ -114,7 +120,7 @@ export class LogBacking implements Backing {
     if (this.lines.some((line) => line.wantsMore(isWanted))) this.#wake?.();
     if (!this.lines.some((line) => line.hasChanges)) return;
     this.#activeAt = this.#shared.clock.monotonic();
-    this.#keeper.soon();
+    this.#progressWriter.soon();
   }
 
   demand(): void {
@@ -123,7 +129,7 @@ export class LogBacking implements Backing {
   }
 
   sync(isCounted: boolean): Promise<void> {
-    return this.#errand(isCounted, () => {});
+    return this.#runTask(isCounted, () => {});
   }
 
   returned(item: Item): void {
@@ -134,24 +140,24 @@ export class LogBacking implements Backing {
     this.lines[item.line]?.finish(item);
   }
 
-  died(item: Item, reason: DeathReason): void {
+  deadLetter(item: Item, reason: DeathReason): void {
     const line = this.lines[item.line];
     const hasFailed = reason === 'rejected' || reason === 'delivery_limit';
-    if (this.#spec.rules.deadLetterExchange !== undefined) this.#keeper.bury(item, reason);
-    else if (!hasFailed || deadLetterTopicOf(this.#first.topic) === undefined) {
+    if (this.#spec.rules.deadLetterExchange !== undefined) this.#progressWriter.deadLetter(item, reason);
+    else if (!hasFailed || deadLetterTopicOf(this.#firstShard.topic) === undefined) {
       this.#shared.losses.discarded(this.#spec.identity, reason);
       line?.finish(item);
     } else line?.finish(item, reason === 'rejected' ? reason : 'released');
   }
 
   async purge(): Promise<number> {
-    const count = await this.#errand(true, () => this.lines.reduce((sum, line) => sum + line.purge(), 0));
-    await this.#keeper.stored();
+    const count = await this.#runTask(true, () => this.lines.reduce((sum, line) => sum + line.purge(), 0));
+    await this.#progressWriter.stored();
     return count;
   }
 
   flush(): Promise<void> {
-    return this.#keeper.flush();
+    return this.#progressWriter.flush();
   }
 
   stop(): Promise<void> {
@@ -159,15 +165,15 @@ export class LogBacking implements Backing {
     this.#account(0);
     this.#watching?.abort();
     this.#wake?.();
-    for (const errand of this.#errands.splice(0)) errand.failed(stopped(this.#spec));
-    return this.#keeper.stop(() => this.#endTurn());
+    for (const task of this.#tasks.splice(0)) task.failed(queueMovedError(this.#spec));
+    return this.#progressWriter.stop(() => this.#endEpoch());
   }
 
-  /** So that the next dispatcher does not flag the backlog as redelivered. */
-  #endTurn(): Promise<void> | undefined {
-    if (this.#turn === undefined) return undefined;
-    const turn = { number: this.#turn.number, untouched: this.lines.map(({ untouched }) => untouched) };
-    return progressOf(this.#shared, this.#spec.identity).endTurn(this.#first.topic, turn);
+  /** Ends the dispatcher epoch, so that the next dispatcher does not flag the backlog as redelivered. */
+  #endEpoch(): Promise<void> | undefined {
+    if (this.#epoch === undefined) return undefined;
+    const turn = { number: this.#epoch.number, untouched: this.lines.map(({ untouched }) => untouched) };
+    return progressOf(this.#shared, this.#spec.identity).endTurn(this.#firstShard.topic, turn);
   }
 
   #account(weight: number): void {
@@ -175,10 +181,10 @@ export class LogBacking implements Backing {
     this.#accounted = weight;
   }
 
-  #errand<Result>(isCounted: boolean, run: () => Result): Promise<Result> {
-    if (this.#isStopped) return Promise.reject(stopped(this.#spec));
+  #runTask<Result>(isCounted: boolean, run: () => Result): Promise<Result> {
+    if (this.#isStopped) return Promise.reject(queueMovedError(this.#spec));
     return new Promise((resolve, failed) => {
-      this.#errands.push({ isCounted, run: () => resolve(run()), failed });
+      this.#tasks.push({ isCounted, run: () => resolve(run()), failed });
       this.#wake?.();
     });
   }
@@ -188,37 +194,37 @@ export class LogBacking implements Backing {
     const { clock, logger } = this.#shared;
     const pace = new Pace(clock);
     for (let delayMs = RETRY_MS; !this.#isStopped; ) {
-      const errands = this.#errands.splice(0);
+      const tasks = this.#tasks.splice(0);
       try {
-        await this.#round(errands, pace);
+        await this.#round(tasks, pace);
         delayMs = RETRY_MS;
-        if (!this.#hasWork()) await this.#rest();
+        if (!this.#hasWork()) await this.#sleepUntilWoken();
       } catch (err) {
-        for (const errand of errands) errand.failed(this.#isStopped ? stopped(this.#spec) : err);
+        for (const task of tasks) task.failed(this.#isStopped ? queueMovedError(this.#spec) : err);
         if (this.#isStopped) return;
         const level = delayMs < MAX_RETRY_MS && 2 * delayMs >= MAX_RETRY_MS ? 'warn' : 'debug';
-        logger[level]({ err, queue: this.#spec.identity.name }, 'a queue cannot be read now; it is tried again');
-        this.#hasNews = true;
+        logger[level]({ err, queue: this.#spec.identity.name }, 'failed to read a queue; retrying');
+        this.#mayHaveNewRecords = true;
         await sleep({ clock }, delayMs);
         delayMs = Math.min(2 * delayMs, MAX_RETRY_MS);
       }
     }
   }
 
-  async #round(errands: readonly Errand[], pace: Pace): Promise<void> {
+  async #round(tasks: readonly Task[], pace: Pace): Promise<void> {
     const { clock } = this.#shared;
-    while (this.lines.length < this.#first.topic.shards && !this.#isStopped) await this.#addLine();
+    while (this.lines.length < this.#firstShard.topic.shards && !this.#isStopped) await this.#addReadyList();
     if (clock.monotonic() - this.#copiedAt >= COPY_MS) {
       this.#copiedAt = clock.monotonic();
       for (const line of this.lines) line.copyOld();
     }
-    if (this.#hasNews || errands.length > 0) {
-      this.#hasNews = false;
+    if (this.#mayHaveNewRecords || tasks.length > 0) {
+      this.#mayHaveNewRecords = false;
       const offsets = await Promise.all(this.lines.map(({ shard }) => shard.offsets()));
       for (const [at, line] of this.lines.entries()) line.end = Math.max(line.end, offsets[at]?.lastStable ?? 0);
     }
-    const isCounted = this.#isLimited || errands.some((errand) => errand.isCounted);
-    // a count of a long queue takes a while, and consumers are served meanwhile
+    const isCounted = this.#isLimited || tasks.some((task) => task.isCounted);
+    // counting a long queue takes a while, so consumers are served meanwhile
     const ends = this.lines.map(({ end }) => end);
     for (let isBehind = true; isBehind && !this.#isStopped; ) {
       isBehind = false;
@@ -230,62 +236,62 @@ export class LogBacking implements Backing {
         isBehind ||= isCounted && !line.isCountedTo(ends[at] ?? 0);
       }
       this.#changed();
-      // also without a wait: the dispatcher works in a microtask
+      // await even if no pause is due, because the dispatcher runs in a microtask
       await pace.step();
     }
-    if (this.#isStopped) throw stopped(this.#spec);
-    for (const errand of errands) errand.run();
+    if (this.#isStopped) throw queueMovedError(this.#spec);
+    for (const task of tasks) task.run();
   }
 
-  async #addLine(): Promise<void> {
+  async #addReadyList(): Promise<void> {
     const { storage, clock } = this.#shared;
-    const { topic } = this.#first;
+    const { topic } = this.#firstShard;
     const progress = progressOf(this.#shared, this.#spec.identity);
-    const line = new LogLine(storage.shard(topic, this.lines.length), this.#spec, this.#ownership);
-    this.#turn ??= await this.#takeTurn();
+    const line = new LogReadyList(storage.shard(topic, this.lines.length), this.#spec, this.#ownership);
+    this.#epoch ??= await this.#beginEpoch();
     let stored = await progress.resume(line.shard);
-    if (stored === null) throw stopped(this.#spec);
+    if (stored === null) throw queueMovedError(this.#spec);
     const { committed } = await line.shard.offsets();
     if (stored.next > committed) {
-      // the topic was restored to an earlier state than the queue: what it gets from now on would count as done
+      // the topic was restored to an earlier state than the queue, so new records would count as finished
       const floor = Math.min(stored.floor, committed);
       await progress.reset(line.shard, floor);
       stored = { floor, next: floor, unfinished: [] };
     }
-    await line.resume(stored, this.#turn.untouched(line.shard.index), clock);
+    await line.resume(stored, this.#epoch.untouched(line.shard.index), clock);
     this.lines.push(line);
     this.#watching?.abort();
   }
 
-  async #takeTurn(): Promise<{ readonly number: number; untouched(shard: number): number }> {
-    const { topic } = this.#first;
+  async #beginEpoch(): Promise<{ readonly number: number; untouched(shard: number): number }> {
+    const { topic } = this.#firstShard;
     const progress = progressOf(this.#shared, this.#spec.identity);
     let turn = await progress.takeTurn(topic);
     const isNew = turn === null;
     if (isNew && !this.#isStopped) {
-      await beginIn(this.#shared, this.#spec, topic);
+      await initProgress(this.#shared, this.#spec, topic);
       turn = await progress.takeTurn(topic);
     }
-    if (turn === null) throw stopped(this.#spec);
+    if (turn === null) throw queueMovedError(this.#spec);
     const { number, untouched } = turn;
     return { number, untouched: (shard) => (isNew && number === 1 ? 0 : (untouched?.[shard] ?? NEVER)) };
   }
 
   #hasWork(): boolean {
-    if (this.#isStopped || this.#hasNews || this.#errands.length > 0) return true;
+    if (this.#isStopped || this.#mayHaveNewRecords || this.#tasks.length > 0) return true;
     return this.lines.some(
       (line) => line.wantsMore(this.#isWanted) || (this.#isLimited && !line.isCountedTo(line.end)),
     );
   }
 
-  /** The wait for new records outlasts other reasons to wake up, which are many. */
-  #rest(): Promise<void> {
+  /** Sleeps until woken. The wait for new records is reused across the many other wake-ups. */
+  #sleepUntilWoken(): Promise<void> {
     if (this.#watching === undefined) {
       const watching = new AbortController();
       this.#watching = watching;
       const over = (): void => {
         this.#watching = undefined;
-        this.#hasNews = true;
+        this.#mayHaveNewRecords = true;
         this.#wake?.();
       };
       this.#watch(watching.signal).then(over, over);
@@ -304,8 +310,8 @@ export class LogBacking implements Backing {
     const now = clock.monotonic();
     const before = this.#watched;
     this.#watched = { at: now, tails: positions.reduce((sum, { from }) => sum + from, 0) };
-    // the wait for a shard that refuses ends at once, again and again
+    // back off, because waiting on a failing shard returns immediately every time
     if (before.tails === this.#watched.tails && now - before.at < RETRY_MS) await sleep({ clock, signal }, RETRY_MS);
-    await storage.wait(positions, { maxWaitMs: now - this.#activeAt < IDLE_MS ? IDLE_MS : LOOK_MS, signal });
+    await storage.wait(positions, { maxWaitMs: now - this.#activeAt < IDLE_MS ? IDLE_MS : POLL_INTERVAL_MS, signal });
   }
 }

@@ -4,10 +4,10 @@ import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import { toRecord } from '../record/record.ts';
-import type { QueueSpec, Shared } from './backing.ts';
+import type { QueueServices, QueueSpec } from './backing.ts';
 import { Fifo } from './fifo.ts';
 import { shardFor, topicNameOf } from './topics.ts';
-import { untilKnown } from './until-known.ts';
+import { waitForTopic } from './wait-for-topic.ts';
 
 interface Pending {
   readonly message: Message;
@@ -15,18 +15,18 @@ interface Pending {
   readonly token: number;
 }
 
-/** The way of messages into the topic of a queue, from any node, in the order of the calls. */
+/** Appends messages to a queue's topic, from any node, in call order. */
 export class LogWriter {
-  readonly #shared: Shared;
+  readonly #shared: QueueServices;
   readonly #spec: QueueSpec;
   readonly #topic: string;
   readonly #sinks = new Map<number, ShardSink>();
-  /** Those that wait for the topic, or for room. */
+  /** Messages waiting for the topic or for capacity. */
   readonly #waiting = new Fifo<Pending>();
   #last: (Omit<Message, 'body'> & { readonly headers: readonly RecordHeader[] }) | undefined;
   #drained: Promise<void> | undefined;
 
-  constructor(shared: Shared, spec: QueueSpec) {
+  constructor(shared: QueueServices, spec: QueueSpec) {
     this.#shared = shared;
     this.#spec = spec;
     this.#topic = topicNameOf(spec.identity.vhost, spec.identity.name);
@@ -43,7 +43,7 @@ export class LogWriter {
 
   /** Never rejects. */
   async #drain(): Promise<void> {
-    const topic = await untilKnown(this.#shared, this.#topic);
+    const topic = await waitForTopic(this.#shared, this.#topic);
     for (let pending = this.#waiting.shift(); pending !== undefined; pending = this.#waiting.shift()) {
       if (topic === undefined) pending.sink.published(pending.token, 'refused');
       else for (let room = this.#write(topic, pending); room; room = this.#write(topic, pending)) await room;
@@ -51,7 +51,7 @@ export class LogWriter {
     this.#drained = undefined;
   }
 
-  /** @returns when to try again, if there is no room */
+  /** @returns a promise that resolves when to retry, if there is no capacity */
   #write(topic: Topic, pending: Pending): Promise<void> | undefined {
     const { storage, publisher, clock } = this.#shared;
     const shard = shardFor(storage, topic, this.#spec, pending.message);
@@ -69,7 +69,10 @@ export class LogWriter {
     return undefined;
   }
 
-  /** Most messages have the headers of the one before. Those with views are not remembered: they would keep what the socket has read. */
+  /**
+   * Reuses the previous message's record headers where they are the same. Messages with buffer views are not cached,
+   * since they would pin the socket's read buffer.
+   */
   #recordOf(message: Message, timestamp: number): RecordToWrite {
     const { exchange, routingKey, properties, body, sections } = message;
     const last = this.#last;
@@ -82,7 +85,7 @@ export class LogWriter {
   }
 }
 
-/** A shard answers in the order in which it was asked. */
+/** Relies on a shard completing appends in order. */
 class ShardSink {
   readonly shard: Shard;
   readonly pending: Fifo<Pending> = new Fifo<Pending>();
@@ -97,7 +100,7 @@ class ShardSink {
   }
 }
 
-/** What would fail again ends the channel, with the reason. */
+/** A permanent error closes the channel, with the reason. */
 function outcomeOf(error: unknown): 'refused' | AmqpError {
   if (!isStorageError(error, 'BATCH_TOO_LARGE', 'KEY_MISSING')) return 'refused';
   const hint = error.code === 'BATCH_TOO_LARGE' ? ". Raise maxMessageBytes of the queue's topic" : '';

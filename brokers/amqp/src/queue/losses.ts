@@ -3,14 +3,14 @@ import type { BrokerContext, Counter, Logger } from '@robustmq/core';
 import type { QueueIdentity } from '../model/stored-queue.ts';
 import type { DeathReason } from './death.ts';
 
-/** Counts the messages that reach no consumer, and logs a line a minute for each queue and reason. */
+/** Counts messages that reach no consumer, and logs at most one line per minute for each queue and reason. */
 export class Losses {
   readonly #logger: Logger;
   readonly #limit: LogLimit;
   readonly #refused: Counter;
   readonly #discarded: Counter;
   readonly #unroutable: Counter;
-  readonly #refusedLetters: Counter;
+  readonly #refusedDeadLetters: Counter;
   readonly #refusedAppends: Counter;
 
   constructor({ clock, logger, metrics }: Pick<BrokerContext, 'clock' | 'logger' | 'metrics'>) {
@@ -18,17 +18,17 @@ export class Losses {
     this.#limit = new LogLimit(clock);
     this.#refused = metrics.counter(
       'robust_amqp_messages_refused_total',
-      'Messages that a queue did not take: it was full, had no memory left or could not store them',
+      'Messages that a queue refused because it was full, was out of memory or could not store them',
     );
     this.#discarded = metrics.counter(
       'robust_amqp_messages_discarded_total',
-      'Messages that expired, were pushed out or were rejected, and went to no dead-letter queue',
+      'Messages that expired, overflowed or were rejected, and went to no dead-letter queue',
     );
     this.#unroutable = metrics.counter(
       'robust_amqp_messages_unroutable_total',
       'Messages that were routed to no queue',
     );
-    this.#refusedLetters = metrics.counter(
+    this.#refusedDeadLetters = metrics.counter(
       'robust_amqp_dead_letters_refused_total',
       'Dead letters that were refused because the user who set up their route lacks a permission',
     );
@@ -39,8 +39,8 @@ export class Losses {
   }
 
   /** `isNew`: false for a retry, which is not counted again. */
-  letterRefused({ id, vhost, name }: QueueIdentity, error: Error, isNew: boolean): void {
-    if (isNew) this.#refusedLetters.value++;
+  deadLetterRefused({ id, vhost, name }: QueueIdentity, error: Error, isNew: boolean): void {
+    if (isNew) this.#refusedDeadLetters.value++;
     const fields = this.#limit.admit('letter', id);
     if (fields === undefined) return;
     this.#logger.warn(
@@ -63,7 +63,7 @@ export class Losses {
       this.#logger.info({ ...fields, vhost, queue: name }, 'an AMQP queue has refused a message');
   }
 
-  /** Explains a refusal, which is counted as any other. */
+  /** Logs the cause of a refusal. The refusal itself is counted like any other. */
   outOfMemory({ id, vhost, name }: QueueIdentity): void {
     const fields = this.#limit.admit('memory', id);
     if (fields === undefined) return;

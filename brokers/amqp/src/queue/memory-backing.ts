@@ -3,51 +3,56 @@ import { Pace, type Timer } from '@robustmq/core';
 import { type Message, sizeInMemory } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import { copyOf, ttlOf } from '../record/record.ts';
-import type { Backing, QueueSpec, Shared } from './backing.ts';
-import { enqueueLetter, isRefusal, MAX_DYING, retryDelayMs } from './dead-letters.ts';
+import type { Backing, QueueServices, QueueSpec } from './backing.ts';
+import { enqueueDeadLetter, isAccessRefused, MAX_PENDING_DEAD_LETTERS, retryDelayMs } from './dead-letters.ts';
 import { type DeadLetter, type DeathReason, deadLetterOf } from './death.ts';
 import { Fifo } from './fifo.ts';
 import { InFlight } from './in-flight.ts';
-import { ITEM_BYTES, type Item, Line } from './line.ts';
+import { ITEM_BYTES, type Item, ReadyList } from './ready-list.ts';
 import { NEVER } from './rules.ts';
 
-/** A queue may hold so many times the memory that it leaves free, so a backlog never takes the room of other queues. */
+/**
+ * A queue may hold at most this multiple of the memory that remains free, so one backlog never starves other queues.
+ */
 const HELD_PER_FREE_BYTE = 4;
 
-interface Dying {
+interface PendingDeadLetter {
   readonly item: Item;
   readonly reason: DeathReason;
   readonly wasRefused: boolean;
 }
 
-/** The messages of a queue that ends with its node. One that finds no room in the node's share is refused. */
+/**
+ * The backing of an in-memory queue, which is lost when its node stops. A message that does not fit in the node's
+ * memory share is refused.
+ */
 export class MemoryBacking implements Backing {
-  readonly lines: readonly Line[];
+  readonly lines: readonly ReadyList[];
   readonly letters: InFlight = new InFlight();
   readonly isFull = false;
   readonly returnLimit: number = NEVER;
-  readonly #shared: Shared;
+  readonly #shared: QueueServices;
   readonly #spec: QueueSpec;
-  /** Messages whose dead letters are to be sent, and those whose letters wait for a permission. */
-  readonly #dying = new Fifo<Dying>();
-  readonly #held: Dying[] = [];
+  /** Messages waiting to be dead-lettered, and those whose dead letters wait for a permission. */
+  readonly #pendingDeadLetters = new Fifo<PendingDeadLetter>();
+  readonly #awaitingRetry: PendingDeadLetter[] = [];
   #retry: Timer | undefined;
   #isSending = false;
-  /** A promise while letters wait for their turn. */
+  /** A promise while dead letters are waiting for the time budget. */
   #sent: unknown;
   #changed = (): void => {};
   #next = 0;
   #weight = 0;
   #isStopped = false;
 
-  constructor(shared: Shared, spec: QueueSpec) {
+  constructor(shared: QueueServices, spec: QueueSpec) {
     this.#shared = shared;
     this.#spec = spec;
-    this.lines = Array.from({ length: spec.rules.maxPriority + 1 }, () => new Line());
+    this.lines = Array.from({ length: spec.rules.maxPriority + 1 }, () => new ReadyList());
   }
 
-  get isBurying(): boolean {
-    return this.#dying.size + this.#held.length >= MAX_DYING;
+  get hasDeadLetterBacklog(): boolean {
+    return this.#pendingDeadLetters.size + this.#awaitingRetry.length >= MAX_PENDING_DEAD_LETTERS;
   }
 
   start(changed: () => void): void {
@@ -70,7 +75,7 @@ export class MemoryBacking implements Backing {
     this.lines[line]?.push({
       line,
       offset: this.#next++,
-      message: kept(message),
+      message: detached(message),
       weight,
       timestamp,
       expiresAt: timestamp + Math.min(ttlOf(properties) ?? NEVER, this.#spec.rules.messageTtlMs),
@@ -98,12 +103,12 @@ export class MemoryBacking implements Backing {
     this.#shared.queueMemory.give(weight);
   }
 
-  died(item: Item, reason: DeathReason): void {
+  deadLetter(item: Item, reason: DeathReason): void {
     if (this.#spec.rules.deadLetterExchange === undefined) {
       this.#shared.losses.discarded(this.#spec.identity, reason);
       this.finished(item);
     } else {
-      this.#dying.push({ item, reason, wasRefused: false });
+      this.#pendingDeadLetters.push({ item, reason, wasRefused: false });
       this.#send();
     }
   }
@@ -143,43 +148,46 @@ export class MemoryBacking implements Backing {
   *#sendAll(): Steps {
     const { surroundings, clock, logger } = this.#shared;
     yield;
-    for (let dying = this.#dying.shift(); dying !== undefined; dying = this.#dying.shift()) {
+    for (let dying = this.#pendingDeadLetters.shift(); dying !== undefined; dying = this.#pendingDeadLetters.shift()) {
       const { item, reason } = dying;
       let letter: DeadLetter | undefined;
       try {
         letter = yield* deadLetterOf(item.message, reason, this.#spec, surroundings, clock.wall());
       } catch (err) {
-        if (isRefusal(err)) this.#shared.losses.letterRefused(this.#spec.identity, err, !dying.wasRefused);
+        if (isAccessRefused(err)) this.#shared.losses.deadLetterRefused(this.#spec.identity, err, !dying.wasRefused);
         else logger.error({ err, queue: this.#spec.identity.name }, 'a dead letter could not be routed');
-        this.#hold(dying);
+        this.#retryLater(dying);
         yield;
         continue;
       }
       this.finished(item);
       if (letter?.targets.length === 0) this.#shared.losses.discarded(this.#spec.identity, 'no_dead_letter_route');
-      if (letter !== undefined) yield* enqueueLetter(letter.message, letter.targets, this.letters);
+      if (letter !== undefined) yield* enqueueDeadLetter(letter.message, letter.targets, this.letters);
       this.#changed();
       yield;
     }
     this.#isSending = false;
   }
 
-  #hold(dying: Dying): void {
+  #retryLater(dying: PendingDeadLetter): void {
     if (this.#isStopped) return;
-    this.#held.push({ ...dying, wasRefused: true });
-    this.#retry ??= this.#shared.clock.timer(retryDelayMs(this.#held.length + this.#dying.size), () => {
-      this.#retry = undefined;
-      for (const held of this.#held.splice(0)) this.#dying.push(held);
-      this.#send();
-    });
+    this.#awaitingRetry.push({ ...dying, wasRefused: true });
+    this.#retry ??= this.#shared.clock.timer(
+      retryDelayMs(this.#awaitingRetry.length + this.#pendingDeadLetters.size),
+      () => {
+        this.#retry = undefined;
+        for (const held of this.#awaitingRetry.splice(0)) this.#pendingDeadLetters.push(held);
+        this.#send();
+      },
+    );
   }
 }
 
 /** The queues of a fanout share one copy. */
 const copies = new WeakMap<Message, Message>();
 
-/** A view would keep all that the socket has read with it. */
-function kept(message: Message): Message {
+/** Copies a message whose body is a view, which would pin the socket's whole read buffer. */
+function detached(message: Message): Message {
   const { body, properties, sections } = message;
   if (body.buffer.byteLength <= 2 * body.length) return message;
   const known = copies.get(message);

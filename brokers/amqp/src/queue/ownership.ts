@@ -5,8 +5,9 @@ import type { Clock, Shard } from '@robustmq/core';
 const CONFIRM_TIMEOUT_MS = 2000;
 
 /**
- * Whether this node still serves a queue, which it does as the owner of the queue's first shard. A former owner that has not yet heard of its successor sees no
- * new messages in that shard, but it does in the others, and both nodes would deliver those without `redelivered`.
+ * Checks that this node still serves a queue, which means owning the queue's first shard. A former owner that has not
+ * yet learned of its successor sees no new messages in that shard, but it does in the others, and both nodes would
+ * deliver those without `redelivered`.
  */
 export class Ownership {
   readonly #first: Shard;
@@ -19,7 +20,11 @@ export class Ownership {
     this.#clock = clock;
   }
 
-  /** True: any successor starts after this call, and flags what was read before it. False: Meta does not answer. @throws NOT_OWNER, CLOSED */
+  /**
+   * True means that any successor starts after this call, and flags messages read before it as redelivered. False means
+   * that Meta did not answer.
+   * @throws NOT_OWNER, CLOSED
+   */
   async confirm(): Promise<boolean> {
     if (this.#isOverdue) return false;
     const confirmed = this.#first.confirm?.();

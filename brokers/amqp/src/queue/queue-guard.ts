@@ -11,18 +11,18 @@ import {
   StorageError,
 } from '@robustmq/core';
 import type { QueueCounts } from '../model/port.ts';
-import type { QueueSpec, Shared } from './backing.ts';
+import type { QueueServices, QueueSpec } from './backing.ts';
 import { NEVER, refusesWhenFull } from './rules.ts';
 
 /** Applies `reject-publish` and priorities to every append to a queue's topic, whichever protocol it comes from. */
 export class QueueGuard implements AppendGuard {
-  readonly #shared: Shared;
+  readonly #shared: QueueServices;
   readonly #spec: QueueSpec;
   readonly #counts: () => Promise<QueueCounts>;
   #last: Promise<unknown> = Promise.resolve();
 
   /** `counts` must not wait for appends. */
-  constructor(shared: Shared, spec: QueueSpec, counts: () => Promise<QueueCounts>) {
+  constructor(shared: QueueServices, spec: QueueSpec, counts: () => Promise<QueueCounts>) {
     this.#shared = shared;
     this.#spec = spec;
     this.#counts = counts;
@@ -82,7 +82,7 @@ export class QueueGuard implements AppendGuard {
     return needed;
   }
 
-  /** The queue cannot see the records from an open transaction on, so their offsets count as messages. */
+  /** The queue cannot see records at or after an open transaction, so each of those offsets counts as a message. */
   async #fits(shard: Shard, needed: AppendRoom): Promise<boolean> {
     for (;;) {
       const { committed, lastStable } = await shard.offsets();
@@ -102,7 +102,9 @@ export class QueueGuard implements AppendGuard {
   }
 }
 
-/** An idempotent producer that repeats a stored batch must get the first answer, even if that batch filled the queue. */
+/**
+ * An idempotent producer that retries a stored batch must get the original result, even if that batch filled the queue.
+ */
 async function isStored(shard: Shard, [first]: readonly Uint8Array[]): Promise<boolean> {
   const header = first && readHeader(first);
   if (header === undefined || header.producerId < 0) return false;

@@ -2,8 +2,10 @@ import { batchesIn, openBatch } from '@robustmq/broker-common';
 import { isStorageError, type RecordCursor, type Shard } from '@robustmq/core';
 
 /**
- * Shows `visit` the records that one read gives from `from` on, until it says false. What retention has removed reads as a stretch without records.
- * @returns where to go on; `end`: where the log ended, if the read has told @throws BATCH_INVALID: a queue passes over nothing that it cannot read
+ * Does one read starting at `from` and passes each record to `visit` until it returns false. A range removed by
+ * retention reads as empty.
+ * @returns the offset to continue at, and the end of the log if the read reported it
+ * @throws BATCH_INVALID: a queue never skips data that it cannot read
  */
 export async function readLog(
   shard: Shard,

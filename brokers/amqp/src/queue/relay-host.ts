@@ -1,46 +1,50 @@
-/** The serving node's end of relays: see relay-protocol.ts. */
+/** The serving node's side of a relay. See relay-protocol.ts. */
 import { decodeValue, encodeValue } from '@robustmq/broker-common';
 import type { Timer } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { PublishSink } from '../model/port.ts';
 import { toMessage, toRecord } from '../record/record.ts';
 import { decodeTable } from '../v091/codec/field-table.ts';
-import type { Shared } from './backing.ts';
-import type { Handed } from './handed.ts';
+import type { QueueServices } from './backing.ts';
 import {
   bytesOf,
   LISTEN_MS,
-  type Order,
   RELAY_BYTES,
   RELAY_SERVICE,
-  type RelayAnswer,
+  type RelayCommand,
   type RelayEvent,
-  type Relayed,
+  type RelayedDelivery,
   type RelayRequest,
-  refusalOf,
-  SILENCE_MS,
-  takeSome,
+  type RelayResponse,
+  SESSION_TIMEOUT_MS,
+  takeBatch,
+  toRelayError,
 } from './relay-protocol.ts';
 import type { ServedQueue } from './served.ts';
+import type { UnackedDelivery } from './unacked-delivery.ts';
 
-/** `served`: the queue of an id, if this node serves it. @returns what ends it */
-export function serveRelays(shared: Shared, served: (queue: string) => ServedQueue | undefined): () => void {
-  /** A node has one session with a queue. */
-  const sessions = new Map<string, Session>();
-  const answer = async ({ queue, session: id, isFirst, orders }: RelayRequest, from: number): Promise<RelayAnswer> => {
+/** `served` looks up a queue by id, if this node serves it. @returns a function that stops serving */
+export function serveRelays(shared: QueueServices, served: (queue: string) => ServedQueue | undefined): () => void {
+  /** Each remote node has one session per queue. */
+  const sessions = new Map<string, RelaySession>();
+  const answer = async (
+    { queue, session: id, isFirst, orders }: RelayRequest,
+    from: number,
+  ): Promise<RelayResponse> => {
     const key = `${from}/${queue}`;
     const target = isFirst === true ? served(queue) : undefined;
     if (target !== undefined) {
       sessions.get(key)?.end(true);
-      sessions.set(key, new Session(shared, id, target, () => sessions.delete(key)));
+      sessions.set(key, new RelaySession(shared, id, target, () => sessions.delete(key)));
     }
     const session = sessions.get(key);
     if (session?.id !== id) return null;
-    return await (orders === undefined ? session.listen() : session.tell(orders));
+    return await (orders === undefined ? session.listen() : session.executeAll(orders));
   };
   const unserve = shared.nodes?.serve(
     RELAY_SERVICE,
-    async (request, from) => encodeValue(await answer(decodeValue(request) as RelayRequest, from)), // as a relay has made it
+    // encoded by a relay
+    async (request, from) => encodeValue(await answer(decodeValue(request) as RelayRequest, from)),
   );
   return () => {
     unserve?.();
@@ -48,47 +52,47 @@ export function serveRelays(shared: Shared, served: (queue: string) => ServedQue
   };
 }
 
-interface Remote {
+interface RemoteConsumer {
   limit: number;
   sent: number;
   subscription?: Awaited<ReturnType<ServedQueue['consume']>>;
 }
 
-class Session {
+class RelaySession {
   readonly id: string;
-  readonly #shared: Shared;
+  readonly #shared: QueueServices;
   readonly #queue: ServedQueue;
   readonly #ended: () => void;
-  readonly #consumers = new Map<number, Remote>();
-  readonly #held = new Map<number, Handed>();
+  readonly #consumers = new Map<number, RemoteConsumer>();
+  readonly #held = new Map<number, UnackedDelivery>();
   readonly #events: RelayEvent[] = [];
   #eventBytes = 0;
   #deliveries = 0;
   #wake: (() => void) | undefined;
-  #silence: Timer;
+  #idleTimer: Timer;
   #isEnded = false;
 
-  constructor(shared: Shared, id: string, queue: ServedQueue, ended: () => void) {
+  constructor(shared: QueueServices, id: string, queue: ServedQueue, ended: () => void) {
     this.id = id;
     this.#shared = shared;
     this.#queue = queue;
     this.#ended = ended;
-    this.#silence = shared.clock.timer(SILENCE_MS, () => this.end(false));
+    this.#idleTimer = shared.clock.timer(SESSION_TIMEOUT_MS, () => this.end(false));
   }
 
-  async tell(orders: readonly Order[]): Promise<RelayAnswer> {
+  async executeAll(orders: readonly RelayCommand[]): Promise<RelayResponse> {
     for (const order of orders) {
       if (this.#isOver()) return null;
-      const room = this.#obey(order);
+      const room = this.#execute(order);
       if (room !== undefined) await room;
     }
     return [];
   }
 
-  async listen(): Promise<RelayAnswer> {
+  async listen(): Promise<RelayResponse> {
     const { clock } = this.#shared;
-    this.#silence.cancel();
-    this.#silence = clock.timer(SILENCE_MS, () => this.end(false));
+    this.#idleTimer.cancel();
+    this.#idleTimer = clock.timer(SESSION_TIMEOUT_MS, () => this.end(false));
     if (this.#events.length === 0 && !this.#isOver()) {
       const timer = clock.timer(LISTEN_MS, () => this.#wake?.());
       await new Promise<void>((resolve) => {
@@ -96,20 +100,20 @@ class Session {
       });
       timer.cancel();
     }
-    // the answer to the last order of a queue that has ended by it still goes
+    // if the last command ended the queue, its reply is still sent
     if (this.#events.length === 0 && this.#isOver()) return null;
     const wasFull = this.#eventBytes >= RELAY_BYTES;
-    const events = takeSome(this.#events);
+    const events = takeBatch(this.#events);
     for (const event of events) this.#eventBytes -= bytesOf(event);
     if (wasFull) for (const { subscription } of this.#consumers.values()) subscription?.pump();
     return events;
   }
 
-  /** `isReplaced`: its consumers come again. */
+  /** `isReplaced`: the session's consumers will reattach. */
   end(isReplaced: boolean): void {
     if (this.#isEnded) return;
     this.#isEnded = true;
-    this.#silence.cancel();
+    this.#idleTimer.cancel();
     this.#ended();
     for (const { subscription } of this.#consumers.values()) void subscription?.cancel(isReplaced);
     for (const delivery of this.#held.values()) delivery.settle('requeue');
@@ -120,8 +124,8 @@ class Session {
     return this.#isEnded || this.#queue.isStopped;
   }
 
-  /** @returns what the next order has to wait for */
-  #obey(order: Order): Promise<void> | undefined {
+  /** @returns a promise that the next command must wait for */
+  #execute(order: RelayCommand): Promise<void> | undefined {
     const queue = this.#queue;
     switch (order.type) {
       case 'enqueue':
@@ -135,17 +139,17 @@ class Session {
         return void remote?.subscription?.pump();
       }
       case 'counts':
-        return this.#answer(order.id, queue.counts(order.flush));
+        return this.#reply(order.id, queue.counts(order.flush));
       case 'purge':
-        return this.#answer(order.id, queue.purge());
+        return this.#reply(order.id, queue.purge());
       case 'get':
-        return this.#answer(order.id, this.#get());
+        return this.#reply(order.id, this.#get());
       case 'consume':
-        return this.#answer(order.id, this.#consume(order));
+        return this.#reply(order.id, this.#consume(order));
       case 'cancel': {
         const cancelled = this.#consumers.get(order.consumer)?.subscription?.cancel();
         this.#consumers.delete(order.consumer);
-        return this.#answer(order.id, Promise.resolve(cancelled));
+        return this.#reply(order.id, Promise.resolve(cancelled));
       }
       case 'renew':
         return void queue.renew();
@@ -156,44 +160,44 @@ class Session {
 
   readonly #sink: PublishSink = {
     published: (id, outcome) =>
-      this.#say(outcome instanceof AmqpError ? { id, refusal: refusalOf(outcome) } : { id, answer: outcome }),
+      this.#emit(outcome instanceof AmqpError ? { id, refusal: toRelayError(outcome) } : { id, answer: outcome }),
   };
 
-  #answer(id: number, answered: Promise<unknown>): undefined {
+  #reply(id: number, answered: Promise<unknown>): undefined {
     answered.then(
-      (answer) => this.#say({ id, answer }),
-      (error: unknown) => this.#say({ id, refusal: refusalOf(error) }),
+      (answer) => this.#emit({ id, answer }),
+      (error: unknown) => this.#emit({ id, refusal: toRelayError(error) }),
     );
     return undefined;
   }
 
-  async #get(): Promise<(Relayed & { readonly left: number }) | undefined> {
+  async #get(): Promise<(RelayedDelivery & { readonly left: number }) | undefined> {
     const got = await this.#queue.get({ noAck: false });
     if (this.#isEnded) got?.delivery.settle('unsent');
     return got && { ...this.#hold(got.delivery), left: got.left };
   }
 
-  /** Also what needs no acknowledgement is held until it has reached its consumer. */
-  async #consume({ id, exclusive, arguments: table }: Order & { readonly type: 'consume' }): Promise<void> {
-    const remote: Remote = { limit: 0, sent: 0 };
+  /** Even `noAck` deliveries are held until they have reached their consumer. */
+  async #consume({ id, exclusive, arguments: table }: RelayCommand & { readonly type: 'consume' }): Promise<void> {
+    const remote: RemoteConsumer = { limit: 0, sent: 0 };
     remote.subscription = await this.#queue.consume({
       ...{ tag: '', noAck: false, exclusive, arguments: decodeTable(table), cancelled() {} },
       credit: () => (this.#eventBytes >= RELAY_BYTES ? 0 : remote.limit - remote.sent),
       deliver: (delivery) => {
         remote.sent++;
-        this.#say({ consumer: id, ...this.#hold(delivery as Handed) }); // a dispatcher has made it
+        this.#emit({ consumer: id, ...this.#hold(delivery as UnackedDelivery) }); // created by a dispatcher
       },
     });
     if (this.#isEnded) await remote.subscription.cancel(true);
     else this.#consumers.set(id, remote);
   }
 
-  #hold(held: Handed): Relayed {
+  #hold(held: UnackedDelivery): RelayedDelivery {
     this.#held.set(++this.#deliveries, held);
     return { delivery: this.#deliveries, record: toRecord(held.message, '', 0), redelivered: held.redelivered };
   }
 
-  #say(event: RelayEvent): void {
+  #emit(event: RelayEvent): void {
     this.#events.push(event);
     this.#eventBytes += bytesOf(event);
     this.#wake?.();

@@ -1,192 +1,202 @@
-/** One session with a queue that another node serves: see relay-protocol.ts. */
+/** One session with a queue that another node serves. See relay-protocol.ts. */
 import { decodeValue, encodeValue, inTime } from '@robustmq/broker-common';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { Consumer, Delivery, PublishSink, QueueCounts, Subscription } from '../model/port.ts';
 import { toMessage, toRecord } from '../record/record.ts';
 import { encodeTable } from '../v091/codec/field-table.ts';
-import type { Shared } from './backing.ts';
-import { Moved, type Server } from './dispatcher.ts';
+import type { QueueServices } from './backing.ts';
+import { QueueMovedError, type QueueServer } from './dispatcher.ts';
 import { Fifo } from './fifo.ts';
 import {
   bytesOf,
-  type Order,
   RELAY_BYTES,
   RELAY_SERVICE,
-  type RelayAnswer,
+  type RelayCommand,
   type RelayEvent,
-  type Relayed,
+  type RelayedDelivery,
   type RelayRequest,
-  takeSome,
+  type RelayResponse,
+  takeBatch,
 } from './relay-protocol.ts';
 
-/** Deliveries that may be on their way to one consumer. */
+/** Maximum deliveries in flight to one consumer. */
 const MAX_CREDIT = 256;
-const STOP_PATIENCE_MS = 2000;
+const STOP_TIMEOUT_MS = 2000;
 
-interface Local {
+interface LocalConsumer {
   readonly consumer: Consumer;
-  /** They came when its credit had gone to another consumer of its channel, or its socket was full. */
-  readonly early: Fifo<Relayed>;
+  /**
+   * Deliveries that arrived after its credit had gone to another consumer of its channel, or while its socket was full.
+   */
+  readonly early: Fifo<RelayedDelivery>;
   delivered: number;
   limit: number;
 }
 
-export class Relay implements Server {
+export class Relay implements QueueServer {
   readonly node: number;
   /** The session then ends with the queue. Ending it earlier would hand what it holds to other consumers. */
   isQueueDeleted = false;
-  readonly #shared: Shared;
+  readonly #shared: QueueServices;
   readonly #address: Pick<RelayRequest, 'queue' | 'session'>;
-  readonly #lost: () => void;
-  readonly #over = new AbortController();
-  readonly #asked = new Map<number, { resolve(answer: unknown): void; reject(error: unknown): void }>();
-  readonly #consumers = new Map<number, Local>();
-  /** Those whose credit may have changed. */
+  readonly #onLost: () => void;
+  readonly #abort = new AbortController();
+  readonly #pendingRequests = new Map<number, { resolve(answer: unknown): void; reject(error: unknown): void }>();
+  readonly #consumers = new Map<number, LocalConsumer>();
+  /** Consumers whose credit may have changed. */
   readonly #pumped = new Set<number>();
-  readonly #orders: Order[] = [];
-  #orderBytes = 0;
+  readonly #commands: RelayCommand[] = [];
+  #commandBytes = 0;
   #ids = 0;
   #held = 0;
   #isFirst = true;
   #isStopping = false;
-  #telling: Promise<void> | undefined;
-  #room: Promise<void> | undefined;
-  #hasRoom = (): void => {};
+  #sending: Promise<void> | undefined;
+  #capacity: Promise<void> | undefined;
+  #onCapacity = (): void => {};
 
-  /** `lost`: the session has ended by itself. */
-  constructor(shared: Shared, queue: string, node: number, lost: () => void) {
+  /** `lost` is called when the session ends without `stop`. */
+  constructor(shared: QueueServices, queue: string, node: number, lost: () => void) {
     this.node = node;
     this.#shared = shared;
     this.#address = { queue, session: shared.random.uuid() };
-    this.#lost = lost;
+    this.#onLost = lost;
   }
 
   counts(flush?: boolean): Promise<QueueCounts> {
-    return this.#ask({ type: 'counts', id: ++this.#ids, flush: flush === true });
+    return this.#request({ type: 'counts', id: ++this.#ids, flush: flush === true });
   }
 
   renew(): void {
-    this.#order({ type: 'renew' });
+    this.#send({ type: 'renew' });
   }
 
   purge(): Promise<number> {
-    return this.#ask({ type: 'purge', id: ++this.#ids });
+    return this.#request({ type: 'purge', id: ++this.#ids });
   }
 
   async get({ noAck }: { readonly noAck: boolean }): Promise<{ delivery: Delivery; left: number } | undefined> {
-    const got = await this.#ask<(Relayed & { left: number }) | undefined>({ type: 'get', id: ++this.#ids });
+    const got = await this.#request<(RelayedDelivery & { left: number }) | undefined>({ type: 'get', id: ++this.#ids });
     return got && { delivery: this.#deliveryOf(got, noAck), left: got.left };
   }
 
   async consume(consumer: Consumer): Promise<Subscription> {
     const id = ++this.#ids;
-    await this.#ask({ type: 'consume', id, exclusive: consumer.exclusive, arguments: encodeTable(consumer.arguments) });
-    if (this.#over.signal.aborted) throw ended();
-    const local: Local = { consumer, early: new Fifo(), delivered: 0, limit: 0 };
+    await this.#request({
+      type: 'consume',
+      id,
+      exclusive: consumer.exclusive,
+      arguments: encodeTable(consumer.arguments),
+    });
+    if (this.#abort.signal.aborted) throw sessionEndedError();
+    const local: LocalConsumer = { consumer, early: new Fifo(), delivered: 0, limit: 0 };
     this.#consumers.set(id, local);
     return {
       pump: () => this.#pump(id),
       cancel: async () => {
         if (!this.#consumers.delete(id)) return;
-        const cancelled = this.#ask({ type: 'cancel', id: ++this.#ids, consumer: id });
+        const cancelled = this.#request({ type: 'cancel', id: ++this.#ids, consumer: id });
         for (let one = local.early.shift(); one !== undefined; one = local.early.shift()) this.#unsent(one);
-        // without the session there is no consumer, either
+        // if the session has ended, the consumer is gone too
         await cancelled.catch(() => {});
       },
     };
   }
 
   enqueue(message: Message, sink: PublishSink, token: number): Promise<void> | undefined {
-    if (this.#over.signal.aborted) return void sink.published(token, 'refused');
+    if (this.#abort.signal.aborted) return void sink.published(token, 'refused');
     const id = ++this.#ids;
-    this.#asked.set(id, {
+    this.#pendingRequests.set(id, {
       resolve: (outcome) => sink.published(token, outcome === 'stored' ? outcome : 'refused'),
       reject: (error) => sink.published(token, error instanceof AmqpError ? error : 'refused'),
     });
-    this.#order({ type: 'enqueue', id, record: toRecord(message, '', 0) });
-    if (this.#orderBytes < 2 * RELAY_BYTES) return undefined;
-    this.#room ??= new Promise((resolve) => {
-      this.#hasRoom = resolve;
+    this.#send({ type: 'enqueue', id, record: toRecord(message, '', 0) });
+    if (this.#commandBytes < 2 * RELAY_BYTES) return undefined;
+    this.#capacity ??= new Promise((resolve) => {
+      this.#onCapacity = resolve;
     });
-    return this.#room;
+    return this.#capacity;
   }
 
   async stop(): Promise<void> {
     this.#isStopping = true;
     this.#consumers.clear();
-    if (!this.#isFirst && !this.isQueueDeleted) this.#order({ type: 'end' });
-    await inTime(this.#shared.clock, STOP_PATIENCE_MS, Promise.resolve(this.#telling));
+    if (!this.#isFirst && !this.isQueueDeleted) this.#send({ type: 'end' });
+    await inTime(this.#shared.clock, STOP_TIMEOUT_MS, Promise.resolve(this.#sending));
     this.#end();
   }
 
-  #ask<Answer>(order: Order & { readonly id: number }): Promise<Answer> {
-    if (this.#over.signal.aborted) return Promise.reject(ended());
-    this.#order(order);
-    // the other end answers each type with its own
-    return new Promise((resolve, reject) => this.#asked.set(order.id, { resolve: resolve as () => void, reject }));
+  #request<Answer>(order: RelayCommand & { readonly id: number }): Promise<Answer> {
+    if (this.#abort.signal.aborted) return Promise.reject(sessionEndedError());
+    this.#send(order);
+    // the serving node replies to each command type with the matching result type
+    return new Promise((resolve, reject) =>
+      this.#pendingRequests.set(order.id, { resolve: resolve as () => void, reject }),
+    );
   }
 
-  #order(order: Order): void {
-    if (this.#over.signal.aborted) return;
-    this.#orders.push(order);
-    this.#orderBytes += bytesOf(order);
-    this.#telling ??= this.#tell();
+  #send(order: RelayCommand): void {
+    if (this.#abort.signal.aborted) return;
+    this.#commands.push(order);
+    this.#commandBytes += bytesOf(order);
+    this.#sending ??= this.#sendCommands();
   }
 
   #pump(id: number): void {
     this.#pumped.add(id);
-    if (!this.#over.signal.aborted) this.#telling ??= this.#tell();
+    if (!this.#abort.signal.aborted) this.#sending ??= this.#sendCommands();
   }
 
   /** Never rejects. */
-  async #tell(): Promise<void> {
-    await undefined; // what one socket event brought in shares the request
-    for (this.#grant(); this.#orders.length > 0; this.#grant()) {
-      const orders = takeSome(this.#orders);
-      for (const order of orders) this.#orderBytes -= bytesOf(order);
-      this.#makeRoom();
+  async #sendCommands(): Promise<void> {
+    await undefined; // batch the commands from one socket event into one request
+    for (this.#grantCredit(); this.#commands.length > 0; this.#grantCredit()) {
+      const orders = takeBatch(this.#commands);
+      for (const order of orders) this.#commandBytes -= bytesOf(order);
+      this.#signalCapacity();
       const isFirst = this.#isFirst;
       this.#isFirst = false;
       if ((await this.#call({ ...this.#address, isFirst, orders })) === null) break;
       if (isFirst) void this.#listen();
     }
-    this.#telling = undefined;
+    this.#sending = undefined;
   }
 
   /** Never rejects. */
   async #listen(): Promise<void> {
     for (let events = await this.#call(this.#address); events !== null; events = await this.#call(this.#address)) {
-      for (const event of events) this.#hear(event);
-      const uses = this.#consumers.size + this.#asked.size + this.#held + events.length;
-      if (uses > 0 || this.#telling !== undefined || this.#isStopping) continue;
-      // an idle session would cost a call every few seconds
-      this.#lost();
+      for (const event of events) this.#receive(event);
+      const uses = this.#consumers.size + this.#pendingRequests.size + this.#held + events.length;
+      if (uses > 0 || this.#sending !== undefined || this.#isStopping) continue;
+      // end an idle session, which would cost a call every few seconds
+      this.#onLost();
       return await this.stop();
     }
   }
 
-  async #call(request: RelayRequest): Promise<RelayAnswer> {
+  async #call(request: RelayRequest): Promise<RelayResponse> {
     const { nodes, logger } = this.#shared;
-    const { signal } = this.#over;
+    const { signal } = this.#abort;
     try {
       const bytes = await nodes?.call(this.node, RELAY_SERVICE, encodeValue(request), { signal });
-      const answer = bytes === undefined ? null : (decodeValue(bytes) as RelayAnswer); // as the host has made it
+      const answer = bytes === undefined ? null : (decodeValue(bytes) as RelayResponse); // encoded by the relay host
       if (answer !== null && !signal.aborted) return answer;
     } catch (err) {
-      logger.debug({ err, node: this.node }, 'the node of a queue does not answer');
+      logger.debug({ err, node: this.node }, 'the node that serves a queue does not answer');
     }
     this.#end();
     return null;
   }
 
-  #hear(event: RelayEvent): void {
+  #receive(event: RelayEvent): void {
     if ('id' in event) {
-      const asked = this.#asked.get(event.id);
-      this.#asked.delete(event.id);
+      const asked = this.#pendingRequests.get(event.id);
+      this.#pendingRequests.delete(event.id);
       const { refusal } = event;
       if (refusal === undefined) asked?.resolve(event.answer);
-      else asked?.reject(refusal.reply ? new AmqpError(refusal.reply, refusal.text) : new Moved(refusal.text));
+      else
+        asked?.reject(refusal.reply ? new AmqpError(refusal.reply, refusal.text) : new QueueMovedError(refusal.text));
       return;
     }
     const local = this.#consumers.get(event.consumer);
@@ -198,19 +208,19 @@ export class Relay implements Server {
     }
   }
 
-  #grant(): void {
+  #grantCredit(): void {
     for (const id of this.#pumped) {
       this.#pumped.delete(id);
       const local = this.#consumers.get(id);
       if (local === undefined) continue;
       this.#deliver(id, local);
       const limit = local.delivered + Math.min(local.consumer.credit(), MAX_CREDIT);
-      if (limit !== local.limit) this.#order({ type: 'credit', consumer: id, limit });
+      if (limit !== local.limit) this.#send({ type: 'credit', consumer: id, limit });
       local.limit = limit;
     }
   }
 
-  #deliver(id: number, local: Local): void {
+  #deliver(id: number, local: LocalConsumer): void {
     const { consumer, early } = local;
     for (let one = early.first; one && this.#consumers.has(id) && consumer.credit() > 0; one = early.first) {
       early.shift();
@@ -219,42 +229,42 @@ export class Relay implements Server {
     }
   }
 
-  #deliveryOf({ delivery, record, redelivered }: Relayed, noAck: boolean, consumer?: number): Delivery {
+  #deliveryOf({ delivery, record, redelivered }: RelayedDelivery, noAck: boolean, consumer?: number): Delivery {
     let isHeld = true;
     this.#held++;
     const settle: Delivery['settle'] = (outcome) => {
       if (!isHeld) return;
       isHeld = false;
       this.#held--;
-      this.#order({ type: 'settle', delivery, outcome });
-      // the credit goes in the same request, or a requeued message would pass to a consumer of a lower priority
+      this.#send({ type: 'settle', delivery, outcome });
+      // send the credit in the same request, or a requeued message would go to a lower-priority consumer
       if (consumer !== undefined && outcome === 'requeue') this.#pump(consumer);
     };
     if (noAck) settle('ack');
     return { message: toMessage(record, ''), redelivered, settle };
   }
 
-  #unsent({ delivery }: Relayed): void {
-    this.#order({ type: 'settle', delivery, outcome: 'unsent' });
+  #unsent({ delivery }: RelayedDelivery): void {
+    this.#send({ type: 'settle', delivery, outcome: 'unsent' });
   }
 
-  #makeRoom(): void {
-    this.#room = undefined;
-    this.#hasRoom();
+  #signalCapacity(): void {
+    this.#capacity = undefined;
+    this.#onCapacity();
   }
 
   #end(): void {
-    if (this.#over.signal.aborted) return;
-    this.#over.abort();
+    if (this.#abort.signal.aborted) return;
+    this.#abort.abort();
     this.#consumers.clear();
-    this.#orders.length = 0;
-    this.#makeRoom();
-    if (!this.#isStopping) this.#lost();
-    for (const { reject } of this.#asked.values()) reject(ended());
-    this.#asked.clear();
+    this.#commands.length = 0;
+    this.#signalCapacity();
+    if (!this.#isStopping) this.#onLost();
+    for (const { reject } of this.#pendingRequests.values()) reject(sessionEndedError());
+    this.#pendingRequests.clear();
   }
 }
 
-function ended(): Moved {
-  return new Moved('the node that serves it does not answer');
+function sessionEndedError(): QueueMovedError {
+  return new QueueMovedError('the node that serves it does not answer');
 }

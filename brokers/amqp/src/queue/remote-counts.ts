@@ -1,14 +1,17 @@
-/** Counts of a queue that another node serves. A relay would queue the request behind messages that wait for it. */
+/**
+ * Fetches the counts of a queue that another node serves. A relay would put the request behind messages that are
+ * waiting for its result.
+ */
 import { decodeValue, encodeValue } from '@robustmq/broker-common';
 import { StorageError } from '@robustmq/core';
 import type { QueueCounts } from '../model/port.ts';
-import type { Shared } from './backing.ts';
+import type { QueueServices } from './backing.ts';
 import type { ServedQueue } from './served.ts';
 
 const SERVICE = 'amqp.queue-counts';
 
-/** @returns what ends it */
-export function serveCounts({ nodes }: Shared, served: (queue: string) => ServedQueue | undefined): () => void {
+/** @returns a function that stops serving */
+export function serveCounts({ nodes }: QueueServices, served: (queue: string) => ServedQueue | undefined): () => void {
   const unserve = nodes?.serve(SERVICE, async (request) => {
     const queue = served(Buffer.from(request).toString());
     if (queue === undefined) throw new StorageError('NOT_OWNER', 'this node does not serve the queue');
@@ -18,7 +21,7 @@ export function serveCounts({ nodes }: Shared, served: (queue: string) => Served
 }
 
 /** @throws NOT_SUPPORTED if the node runs an earlier release */
-export async function countsAt({ nodes }: Shared, node: number, queue: string): Promise<QueueCounts> {
+export async function countsAt({ nodes }: QueueServices, node: number, queue: string): Promise<QueueCounts> {
   if (nodes === undefined) throw new StorageError('NODE_DOWN', `node ${node} cannot be reached`);
-  return decodeValue(await nodes.call(node, SERVICE, Buffer.from(queue))) as QueueCounts; // as serveCounts made it
+  return decodeValue(await nodes.call(node, SERVICE, Buffer.from(queue))) as QueueCounts; // encoded by serveCounts
 }

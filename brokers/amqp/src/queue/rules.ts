@@ -1,4 +1,4 @@
-/** What the arguments of a queue say. */
+/** Parses the arguments of a queue. */
 import { AmqpError } from '../errors.ts';
 import type { FieldTable, FieldValue } from '../model/message.ts';
 import type { QueueDeclaration } from '../model/port.ts';
@@ -15,10 +15,10 @@ export interface QueueRules {
   readonly maxPriority: number;
   readonly deadLetterExchange: string | undefined;
   readonly deadLetterRoutingKey: string | undefined;
-  /** How often a message may be given back. */
+  /** How often a message may be requeued. */
   readonly deliveryLimit: number;
   readonly hasSingleActiveConsumer: boolean;
-  /** Of a stream. */
+  /** Streams only. */
   readonly maxAgeMs: number;
   readonly segmentBytes: number;
 }
@@ -27,7 +27,7 @@ export const NEVER: number = Number.POSITIVE_INFINITY;
 /** Ten years, as in RabbitMQ. */
 const MAX_MS = 315_360_000_000;
 const UNITS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3600, D: 86_400, M: 2_592_000, Y: 31_536_000 };
-const NOT_FOR = {
+const UNSUPPORTED_ARGUMENTS = {
   classic: ['x-delivery-limit', 'x-max-age', 'x-stream-max-segment-size-bytes'],
   quorum: ['x-max-priority', 'x-queue-mode', 'x-max-age', 'x-stream-max-segment-size-bytes'],
   stream: [
@@ -41,7 +41,8 @@ export function rulesOf(queue: QueueDeclaration & { readonly vhost?: string }): 
   const where = `queue '${queue.name}'${queue.vhost === undefined ? '' : ` in vhost '${queue.vhost}'`}`;
   const read = new Arguments(queue.arguments, where);
   const type = read.oneOf('x-queue-type', ['classic', 'quorum', 'stream']);
-  for (const name of NOT_FOR[type]) if (queue.arguments.has(name)) throw read.wrong(name, `a ${type} queue has none`);
+  for (const name of UNSUPPORTED_ARGUMENTS[type])
+    if (queue.arguments.has(name)) throw read.invalid(name, `a ${type} queue does not support it`);
   const property = queue.autoDelete ? 'auto-delete' : queue.exclusive ? 'exclusive-owner' : 'non-durable';
   if (type !== 'classic' && (queue.autoDelete || queue.exclusive || !queue.durable))
     throw new AmqpError('PRECONDITION_FAILED', `invalid property '${property}' for ${where}`);
@@ -49,39 +50,44 @@ export function rulesOf(queue: QueueDeclaration & { readonly vhost?: string }): 
   const deadLetterExchange = read.text('x-dead-letter-exchange');
   const deadLetterRoutingKey = read.text('x-dead-letter-routing-key');
   if (deadLetterRoutingKey !== undefined && deadLetterExchange === undefined)
-    throw read.wrong('x-dead-letter-routing-key', 'routing_key_but_no_dlx_defined');
+    throw read.invalid('x-dead-letter-routing-key', 'routing_key_but_no_dlx_defined');
   const age = read.text('x-max-age');
-  if (age !== undefined && ageOf(age) === undefined) throw read.wrong('x-max-age', 'invalid_max_age');
-  const deliveryLimit = read.whole('x-delivery-limit', -1) ?? -1;
+  if (age !== undefined && ageOf(age) === undefined) throw read.invalid('x-max-age', 'invalid_max_age');
+  const deliveryLimit = read.integer('x-delivery-limit', -1) ?? -1;
   return {
     type,
-    messageTtlMs: read.whole('x-message-ttl', 0, MAX_MS) ?? NEVER,
-    expiresMs: read.whole('x-expires', 1, MAX_MS) ?? NEVER,
-    maxLength: read.whole('x-max-length', 0) ?? NEVER,
-    maxBytes: read.whole('x-max-length-bytes', 0) ?? NEVER,
+    messageTtlMs: read.integer('x-message-ttl', 0, MAX_MS) ?? NEVER,
+    expiresMs: read.integer('x-expires', 1, MAX_MS) ?? NEVER,
+    maxLength: read.integer('x-max-length', 0) ?? NEVER,
+    maxBytes: read.integer('x-max-length-bytes', 0) ?? NEVER,
     overflow: read.oneOf('x-overflow', ['drop-head', 'reject-publish', 'reject-publish-dlx']),
-    maxPriority: read.whole('x-max-priority', 0, 255) ?? 0,
+    maxPriority: read.integer('x-max-priority', 0, 255) ?? 0,
     deadLetterExchange,
     deadLetterRoutingKey,
     deliveryLimit: deliveryLimit < 0 ? NEVER : deliveryLimit,
     hasSingleActiveConsumer: read.flag('x-single-active-consumer'),
     maxAgeMs: ageOf(age) ?? NEVER,
-    segmentBytes: read.whole('x-stream-max-segment-size-bytes', 0) ?? NEVER,
+    segmentBytes: read.integer('x-stream-max-segment-size-bytes', 0) ?? NEVER,
   };
 }
 
-/** Whether only the node that serves the queue can tell if it takes a message. */
+/**
+ * Whether the queue rejects messages when full. Only the serving node can then decide whether a message is accepted.
+ */
 export function refusesWhenFull({ type, overflow, maxLength, maxBytes }: QueueRules): boolean {
   return type !== 'stream' && overflow !== 'drop-head' && Math.min(maxLength, maxBytes) < NEVER;
 }
 
-/** Of a queue or a consumer. What is no positive integer has no effect: stored queues may have anything under this name. */
+/**
+ * Reads `x-consumer-timeout` of a queue or consumer. Anything but a positive integer is ignored, because stored queues
+ * may have any value under this name.
+ */
 export function consumerTimeoutIn(table: FieldTable): number | undefined {
-  const ms = wholeIn(table.get('x-consumer-timeout')) ?? 0;
+  const ms = integerIn(table.get('x-consumer-timeout')) ?? 0;
   return ms > 0 ? ms : undefined;
 }
 
-/** Of a queue or a consumer. Each method throws PRECONDITION_FAILED. */
+/** The arguments of a queue or consumer. Each method throws PRECONDITION_FAILED for an invalid value. */
 export class Arguments {
   readonly #table: FieldTable;
   readonly #where: string;
@@ -91,13 +97,13 @@ export class Arguments {
     this.#where = where;
   }
 
-  whole(name: string, least: number = -NEVER, most: number = NEVER): number | undefined {
+  integer(name: string, min: number = -NEVER, max: number = NEVER): number | undefined {
     const field = this.#table.get(name);
     if (field === undefined) return undefined;
-    const value = wholeIn(field);
-    if (value === undefined) throw this.wrong(name, 'it must be an integer');
-    if (value < least) throw this.wrong(name, `it must be at least ${least}`);
-    if (value > most) throw this.wrong(name, `it must be at most ${most}`);
+    const value = integerIn(field);
+    if (value === undefined) throw this.invalid(name, 'it must be an integer');
+    if (value < min) throw this.invalid(name, `it must be at least ${min}`);
+    if (value > max) throw this.invalid(name, `it must be at most ${max}`);
     return value;
   }
 
@@ -105,30 +111,30 @@ export class Arguments {
     const field = this.#table.get(name);
     if (field === undefined) return undefined;
     if (field.type !== 'S' || field.value.length > 255)
-      throw this.wrong(name, 'it must be a string of up to 255 bytes');
+      throw this.invalid(name, 'it must be a string of up to 255 bytes');
     return textIn(field);
   }
 
-  /** The first is the default. */
+  /** The first word is the default. */
   oneOf<const Word extends string>(name: string, words: readonly [Word, ...Word[]]): Word {
     const text = this.text(name) ?? words[0];
     const word = words.find((each) => each === text);
-    if (word === undefined) throw this.wrong(name, `it must be ${words.join(' or ')}`);
+    if (word === undefined) throw this.invalid(name, `it must be ${words.join(' or ')}`);
     return word;
   }
 
   flag(name: string): boolean {
     const field = this.#table.get(name);
-    if (field !== undefined && field.type !== 't') throw this.wrong(name, 'it must be a boolean');
+    if (field !== undefined && field.type !== 't') throw this.invalid(name, 'it must be a boolean');
     return field?.value === true;
   }
 
-  wrong(name: string, why: string): AmqpError {
+  invalid(name: string, why: string): AmqpError {
     return new AmqpError('PRECONDITION_FAILED', `invalid arg '${name}' for ${this.#where}: ${why}`);
   }
 }
 
-export function wholeIn(field: FieldValue | undefined): number | undefined {
+export function integerIn(field: FieldValue | undefined): number | undefined {
   return field !== undefined && 'bBsuIil'.includes(field.type) ? Number(field.value) : undefined;
 }
 
@@ -136,7 +142,7 @@ export function textIn(field: FieldValue | undefined): string | undefined {
   return field?.type === 'S' ? textOf(Buffer.from(field.value)) : undefined;
 }
 
-/** `7D` or `90s` in ms. */
+/** Converts an age such as `7D` or `90s` to ms. */
 export function ageOf(text = ''): number | undefined {
   const [, count, unit = ''] = /^(\d{1,9})([smhDMY])$/.exec(text) ?? [];
   return count === undefined ? undefined : Number(count) * (UNITS[unit] ?? 1) * 1000;

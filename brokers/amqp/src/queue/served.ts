@@ -1,32 +1,35 @@
 import { inTime, type Steps } from '@robustmq/broker-common';
 import type { Message } from '../model/message.ts';
 import type { PublishSink, QueueCounts } from '../model/port.ts';
-import type { Backing, QueueSpec, Shared } from './backing.ts';
-import { enqueueLetter, isRefusal } from './dead-letters.ts';
+import type { Backing, QueueServices, QueueSpec } from './backing.ts';
+import { enqueueDeadLetter, isAccessRefused } from './dead-letters.ts';
 import { deadLetterOf } from './death.ts';
-import { Dispatcher, type Server } from './dispatcher.ts';
-import { ITEM_BYTES } from './line.ts';
+import { QueueDispatcher, type QueueServer } from './dispatcher.ts';
+import { ITEM_BYTES } from './ready-list.ts';
 import { refusesWhenFull } from './rules.ts';
 
-/** Of messages that wait to be let in, before their publishers have to wait. */
+/** Bytes of messages that may wait for admission before publishers are paused. */
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;
 const FLUSH_TIMEOUT_MS = 5000;
 
-interface Applicant {
+interface PendingPublish {
   readonly message: Message;
   readonly sink: PublishSink;
   readonly token: number;
 }
 
-/** A dispatcher with its way in. Where a full queue refuses messages they are let in by turns, each against an exact count. */
-export class ServedQueue extends Dispatcher implements Server {
-  readonly #shared: Shared;
+/**
+ * A dispatcher plus admission control. If the queue rejects messages when full, they are admitted in rounds, each
+ * checked against an exact count.
+ */
+export class ServedQueue extends QueueDispatcher implements QueueServer {
+  readonly #shared: QueueServices;
   readonly #spec: QueueSpec;
-  #waiting: Applicant[] = [];
+  #waiting: PendingPublish[] = [];
   #waitingBytes = 0;
-  #turn: Promise<void> | undefined;
+  #admitting: Promise<void> | undefined;
 
-  constructor(shared: Shared, spec: QueueSpec, backing: Backing) {
+  constructor(shared: QueueServices, spec: QueueSpec, backing: Backing) {
     super(shared, spec, backing);
     this.#shared = shared;
     this.#spec = spec;
@@ -42,12 +45,12 @@ export class ServedQueue extends Dispatcher implements Server {
     if (!refusesWhenFull(this.#spec.rules)) return this.backing.enqueue(message, sink, token);
     this.#waiting.push({ message, sink, token });
     this.#waitingBytes += ITEM_BYTES + message.body.length;
-    this.#turn ??= this.#admit();
-    return this.#waitingBytes > MAX_WAITING_BYTES ? this.#turn : undefined;
+    this.#admitting ??= this.#admit();
+    return this.#waitingBytes > MAX_WAITING_BYTES ? this.#admitting : undefined;
   }
 
   async #flush(): Promise<void> {
-    await Promise.all([this.#turn, this.backing.flush()]);
+    await Promise.all([this.#admitting, this.backing.flush()]);
     await this.backing.letters.settled();
   }
 
@@ -66,7 +69,7 @@ export class ServedQueue extends Dispatcher implements Server {
     for (const applicant of applicants) {
       const { message, sink, token } = applicant;
       const fits = count < maxLength && bytes + message.body.length <= maxBytes;
-      // consumers may take at once what this turn has let in
+      // end the round: consumers may immediately take what it admitted, which frees capacity
       if (!fits && stored.length > 0) break;
       at++;
       this.#waitingBytes -= ITEM_BYTES + message.body.length;
@@ -82,10 +85,10 @@ export class ServedQueue extends Dispatcher implements Server {
     }
     this.#waiting = applicants.slice(at);
     await Promise.all([...stored, this.#shared.budget.run(this.#deadLetter(overflowed))]);
-    this.#turn = this.#waiting.length > 0 ? this.#admit() : undefined;
+    this.#admitting = this.#waiting.length > 0 ? this.#admit() : undefined;
   }
 
-  #store({ message, sink, token }: Applicant): Promise<void> {
+  #store({ message, sink, token }: PendingPublish): Promise<void> {
     return new Promise((resolve) => {
       const published: PublishSink['published'] = (_, outcome) => {
         sink.published(token, outcome);
@@ -95,15 +98,15 @@ export class ServedQueue extends Dispatcher implements Server {
     });
   }
 
-  /** A refused letter is not held, since its publisher has got a nack. Never throws. */
+  /** A refused dead letter is not retried, since its publisher got a nack. Never throws. */
   *#deadLetter(messages: readonly Message[]): Steps {
     const { surroundings, clock, logger } = this.#shared;
     for (const message of messages) {
       try {
         const letter = yield* deadLetterOf(message, 'maxlen', this.#spec, surroundings, clock.wall());
-        if (letter !== undefined) yield* enqueueLetter(letter.message, letter.targets, this.backing.letters);
+        if (letter !== undefined) yield* enqueueDeadLetter(letter.message, letter.targets, this.backing.letters);
       } catch (err) {
-        if (isRefusal(err)) this.#shared.losses.letterRefused(this.#spec.identity, err, true);
+        if (isAccessRefused(err)) this.#shared.losses.deadLetterRefused(this.#spec.identity, err, true);
         else logger.error({ err, queue: this.#spec.identity.name }, 'a dead letter could not be routed');
       }
       yield;

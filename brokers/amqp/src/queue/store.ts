@@ -1,9 +1,9 @@
 import { Publisher, Queues, retried, TurnBudget } from '@robustmq/broker-common';
 import { type BrokerContext, MemoryShare } from '@robustmq/core';
 import type { QueueDeclaration } from '../model/port.ts';
-import type { QueueIdentity, QueueStore, QueueSurroundings, StoredQueue } from '../model/stored-queue.ts';
+import type { QueueIdentity, QueueStore, StoredQueue, TopologyCallbacks } from '../model/stored-queue.ts';
 import type { AmqpSettings } from '../settings.ts';
-import type { Shared } from './backing.ts';
+import type { QueueServices } from './backing.ts';
 import { QueueHandle } from './handle.ts';
 import { LateClaims } from './late-claims.ts';
 import { Losses } from './losses.ts';
@@ -13,27 +13,27 @@ import { rulesOf } from './rules.ts';
 import { wouldRestrict } from './topic-claim.ts';
 import { createTopic, destroyTopic, progressOf, topicNameOf } from './topics.ts';
 
-/** Of records that wait for one shard. */
+/** Limit on the bytes of records waiting for one shard. */
 const MAX_PENDING_BYTES = 8 * 1024 * 1024;
-/** How long a shard that takes nothing for now is waited for. */
-const PATIENCE_MS = 15_000;
+/** How long to retry on a shard that is temporarily unavailable. */
+const RETRY_TIMEOUT_MS = 15_000;
 
 export type StoreSettings = Pick<AmqpSettings, 'keepAcknowledgedMs' | 'maxQueueMemoryBytes'>;
 
-export function openQueueStore(ctx: BrokerContext<StoreSettings>, surroundings: QueueSurroundings): QueueStore {
+export function openQueueStore(ctx: BrokerContext<StoreSettings>, surroundings: TopologyCallbacks): QueueStore {
   return new Store(ctx, surroundings);
 }
 
 class Store implements QueueStore {
-  readonly #shared: Shared;
-  /** By the id of their queue, and by the name of their topic. */
+  readonly #shared: QueueServices;
+  /** Handles by queue id, and by topic name. */
   readonly #handles = new Map<string, QueueHandle>();
   readonly #byTopic = new Map<string, QueueHandle>();
   readonly #stopping = new Map<string, Promise<void>>();
-  readonly #over = new AbortController();
+  readonly #abort = new AbortController();
   readonly #unserve: readonly (() => void)[];
 
-  constructor(ctx: BrokerContext<StoreSettings>, surroundings: QueueSurroundings) {
+  constructor(ctx: BrokerContext<StoreSettings>, surroundings: TopologyCallbacks) {
     const { config, metrics } = ctx;
     const queueMemory = new MemoryShare('amqp-queues', config.maxQueueMemoryBytes);
     this.#shared = {
@@ -44,7 +44,7 @@ class Store implements QueueStore {
         ...ctx,
         protocol: 'amqp',
         maxPendingBytes: MAX_PENDING_BYTES,
-        retryForMs: PATIENCE_MS,
+        retryForMs: RETRY_TIMEOUT_MS,
       }),
       queueMemory,
       unfinished: { weight: 0 },
@@ -55,14 +55,14 @@ class Store implements QueueStore {
     };
     metrics.gauge(
       'robust_amqp_queue_memory_bytes',
-      'Bytes of messages in AMQP queues that lie in memory',
+      'Bytes of messages in in-memory AMQP queues',
       () => queueMemory.used,
     );
     this.#unserve = [serveRelays, serveCounts].map((serve) =>
       serve(this.#shared, (id) => this.#handles.get(id)?.served),
     );
     this.#watch().catch((err: unknown) => {
-      if (!this.#over.signal.aborted) ctx.logger.error({ err }, 'AMQP queues follow their topics no more');
+      if (!this.#abort.signal.aborted) ctx.logger.error({ err }, 'AMQP queues stopped watching for topic changes');
     });
   }
 
@@ -85,7 +85,7 @@ class Store implements QueueStore {
 
   async create(identity: QueueIdentity): Promise<void> {
     if (identity.node !== undefined) return;
-    await this.#patiently(() => createTopic(this.#shared, { identity, rules: rulesOf(identity) }));
+    await this.#withRetries(() => createTopic(this.#shared, { identity, rules: rulesOf(identity) }));
   }
 
   open(identity: QueueIdentity): StoredQueue {
@@ -107,14 +107,14 @@ class Store implements QueueStore {
     this.#handles.get(identity.id)?.close();
     if (identity.node !== undefined) return;
     await this.#stopping.get(identity.id);
-    await this.#patiently(() => destroyTopic(this.#shared, identity));
+    await this.#withRetries(() => destroyTopic(this.#shared, identity));
     if (this.#shared.storage.topic('__queues') !== undefined)
-      await this.#patiently(() => progressOf(this.#shared, identity).delete());
+      await this.#withRetries(() => progressOf(this.#shared, identity).delete());
   }
 
   async close(): Promise<void> {
-    if (this.#over.signal.aborted) return;
-    this.#over.abort();
+    if (this.#abort.signal.aborted) return;
+    this.#abort.abort();
     for (const unserve of this.#unserve) unserve();
     for (const handle of this.#handles.values()) handle.stop();
     await Promise.all(this.#stopping.values());
@@ -123,12 +123,12 @@ class Store implements QueueStore {
   }
 
   async #watch(): Promise<void> {
-    for await (const { topic } of this.#shared.storage.watch(this.#over.signal))
+    for await (const { topic } of this.#shared.storage.watch(this.#abort.signal))
       this.#byTopic.get(topic.name)?.findTopic();
   }
 
-  #patiently(call: () => Promise<void>): Promise<void> {
+  #withRetries(call: () => Promise<void>): Promise<void> {
     const { clock } = this.#shared;
-    return retried(clock, clock.monotonic() + PATIENCE_MS, call);
+    return retried(clock, clock.monotonic() + RETRY_TIMEOUT_MS, call);
   }
 }

@@ -1,15 +1,15 @@
-/** `x-queue-type: stream`: each consumer reads the log by itself, on its own node, and nothing is removed by reading. */
+/** `x-queue-type: stream`: each consumer reads the log independently on its own node, and reading removes nothing. */
 import { recordOf } from '@robustmq/broker-common';
 import { Pace, type Shard, type StoredRecord, sleep, type Topic } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { Consumer, PublishSink, QueueCounts, Subscription } from '../model/port.ts';
 import { toMessage } from '../record/record.ts';
-import type { QueueSpec, Shared } from './backing.ts';
-import type { Server } from './dispatcher.ts';
+import type { QueueServices, QueueSpec } from './backing.ts';
+import type { QueueServer } from './dispatcher.ts';
 import type { LogWriter } from './log-writer.ts';
 import { readLog } from './read-log.ts';
-import { Arguments, ageOf, textIn, wholeIn } from './rules.ts';
+import { Arguments, ageOf, integerIn, textIn } from './rules.ts';
 
 const OFFSET = 'x-stream-offset';
 const READ_BYTES = 256 * 1024;
@@ -17,14 +17,14 @@ const MAX_READ_BYTES = 8 * 1024 * 1024;
 const WAIT_MS = 30_000;
 const RETRY_MS = 250;
 
-export class Stream implements Server {
-  readonly #shared: Shared;
+export class Stream implements QueueServer {
+  readonly #shared: QueueServices;
   readonly #spec: QueueSpec;
   readonly #shard: Shard;
   readonly #writer: LogWriter;
   readonly #readers = new Set<Subscription>();
 
-  constructor(shared: Shared, spec: QueueSpec, topic: Topic, writer: LogWriter) {
+  constructor(shared: QueueServices, spec: QueueSpec, topic: Topic, writer: LogWriter) {
     this.#shared = shared;
     this.#spec = spec;
     this.#shard = shared.storage.shard(topic, 0);
@@ -86,12 +86,12 @@ export class Stream implements Server {
     const { logStart, lastStable } = await this.#shard.offsets();
     const field = consumer.arguments.get(OFFSET);
     const word = field === undefined ? 'next' : textIn(field);
-    const offset = { first: logStart, last: lastStable - 1, next: lastStable }[`${word}`] ?? wholeIn(field);
+    const offset = { first: logStart, last: lastStable - 1, next: lastStable }[`${word}`] ?? integerIn(field);
     if (typeof offset === 'number') return Math.min(Math.max(offset, logStart), lastStable);
     const since =
       field?.type === 'T' ? Number(field.value) * 1000 : this.#shared.clock.wall() - (ageOf(word) ?? Number.NaN);
     if (Number.isNaN(since))
-      throw new Arguments(consumer.arguments, this.#where).wrong(
+      throw new Arguments(consumer.arguments, this.#where).invalid(
         OFFSET,
         'it must be first, last, next, an offset, a timestamp or an age such as 1h',
       );
@@ -124,7 +124,7 @@ export class Stream implements Server {
         from = next;
         await pace.step();
       } catch (err) {
-        logger.debug({ err, queue: this.#spec.identity.name }, 'a stream cannot be read now; it is tried again');
+        logger.debug({ err, queue: this.#spec.identity.name }, 'failed to read a stream; retrying');
         await sleep({ clock }, RETRY_MS);
       }
     }

@@ -8,29 +8,29 @@ import type { QueueIdentity } from '../model/stored-queue.ts';
 import type { QueueSpec } from './backing.ts';
 import { NEVER, type QueueRules, refusesWhenFull } from './rules.ts';
 
-/** On a topic that was made for a queue: the id of that queue. */
+/** Set on a topic that was created for a queue. The value is the queue's id. */
 export const MADE_FOR = 'amqp.queue';
 const GUARDED = 'robust.guarded';
 const LARGE_MESSAGES = 'robust.large-messages';
 const MAX_PRIORITY = 'amqp.max-priority';
-/** Set while the queue's retention replaces the topic's: holds what to restore. */
+/** Set while the queue's retention replaces the topic's. The value holds the settings to restore. */
 const SUSPENDED = 'amqp.suspended-retention';
 const LIMITS = ['ms', 'bytes'] as const;
 
 type Annotations = NonNullable<TopicOverrides['annotations']>;
 
-/** Else it was there before, and outlives the queue. */
+/** Whether the topic was created for this queue. Otherwise it existed before, and outlives the queue. */
 export function isMadeFor(topic: Topic, { id }: QueueIdentity): boolean {
   return topic.annotations?.[MADE_FOR] === id;
 }
 
-/** What a queue needs of its topic. */
+/** The retention that a queue needs from its topic. */
 export function retentionOf({ type, maxAgeMs, maxBytes }: QueueRules): TopicSettings['retention'] {
   const limit = (value: number): number => (type !== 'stream' || value === NEVER ? -1 : value);
   return { ms: limit(maxAgeMs), bytes: limit(maxBytes) };
 }
 
-/** Whether a new queue would keep records that an existing topic removes, or refuse records that it takes. */
+/** Whether a new queue would keep records that an existing topic removes, or refuse records that it accepts. */
 export async function wouldRestrict(storage: StorageAdapter, topic: Topic, rules: QueueRules): Promise<boolean> {
   // another client is declaring the same queue
   if (topic.annotations?.[MADE_FOR] !== undefined) return false;
@@ -38,7 +38,7 @@ export async function wouldRestrict(storage: StorageAdapter, topic: Topic, rules
   return !(await isUnused(storage, topic));
 }
 
-/** `isNew`: the queue is being declared. Queues of earlier releases keep taking records in any shard. */
+/** `isNew`: the queue is being declared. Queues from earlier releases keep accepting records in any shard. */
 export function claimOf({ identity, rules }: QueueSpec, isNew: boolean, isOwnTopic: boolean): Annotations {
   const isStream = rules.type === 'stream';
   const name = `the AMQP ${isStream ? 'stream' : 'queue'} '${identity.name}'`;
@@ -107,7 +107,7 @@ function removesEarly({ cleanup, retention, messageTtlMs = -1 }: TopicSettings, 
   return isShorter || cleanup !== 'delete' || messageTtlMs >= 0;
 }
 
-/** The limits to put back. One that an operator has changed since stays. */
+/** The retention limits to restore. A limit that an operator has changed since is left alone. */
 function suspendedRetention(topic: Topic, { identity, rules }: QueueSpec): NonNullable<TopicOverrides['retention']> {
   const suspended = JSON.parse(topic.annotations?.[SUSPENDED] ?? 'null');
   if (suspended?.queue !== identity.id) return {};

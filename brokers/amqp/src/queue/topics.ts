@@ -1,4 +1,4 @@
-/** The topic of a queue on the log. */
+/** Names, creates and deletes the topic of a topic-backed queue. */
 import { createHash } from 'node:crypto';
 import { type DispatchedQueue, intakeRefusal } from '@robustmq/broker-common';
 import { isStorageError, type Shard, type StorageAdapter, type Topic, type TopicOverrides } from '@robustmq/core';
@@ -6,11 +6,11 @@ import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { QueueIdentity } from '../model/stored-queue.ts';
 import { bytesOf } from '../v091/codec/text.ts';
-import type { QueueSpec, Shared } from './backing.ts';
+import type { QueueServices, QueueSpec } from './backing.ts';
 import { NEVER, rulesOf } from './rules.ts';
 import { claim, claimOf, isMadeFor, MADE_FOR, release, retentionOf } from './topic-claim.ts';
 
-/** Begins the names that are derived, and no other queue's. */
+/** Prefix of derived topic names. No other queue's topic starts with it. */
 const DERIVED = 'amqp-';
 const MIN_SEGMENT_BYTES = 1024 * 1024;
 
@@ -20,13 +20,13 @@ export function topicNameOf(vhost: string, queue: string): string {
   const tag = (text: string, digits: number): string =>
     createHash('sha256').update(bytesOf(text)).digest('hex').slice(0, digits);
   const legal = (text: string): string => text.replace(/[^\w.-]/g, '_');
-  // without a dot in the first part, a rule for `amqp-NAME.*` is about one virtual host
+  // the first part has no dot, so that a rule for `amqp-NAME.*` matches exactly one virtual host
   const host = /^[\w-]{1,64}$/.test(vhost) && !vhost.includes('--') ? vhost : `--${tag(vhost, 24)}`;
   const isShort = /^[\w.-]{1,140}$/.test(queue) && !queue.includes('--');
   return `${DERIVED}${host}.${isShort ? queue : `${legal(queue).slice(0, 140)}--${tag(queue, 24)}`}`;
 }
 
-export function progressOf({ queues }: Shared, { name, id }: QueueIdentity): DispatchedQueue {
+export function progressOf({ queues }: QueueServices, { name, id }: QueueIdentity): DispatchedQueue {
   return queues.dispatched(`${name.replace(/[^\w.-]/g, '_').slice(0, 64)}/${id}`);
 }
 
@@ -35,7 +35,7 @@ export function shardFor(storage: StorageAdapter, topic: Topic, { rules }: Queue
 }
 
 /** Idempotent. @throws PRECONDITION_FAILED, RESOURCE_ERROR */
-export async function createTopic(shared: Shared, spec: QueueSpec): Promise<void> {
+export async function createTopic(shared: QueueServices, spec: QueueSpec): Promise<void> {
   const { storage } = shared;
   const { identity, rules } = spec;
   const name = topicNameOf(identity.vhost, identity.name);
@@ -47,20 +47,23 @@ export async function createTopic(shared: Shared, spec: QueueSpec): Promise<void
       `the topic ${name} cannot hold queue '${identity.name}': it is for delayed messages, or has fewer shards than the queue has priorities`,
     );
   await claim(storage, topic, spec, true);
-  if (rules.type !== 'stream') await beginIn(shared, spec, topic);
+  if (rules.type !== 'stream') await initProgress(shared, spec, topic);
 }
 
-/** Unless it has begun. A queue in a topic that was there before begins at its end. @throws RESOURCE_ERROR */
-export async function beginIn(shared: Shared, spec: QueueSpec, topic: Topic): Promise<void> {
+/**
+ * Initializes the queue's progress unless it exists. A queue on an existing topic starts at the end of that topic.
+ * @throws RESOURCE_ERROR
+ */
+export async function initProgress(shared: QueueServices, spec: QueueSpec, topic: Topic): Promise<void> {
   const { identity } = spec;
   const shards = isMadeFor(topic, identity) ? [] : shared.storage.shards(topic);
   const ends = await Promise.all(shards.map(async (shard) => (await shard.offsets()).lastStable));
   if (!(await progressOf(shared, identity).begin(topic, ends)))
-    throw new AmqpError('RESOURCE_ERROR', 'there is no room for another queue: delete some');
+    throw new AmqpError('RESOURCE_ERROR', 'the limit on the number of queues is reached: delete some');
 }
 
 /** Idempotent. */
-export async function destroyTopic(shared: Shared, identity: QueueIdentity): Promise<void> {
+export async function destroyTopic(shared: QueueServices, identity: QueueIdentity): Promise<void> {
   const { storage } = shared;
   const topic = storage.topic(topicNameOf(identity.vhost, identity.name));
   if (topic === undefined) return;

@@ -1,59 +1,64 @@
-/** A message as a record, and back. docs/records.md is the specification. */
+/** Converts a message to a record and back. docs/records.md is the specification. */
 import { EXPIRY_HEADERS, type RecordHeader, type RecordToWrite } from '@robustmq/core';
 import { MAX_STORED_VALUES } from '../limits.ts';
 import { type FieldValue, type Message, NO_FIELDS, type Properties } from '../model/message.ts';
 import { decodeTable, encodeTable } from '../v091/codec/field-table.ts';
 import { bytesOf, textOf } from '../v091/codec/text.ts';
 
-const OWN = 'robust.amqp.';
-const EXCHANGE = `${OWN}exchange`;
-const ROUTING_KEY = `${OWN}routing-key`;
-const SECTIONS = `${OWN}sections`;
-const TIMESTAMP = `${OWN}timestamp`;
-/** Its value is a field table: a header that is no plain string, or none for a table that is there but empty. */
-const FIELD = `${OWN}field`;
-/** The AMQP header that stands for the record's key. */
+const AMQP_PREFIX = 'robust.amqp.';
+const EXCHANGE = `${AMQP_PREFIX}exchange`;
+const ROUTING_KEY = `${AMQP_PREFIX}routing-key`;
+const SECTIONS = `${AMQP_PREFIX}sections`;
+const TIMESTAMP = `${AMQP_PREFIX}timestamp`;
+/**
+ * Its value is a field table holding one header that is not a plain string. An empty table means that the message has
+ * an empty headers table.
+ */
+const FIELD = `${AMQP_PREFIX}field`;
+/** The AMQP header that maps to the record's key. */
 const KEY = 'robust.key';
-/** Of a field's name. */
+/** Maximum length of a field name. */
 const MAX_NAME_BYTES = 255;
 
-const TEXTS = [
+const STRING_PROPERTIES = [
   ['contentType', 'robust.mqtt.content-type'],
-  ['contentEncoding', `${OWN}content-encoding`],
-  ['correlationId', `${OWN}correlation-id`],
-  ['replyTo', `${OWN}reply-to`],
-  ['messageId', `${OWN}message-id`],
-  ['type', `${OWN}type`],
-  ['userId', `${OWN}user-id`],
-  ['appId', `${OWN}app-id`],
-  ['clusterId', `${OWN}cluster-id`],
+  ['contentEncoding', `${AMQP_PREFIX}content-encoding`],
+  ['correlationId', `${AMQP_PREFIX}correlation-id`],
+  ['replyTo', `${AMQP_PREFIX}reply-to`],
+  ['messageId', `${AMQP_PREFIX}message-id`],
+  ['type', `${AMQP_PREFIX}type`],
+  ['userId', `${AMQP_PREFIX}user-id`],
+  ['appId', `${AMQP_PREFIX}app-id`],
+  ['clusterId', `${AMQP_PREFIX}cluster-id`],
 ] as const;
-const OCTETS = [
-  ['deliveryMode', `${OWN}delivery-mode`],
-  ['priority', `${OWN}priority`],
+const OCTET_PROPERTIES = [
+  ['deliveryMode', `${AMQP_PREFIX}delivery-mode`],
+  ['priority', `${AMQP_PREFIX}priority`],
 ] as const;
-/** As the publisher wrote it, where the common header cannot have it so. */
-const EXPIRATION = `${OWN}expiration`;
-const TEXT_OF = new Map<string, (typeof TEXTS)[number][0] | 'expiration'>([
-  ...TEXTS.map(([name, key]) => [key, name] as const),
+/** The expiration exactly as published, if the shared TTL header cannot represent it. */
+const EXPIRATION = `${AMQP_PREFIX}expiration`;
+const TEXT_OF = new Map<string, (typeof STRING_PROPERTIES)[number][0] | 'expiration'>([
+  ...STRING_PROPERTIES.map(([name, key]) => [key, name] as const),
   [EXPIRY_HEADERS.ttl, 'expiration'],
   [EXPIRATION, 'expiration'],
 ]);
-const OCTET_OF = new Map<string, (typeof OCTETS)[number][0]>(OCTETS.map(([name, key]) => [key, name]));
+const OCTET_OF = new Map<string, (typeof OCTET_PROPERTIES)[number][0]>(
+  OCTET_PROPERTIES.map(([name, key]) => [key, name]),
+);
 const DECIMALS = Array.from({ length: 256 }, (_, octet) => Buffer.from(String(octet)));
 const NO_BYTES = Buffer.alloc(0);
 
-/** `queue`: a message that was sent to it by name needs no header for that. */
+/** The routing key header is omitted if it equals `queue`. */
 export function toRecord(message: Message, queue: string, timestamp: number): RecordToWrite {
   const { exchange, routingKey, properties, sections } = message;
   const headers: RecordHeader[] = [];
   if (exchange !== '') headers.push({ key: EXCHANGE, value: bytesOf(exchange) });
   if (routingKey !== queue) headers.push({ key: ROUTING_KEY, value: bytesOf(routingKey) });
-  for (const [name, key] of TEXTS) {
+  for (const [name, key] of STRING_PROPERTIES) {
     const text = properties[name];
     if (text !== undefined) headers.push({ key, value: bytesOf(text) });
   }
-  for (const [name, key] of OCTETS) {
+  for (const [name, key] of OCTET_PROPERTIES) {
     const octet = properties[name];
     if (octet !== undefined) headers.push({ key, value: DECIMALS[octet] ?? null });
   }
@@ -75,7 +80,10 @@ export function toRecord(message: Message, queue: string, timestamp: number): Re
   return { timestamp, key, value: message.body, headers };
 }
 
-/** Never fails: a header of ours that another writer has filled wrongly is an ordinary one. Headers beyond {@link MAX_STORED_VALUES} are left out. */
+/**
+ * Never fails: a reserved header to which another writer gave an invalid value is treated as an ordinary header.
+ * Headers beyond {@link MAX_STORED_VALUES} are left out.
+ */
 export function toMessage(record: RecordToWrite, queue: string): Message {
   const properties: { -readonly [Name in keyof Properties]: Properties[Name] } = {};
   const body = record.value ?? NO_BYTES;
@@ -101,7 +109,7 @@ export function toMessage(record: RecordToWrite, queue: string): Message {
         for (const [name, field] of table) fields.set(name, field);
         continue;
       }
-      if (value.length <= MAX_NAME_BYTES && take(message, properties, key, textIn(value))) continue;
+      if (value.length <= MAX_NAME_BYTES && applyReservedHeader(message, properties, key, textIn(value))) continue;
     }
     budget.valuesLeft--;
     if (key.length * 3 > MAX_NAME_BYTES && Buffer.byteLength(key) > MAX_NAME_BYTES) continue;
@@ -114,7 +122,7 @@ export function toMessage(record: RecordToWrite, queue: string): Message {
   return message;
 }
 
-/** The same in memory of its own: a view keeps all that was read with it. */
+/** A deep copy. A view would pin the whole buffer that the message was read in. */
 export function copyOf(message: Message): Message {
   const copy = (bytes: Uint8Array | null): Buffer | null => bytes && Buffer.from(new Uint8Array(bytes).buffer);
   const { key, value, headers = [] } = toRecord(message, '', 0);
@@ -127,8 +135,8 @@ export function ttlOf({ expiration }: Properties): number | undefined {
   return expiration !== undefined && /^\+?\d{1,15}$/.test(expiration) ? Number(expiration) : undefined;
 }
 
-/** @returns whether the header is one of the message's own */
-function take(
+/** @returns whether the header was consumed as a message field or property */
+function applyReservedHeader(
   message: { exchange: string; routingKey: string },
   properties: { -readonly [Name in keyof Properties]: Properties[Name] },
   key: string,
@@ -145,7 +153,7 @@ function take(
   return true;
 }
 
-/** Names that begin with `robust.` would act on the record, and a record's header has only well-formed ones. */
+/** Names that begin with `robust.` would affect the record, and record header names must be well-formed Unicode. */
 function isPlain(name: string): boolean {
   return !name.startsWith('robust.') && !/\p{Surrogate}/u.test(name);
 }

@@ -15,7 +15,7 @@ export interface KnownExchange extends Omit<ExchangeEntry, 'arguments' | 'policy
   readonly arguments: FieldTable;
   readonly policy: FieldTable;
   readonly alternate: string | undefined;
-  /** What rules of access call it. */
+  /** The resource that access rules refer to. */
   readonly resource: Resource;
 }
 
@@ -23,7 +23,7 @@ export interface KnownQueue {
   readonly kind: 'queue';
   readonly id: string;
   readonly name: string;
-  /** As declared; the identity has those in force. */
+  /** The arguments as declared. `identity` has the effective ones. */
   readonly arguments: FieldTable;
   readonly policy: FieldTable;
   readonly identity: QueueIdentity;
@@ -61,16 +61,22 @@ export function isPredeclared(exchange: string): boolean {
   return Object.hasOwn(PREDECLARED, exchange);
 }
 
-/** What this node knows of the topology, from Meta and from the memory of each node. Entries may come in any order: a binding holds while both its ends are there. */
+/**
+ * This node's view of the topology, built from Meta and from the in-memory entries of each node. Entries may arrive in
+ * any order: a binding is effective while both its ends exist.
+ */
 export class Catalog {
   readonly #store: Pick<QueueStore, 'open' | 'topicOf'>;
-  /** Also those of which only contents are known so far. */
+  /** Includes virtual hosts of which only the contents have arrived so far. */
   readonly #hosts = new Map<string, KnownHost>();
   readonly #hostNames = new Set([DEFAULT_HOST]);
   readonly #entries = new Map<string, Entry>();
   readonly #byId = new Map<string, KnownExchange | KnownQueue>();
-  /** Queues whose name another one has: nodes that could not reach each other have declared both, or news of a deletion is late. */
-  readonly #hidden = new Set<KnownQueue>();
+  /**
+   * Queues shadowed by another queue of the same name: partitioned nodes declared both, or a deletion has not arrived
+   * yet.
+   */
+  readonly #shadowed = new Set<KnownQueue>();
   readonly #bindings = new Map<string, KnownBinding>();
   readonly #bySource = new SetMap<KnownBinding>();
   readonly #byDestination = new SetMap<KnownBinding>();
@@ -80,7 +86,7 @@ export class Catalog {
     this.#store = store;
   }
 
-  /** Of all kinds. */
+  /** The number of entries of all kinds. */
   get size(): number {
     return this.#entries.size;
   }
@@ -97,7 +103,7 @@ export class Catalog {
     return this.#byId.get(id);
   }
 
-  /** What access rules call a queue or an exchange. */
+  /** The resource that access rules use for a queue or an exchange. */
   resourceOf(vhost: string, name: string): Resource & { readonly type: 'topic' } {
     return { type: 'topic', name: this.#store.topicOf(vhost, name) };
   }
@@ -180,7 +186,7 @@ export class Catalog {
     const exchange: KnownExchange = {
       ...entry,
       ...tables,
-      alternate: textOf(argumentsInForce(tables).get('alternate-exchange')),
+      alternate: textOf(effectiveArguments(tables).get('alternate-exchange')),
       resource: this.resourceOf(entry.vhost, entry.name || 'amq.default'),
     };
     host.exchanges.set(entry.name, exchange);
@@ -194,7 +200,7 @@ export class Catalog {
     const queue = this.#store.open(identity);
     const known: KnownQueue = { kind: 'queue', id, name, ...tablesOf(entry), identity, resource, queue };
     this.#byId.set(id, known);
-    if (host.queues.has(name)) this.#hidden.add(known);
+    if (host.queues.has(name)) this.#shadowed.add(known);
     else host.queues.set(name, known);
   }
 
@@ -202,10 +208,12 @@ export class Catalog {
     const known = this.#byId.get(id);
     if (known?.kind !== 'queue') return;
     this.#byId.delete(id);
-    if (!this.#hidden.delete(known)) {
+    if (!this.#shadowed.delete(known)) {
       host.queues.delete(known.name);
-      const next = [...this.#hidden].find(({ name, identity }) => name === known.name && identity.vhost === host.name);
-      if (next !== undefined && this.#hidden.delete(next)) host.queues.set(next.name, next);
+      const next = [...this.#shadowed].find(
+        ({ name, identity }) => name === known.name && identity.vhost === host.name,
+      );
+      if (next !== undefined && this.#shadowed.delete(next)) host.queues.set(next.name, next);
     }
     known.queue.close();
   }
@@ -232,12 +240,15 @@ export class Catalog {
 
 export function identityOf(entry: QueueEntry): QueueIdentity {
   const { vhost, name, id, durable, exclusive, autoDelete, node, deadLetterUser } = entry;
-  const table = argumentsInForce(tablesOf(entry));
+  const table = effectiveArguments(tablesOf(entry));
   return { vhost, name, id, durable, exclusive, autoDelete, node, deadLetterUser, arguments: table };
 }
 
-/** As in RabbitMQ: of two limits the lower one, else what the client has declared. */
-export function argumentsInForce({ arguments: declared, policy }: WithPolicy & { arguments: FieldTable }): FieldTable {
+/** Merges as RabbitMQ does: of two limits the lower one wins, otherwise the declared argument. */
+export function effectiveArguments({
+  arguments: declared,
+  policy,
+}: WithPolicy & { arguments: FieldTable }): FieldTable {
   if (!policy?.size) return declared;
   const merged = new Map([...policy, ...declared]);
   for (const [name, field] of policy)

@@ -3,12 +3,15 @@ import type { BrokerContext } from '@robustmq/core';
 import type { Message } from '../model/message.ts';
 import type { QueueIdentity } from '../model/stored-queue.ts';
 import type { KnownQueue } from './catalog.ts';
+import { ClientContext } from './client-context.ts';
 import { deadLetterRights } from './rights.ts';
 import { route } from './route.ts';
 import type { Topology } from './topology.ts';
-import { Visitor } from './visitor.ts';
 
-/** The queues that a dead letter of `source` goes to, with the current rights of the user who set up the route. @throws ACCESS_REFUSED */
+/**
+ * The queues that a dead letter of `source` goes to, with the current rights of the user who set up the route.
+ * @throws ACCESS_REFUSED
+ */
 export function* routeDeadLetter(
   ctx: BrokerContext,
   topology: Topology,
@@ -31,6 +34,6 @@ export function deadLetterUserOf(
   ctx: BrokerContext,
   topology: Topology,
   { vhost, deadLetterUser: user }: QueueIdentity,
-): Visitor | undefined {
-  return user && new Visitor(ctx, topology, vhost, user, user.name);
+): ClientContext | undefined {
+  return user && new ClientContext(ctx, topology, vhost, user, user.name);
 }

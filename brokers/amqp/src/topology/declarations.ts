@@ -1,4 +1,4 @@
-/** Whether a declaration is right in itself, and whether it is the same as an earlier one. */
+/** Checks that a declaration is valid, and that it is equivalent to an earlier one. */
 import { AmqpError } from '../errors.ts';
 import type { FieldTable, FieldValue } from '../model/message.ts';
 import type { ExchangeDeclaration, QueueDeclaration } from '../model/port.ts';

@@ -6,18 +6,21 @@ import { type Message, sizeInMemory } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import type { Catalog, KnownQueue } from './catalog.ts';
 
-/** Of all messages that wait in this node's memory. */
+/** Limit for all delayed messages held in this node's memory. */
 const MAX_BYTES = 64 * 1024 * 1024;
-/** Of those on their way to the disk: beyond it publishers wait. */
+/** Limit for messages being written to disk. Above it, publishers wait. */
 const MAX_SCHEDULING_BYTES = 8 * 1024 * 1024;
-const BYTES_OF_A_MESSAGE = 1024;
-/** The longest that a timer waits. */
+const MESSAGE_OVERHEAD_BYTES = 1024;
+/** The longest delay that a timer supports. */
 const MAX_MEMORY_DELAY_MS = 2 ** 31 - 1;
-/** When a message whose sender has lost the permission is tried again. */
+/** Retry interval for a message whose sender has lost the permission. */
 const RETRY_MS = 1000;
-const NOBODY: PublishSink = { published: () => {} };
+const NULL_SINK: PublishSink = { published: () => {} };
 
-/** Messages with `x-delay`. For a topic they wait on disk, in the node's service for later; for a queue in memory they wait in memory. */
+/**
+ * Messages with `x-delay`. Those for a topic-backed queue wait on disk, in the node's delayed delivery service; those
+ * for an in-memory queue wait in memory.
+ */
 export class Delays {
   readonly #ctx: BrokerContext;
   readonly #catalog: Catalog;
@@ -31,7 +34,7 @@ export class Delays {
     this.#catalog = catalog;
     this.#refused = ctx.metrics.counter(
       'robust_amqp_delayed_messages_refused_total',
-      'Delayed messages for queues in memory that were held because their sender lost the permission',
+      'Delayed messages for in-memory queues that were held because their sender lost the permission',
     );
   }
 
@@ -52,7 +55,7 @@ export class Delays {
       () => sink.published(token, 'stored'),
       (error: unknown) => sink.published(token, refusalOf(error)),
     );
-    const bytes = sizeInMemory(message) + BYTES_OF_A_MESSAGE;
+    const bytes = sizeInMemory(message) + MESSAGE_OVERHEAD_BYTES;
     this.#scheduling += bytes;
     const done = scheduled.finally(() => (this.#scheduling -= bytes));
     return this.#scheduling > MAX_SCHEDULING_BYTES ? done : undefined;
@@ -71,15 +74,16 @@ export class Delays {
     const { later, storage } = this.#ctx;
     const topic = storage.topic(resource.name);
     const stored = queue.recordOf?.(message, delayMs);
-    if (later === undefined || topic === undefined || stored === undefined) throw new Error('nowhere to wait');
+    if (later === undefined || topic === undefined || stored === undefined)
+      throw new Error('delayed delivery is unavailable for this queue');
     await later.schedule([{ topic, ...stored, when: { delayMs }, author }]);
   }
 
   #hold(id: string, message: Message, delayMs: number, sender: Principal): boolean {
-    const bytes = sizeInMemory(message) + BYTES_OF_A_MESSAGE;
+    const bytes = sizeInMemory(message) + MESSAGE_OVERHEAD_BYTES;
     if (this.#bytes + bytes > MAX_BYTES || delayMs > MAX_MEMORY_DELAY_MS) return false;
     this.#bytes += bytes;
-    // the body may be a view of all that a socket has read
+    // copy the body, which may be a view of the socket's whole read buffer
     const copy = { ...message, body: new Uint8Array(message.body) };
     const deliver = (isRetry: boolean): void => {
       const known = this.#catalog.byId(id);
@@ -89,13 +93,13 @@ export class Delays {
         return;
       }
       this.#bytes -= bytes;
-      if (known?.kind === 'queue') void known.queue.enqueue(copy, NOBODY, 0);
+      if (known?.kind === 'queue') void known.queue.enqueue(copy, NULL_SINK, 0);
     };
     this.#after(delayMs, () => deliver(false));
     return true;
   }
 
-  /** As when it was published, an exclusive queue accepts whoever may write to the exchange. */
+  /** As at publish time, an exclusive queue accepts messages from any user who may write to the exchange. */
   #mayDeliver({ identity, resource }: KnownQueue, { exchange }: Message, sender: Principal): boolean {
     const needed = identity.exclusive ? this.#catalog.resourceOf(identity.vhost, exchange) : resource;
     return wouldAllow(this.#ctx.authorizer, sender, 'write', needed);

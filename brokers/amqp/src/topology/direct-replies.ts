@@ -6,18 +6,21 @@ import type { KnownQueue } from './catalog.ts';
 export const REPLY_TO = 'amq.rabbitmq.reply-to';
 const PREFIX = `${REPLY_TO}.`;
 
-/** Whoever was told such a name may answer to it: nobody can guess it. */
+/** Reply queue names are unguessable, so any client that knows one may publish to it. */
 export function isReplyQueue(name: string): boolean {
   return name.startsWith(PREFIX);
 }
 
 interface OwnQueues {
-  /** An exclusive one, whose name begins so. */
+  /** Adds an exclusive queue whose name starts with `prefix`. */
   add(prefix: string): Promise<KnownQueue>;
   delete(queue: KnownQueue): Promise<void>;
 }
 
-/** Direct reply-to: the queue {@link REPLY_TO} of one connection. Each channel that consumes from it gets an exclusive queue for as long. */
+/**
+ * Direct reply-to: the pseudo-queue {@link REPLY_TO} of one connection. Each channel gets an exclusive queue for as
+ * long as it consumes from it.
+ */
 export class DirectReplies implements Queue {
   static readonly DECLARATION: Omit<QueueDeclaration, 'name'> = {
     durable: false,
@@ -32,7 +35,7 @@ export class DirectReplies implements Queue {
     this.#queues = queues;
   }
 
-  /** What stands for {@link REPLY_TO} in a request of this channel. */
+  /** The queue name that replaces {@link REPLY_TO} in a request published on this channel. */
   addressOf(channel: PublishSink): string {
     const name = this.#byChannel.get(channel) ?? this.#byChannel.get(undefined);
     if (name === undefined) throw new AmqpError('PRECONDITION_FAILED', 'fast reply consumer does not exist');

@@ -1,4 +1,4 @@
-/** What the topology consists of, as plain values: so they lie in Meta, and so nodes tell each other of them. */
+/** Topology entries as plain values, the form in which they are stored in Meta and sent between nodes. */
 import { createHash } from 'node:crypto';
 import type { StoredPrincipal } from '@robustmq/broker-common';
 import type { FieldTable } from '../model/message.ts';
@@ -11,7 +11,7 @@ export interface HostEntry {
   readonly vhost: string;
 }
 
-/** Arguments that an imported policy adds: they are in force, but clients do not declare them. */
+/** Arguments added by an imported policy. They take effect, but clients do not declare them. */
 export interface WithPolicy {
   readonly policy?: FieldTable;
 }
@@ -22,7 +22,7 @@ export type Routing = (typeof ROUTINGS)[number];
 interface Declared {
   readonly vhost: string;
   readonly name: string;
-  /** What is declared anew is another one: bindings of the old one do not hold for it. */
+  /** Each new declaration gets a new id, so bindings of a deleted namesake do not apply to it. */
   readonly id: string;
   readonly durable: boolean;
   readonly autoDelete: boolean;
@@ -40,11 +40,14 @@ export interface ExchangeEntry extends Declared {
 export interface QueueEntry extends Declared {
   readonly kind: 'queue';
   readonly exclusive: boolean;
-  /** In whose memory it lies. */
+  /** The node that holds the queue in memory. */
   readonly node?: number;
-  /** Who set up its dead-letter route. */
+  /** The user who set up its dead-letter route. */
   readonly deadLetterUser?: StoredPrincipal;
-  /** Its topic is being made or removed. Clients do not see such a queue, and after a crash any node finishes the work. */
+  /**
+   * Its topic is being created or deleted. Clients do not see such a queue, and after a crash any node finishes the
+   * work.
+   */
   readonly unfinished?: 'creating' | 'deleting';
 }
 
@@ -54,13 +57,13 @@ export interface BindingEntry {
   /** Ids. */
   readonly source: string;
   readonly destination: string;
-  /** Of the source, which a node may learn of later than of the binding. */
+  /** The routing type of the source, which a node may learn of after the binding. */
   readonly routing: Routing;
   readonly routingKey: string;
   readonly arguments: SavedTable;
 }
 
-/** Names are hashed: two of 255 bytes do not fit into a key of Meta. */
+/** Names are hashed, because two 255-byte names do not fit in a Meta key. */
 export function keyOf(kind: 'vhost' | 'exchange' | 'queue', vhost: string, name = ''): string {
   return `${kind}/${digestOf([vhost, name])}`;
 }

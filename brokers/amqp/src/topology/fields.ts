@@ -1,7 +1,7 @@
-/** Field tables where they are kept, compared or shown. */
+/** Helpers to store, compare and display field tables. */
 import { type FieldTable, type FieldValue, NO_FIELDS } from '../model/message.ts';
 
-/** A table as JSON that loses nothing, sorted by name. */
+/** A table as lossless JSON, sorted by name. */
 export type SavedTable = readonly (readonly [name: string, value: SavedValue])[];
 type SavedValue = readonly [type: FieldValue['type'], value: unknown];
 
@@ -13,7 +13,7 @@ export function loadTable(saved: SavedTable): FieldTable {
   return saved.length === 0 ? NO_FIELDS : new Map(saved.map(([name, value]) => [name, loadValue(value)]));
 }
 
-/** The same for equal values, whichever width of number or kind of string a client has chosen. */
+/** Returns the same string for equal values, whichever numeric width or string type the client chose. */
 export function comparable(field: FieldValue): string {
   switch (field.type) {
     case 'S':
@@ -48,7 +48,7 @@ function saveValue(field: FieldValue): SavedValue {
     case 'S':
     case 'x':
       return [field.type, bufferOf(field.value).toString('latin1')];
-    // JSON has neither 64 bits nor NaN
+    // JSON has neither 64-bit integers nor NaN
     case 'l':
     case 'T':
     case 'f':

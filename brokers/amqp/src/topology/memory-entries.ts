@@ -1,17 +1,17 @@
 import type { Random } from '@robustmq/core';
 import type { Catalog } from './catalog.ts';
 import type { Entry } from './entries.ts';
-import type { News, Peers, Questions } from './peers.ts';
+import type { EntryUpdate, PeerRequests, Peers } from './peers.ts';
 
-/** Entries of one message to another node. */
+/** Entries per message to another node. */
 const PAGE = 200;
 
-/** What this node tells another one, in order. After any failure a new stream begins with all that there is. */
+/** The ordered stream of updates to one other node. After any failure a new stream starts with the full state. */
 interface Outgoing {
   readonly stream: string;
   index: number;
-  readonly waiting: News[];
-  /** Resolves when all that waits has been sent, or has failed. */
+  readonly waiting: EntryUpdate[];
+  /** Resolves when all waiting updates have been sent or have failed. */
   sent: Promise<void>;
 }
 
@@ -19,11 +19,11 @@ interface Incoming {
   stream: string;
   index: number;
   readonly keys: Set<string>;
-  /** Of an earlier stream, and not named again so far. */
+  /** Keys from an earlier stream that the current one has not repeated yet. */
   stale: Set<string>;
 }
 
-/** Queues that lie in memory, and their bindings: those of this node, and copies of the others'. */
+/** In-memory queues and their bindings: this node's own, and copies of those on other nodes. */
 export class MemoryEntries {
   readonly #catalog: Catalog;
   readonly #peers: Peers | undefined;
@@ -42,7 +42,7 @@ export class MemoryEntries {
     return this.#own.get(key);
   }
 
-  /** In force here at once; {@link tell} brings it to the others. */
+  /** Takes effect locally at once; {@link broadcast} sends it to the other nodes. */
   set(key: string, entry: Entry | undefined): void {
     if (entry !== undefined) this.#own.set(key, entry);
     else if (!this.#own.delete(key)) return;
@@ -50,19 +50,20 @@ export class MemoryEntries {
     this.#catalog.set(key, entry);
   }
 
-  /** Resolves when each node that answers knows all that was set. */
-  async tell(): Promise<void> {
+  /** Resolves when every responsive node has received all changes so far. */
+  async broadcast(): Promise<void> {
     const peers = this.#peers;
-    if (peers !== undefined) await Promise.all(peers.up().map((node) => peers.isSilent(node) || this.#send(node)));
+    if (peers !== undefined)
+      await Promise.all(peers.up().map((node) => peers.isUnresponsive(node) || this.#send(node)));
   }
 
-  /** For a node that has just started. */
-  tellAnew(node: number): Promise<void> {
+  /** Sends the full state to a node that has just started. */
+  resync(node: number): Promise<void> {
     this.#outgoing.delete(node);
     return this.#send(node);
   }
 
-  /** Called now and then: forgets the queues of nodes that are down, and finds out who has forgotten ours. */
+  /** Called periodically. Drops the queues of nodes that are down, and detects nodes that have dropped ours. */
   async check(): Promise<void> {
     const up = this.#peers?.up() ?? [];
     for (const node of this.#outgoing.keys()) if (!up.includes(node)) this.#outgoing.delete(node);
@@ -74,7 +75,7 @@ export class MemoryEntries {
     await Promise.all(up.map((node) => this.#send(node, true)));
   }
 
-  take({ stream, index, news }: Parameters<Questions['news']>[0], from: number): boolean {
+  receive({ stream, index, news }: Parameters<PeerRequests['news']>[0], from: number): boolean {
     const incoming = this.#incoming.get(from) ?? { stream, index: 0, keys: new Set(), stale: new Set() };
     if (index > 0 && (incoming.stream !== stream || incoming.index !== index)) return false;
     this.#incoming.set(from, incoming);
@@ -94,24 +95,24 @@ export class MemoryEntries {
     return true;
   }
 
-  #send(node: number, evenNothing = false): Promise<void> {
+  #send(node: number, evenIfEmpty = false): Promise<void> {
     const outgoing = this.#outgoing.get(node) ?? this.#begin(node);
     const isCurrent = (): boolean => this.#outgoing.get(node) === outgoing;
     const sendWaiting = async (): Promise<void> => {
-      // not what is set meanwhile: under steady change nobody would be answered
-      let pages = Math.max(Math.ceil(outgoing.waiting.length / PAGE), evenNothing ? 1 : 0);
+      // exclude later changes, or under constant change this would never finish
+      let pages = Math.max(Math.ceil(outgoing.waiting.length / PAGE), evenIfEmpty ? 1 : 0);
       for (; pages > 0 && isCurrent(); pages--) {
         const body = { stream: outgoing.stream, index: outgoing.index++, news: outgoing.waiting.splice(0, PAGE) };
-        const isTaken = await this.#peers?.ask(node, 'news', body).catch(() => false);
+        const isTaken = await this.#peers?.call(node, 'news', body).catch(() => false);
         if (!isTaken && isCurrent()) this.#outgoing.delete(node);
       }
     };
     outgoing.sent = outgoing.sent.then(sendWaiting);
-    return outgoing.sent.then(() => (isCurrent() || this.#peers?.isSilent(node) ? undefined : this.#send(node)));
+    return outgoing.sent.then(() => (isCurrent() || this.#peers?.isUnresponsive(node) ? undefined : this.#send(node)));
   }
 
   #begin(node: number): Outgoing {
-    const waiting: News[] = ['begin', ...this.#own, 'end'];
+    const waiting: EntryUpdate[] = ['begin', ...this.#own, 'end'];
     const outgoing = { stream: this.#random.uuid(), index: 0, waiting, sent: Promise.resolve() };
     this.#outgoing.set(node, outgoing);
     return outgoing;

@@ -2,12 +2,12 @@ import { type BrokerContext, sleep } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { Peers } from './peers.ts';
 
-const PATIENCE_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 const MAX_PAUSE_MS = 200;
 
 /**
- * One declaration or deletion of a queue's name at a time, among all nodes that reach each other: Meta can't decide between queues that it never sees. Two
- * nodes that ask at once both step back, for a random time.
+ * Serializes declarations and deletions of a queue name among all nodes that can reach each other, since Meta cannot
+ * arbitrate between queues that it never sees. Two nodes that try at once both back off for a random time.
  */
 export class NameLocks {
   readonly #ctx: BrokerContext;
@@ -37,11 +37,11 @@ export class NameLocks {
 
   async #claim<T>(key: string, work: () => Promise<T>): Promise<T> {
     const { clock, random } = this.#ctx;
-    const until = clock.monotonic() + PATIENCE_MS;
+    const until = clock.monotonic() + TIMEOUT_MS;
     for (let pauseMs = 10; clock.monotonic() < until; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
       this.#claimed.add(key);
       try {
-        if (!(await this.#peers?.askAll('isBusy', key))?.includes(true)) return await work();
+        if (!(await this.#peers?.callAll('isBusy', key))?.includes(true)) return await work();
       } finally {
         this.#claimed.delete(key);
       }

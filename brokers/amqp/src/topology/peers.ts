@@ -2,34 +2,34 @@ import { decodeValue, encodeValue, reachableNodes } from '@robustmq/broker-commo
 import type { BrokerContext, Nodes } from '@robustmq/core';
 import type { Entry } from './entries.ts';
 
-/** An entry in the sender's memory came or went. Between `begin` and `end` it names all that it has. */
-export type News = readonly [key: string, entry: Entry | null] | 'begin' | 'end';
+/** One of the sender's in-memory entries was set or removed. Between `begin` and `end` it sends its full state. */
+export type EntryUpdate = readonly [key: string, entry: Entry | null] | 'begin' | 'end';
 
-/** What the topologies of two nodes ask each other. */
-export interface Questions {
-  /** False: something is missing before it; begin anew. */
-  news(body: { readonly stream: string; readonly index: number; readonly news: News[] }, from: number): boolean;
-  /** The asker has started: answered when it has been told everything. */
+/** The requests that the topologies of two nodes send each other. */
+export interface PeerRequests {
+  /** Returns false if an earlier update is missing, so the sender must start a new stream. */
+  news(body: { readonly stream: string; readonly index: number; readonly news: EntryUpdate[] }, from: number): boolean;
+  /** The caller has just started. Resolves when it has been sent the full state. */
   hello(body: null, from: number): Promise<void>;
-  /** Answered when the node has followed Meta so far. */
+  /** Resolves when the node has caught up with this Meta revision. */
   reach(revision: number): Promise<void>;
-  /** Whether the node is declaring or deleting a queue of this key just now. */
+  /** Whether the node is currently declaring or deleting a queue with this key. */
   isBusy(key: string): boolean;
-  /** Of the node that has a queue in its memory: sets or removes a binding of it, or removes the queue. */
+  /** Sent to the node that holds an in-memory queue: sets or removes one of its bindings, or removes the queue. */
   change(body: { readonly key: string; readonly entry: Entry | null }): Promise<void>;
 }
 
-type Body<Name extends keyof Questions> = Parameters<Questions[Name]>[0];
-type Answer<Name extends keyof Questions> = Awaited<ReturnType<Questions[Name]>>;
+type Body<Name extends keyof PeerRequests> = Parameters<PeerRequests[Name]>[0];
+type PeerResponse<Name extends keyof PeerRequests> = Awaited<ReturnType<PeerRequests[Name]>>;
 
-const PATIENCE_MS = 3000;
+const TIMEOUT_MS = 3000;
 
-/** The other nodes. One that has not answered is not waited for again until it has. */
+/** The other nodes. A node that failed to answer is not waited for until it responds again. */
 export class Peers {
   readonly #ctx: BrokerContext;
   readonly #nodes: Nodes;
   readonly #service: string;
-  readonly #silent = new Set<number>();
+  readonly #unresponsive = new Set<number>();
 
   constructor(ctx: BrokerContext, nodes: Nodes) {
     this.#ctx = ctx;
@@ -37,11 +37,11 @@ export class Peers {
     this.#service = `${ctx.instance}.topology`;
   }
 
-  /** @returns what ends it */
-  serve(answers: Questions): () => void {
+  /** @returns a function that stops serving */
+  serve(answers: PeerRequests): () => void {
     return this.#nodes.serve(this.#service, async (request, from) => {
-      const [name, body] = decodeValue(request) as [keyof Questions, never]; // as `ask` has written it
-      this.#silent.delete(from);
+      const [name, body] = decodeValue(request) as [keyof PeerRequests, never]; // encoded by `call`
+      this.#unresponsive.delete(from);
       return encodeValue([(await answers[name](body, from)) ?? null]);
     });
   }
@@ -52,27 +52,27 @@ export class Peers {
       .filter((id) => id !== this.#ctx.node.id);
   }
 
-  isSilent(node: number): boolean {
-    return this.#silent.has(node);
+  isUnresponsive(node: number): boolean {
+    return this.#unresponsive.has(node);
   }
 
-  async ask<Name extends keyof Questions>(node: number, name: Name, body: Body<Name>): Promise<Answer<Name>> {
+  async call<Name extends keyof PeerRequests>(node: number, name: Name, body: Body<Name>): Promise<PeerResponse<Name>> {
     try {
-      // a change waits for the other nodes in its turn
-      const timeoutMs = name === 'change' ? 4 * PATIENCE_MS : PATIENCE_MS;
+      // the handler of a change itself waits for the other nodes
+      const timeoutMs = name === 'change' ? 4 * TIMEOUT_MS : TIMEOUT_MS;
       const answer = await this.#nodes.call(node, this.#service, encodeValue([name, body]), { timeoutMs });
-      this.#silent.delete(node);
-      return (decodeValue(answer) as [Answer<Name>])[0]; // as `serve` has written it
+      this.#unresponsive.delete(node);
+      return (decodeValue(answer) as [PeerResponse<Name>])[0]; // encoded by `serve`
     } catch (error) {
-      this.#silent.add(node);
+      this.#unresponsive.add(node);
       throw error;
     }
   }
 
-  /** @returns the answers of those that gave one */
-  async askAll<Name extends keyof Questions>(name: Name, body: Body<Name>): Promise<Answer<Name>[]> {
-    const asked = this.up().filter((node) => !this.#silent.has(node));
-    const results = await Promise.allSettled(asked.map((node) => this.ask(node, name, body)));
+  /** @returns the responses of the nodes that answered */
+  async callAll<Name extends keyof PeerRequests>(name: Name, body: Body<Name>): Promise<PeerResponse<Name>[]> {
+    const asked = this.up().filter((node) => !this.#unresponsive.has(node));
+    const results = await Promise.allSettled(asked.map((node) => this.call(node, name, body)));
     return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
   }
 }

@@ -6,47 +6,53 @@ import { type Message, sizeInMemory } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import { ttlOf } from '../record/record.ts';
 import type { KnownExchange, KnownQueue } from './catalog.ts';
+import type { ClientContext } from './client-context.ts';
 import { DELAYED_EXCHANGE, typeNameOf } from './declarations.ts';
 import { type DirectReplies, isReplyQueue, REPLY_TO } from './direct-replies.ts';
 import { integerOf, textOf } from './fields.ts';
 import { asAmqpError, named, notFound } from './refusals.ts';
 import { type Destinations, KEY_HEADERS, route } from './route.ts';
-import type { Visitor } from './visitor.ts';
 
 type Outcome = Parameters<PublishSink['published']>[1];
 
-/** A message is called unroutable by what Meta said at most so long ago. Nodes tell each other of changes, so this matters only where that failed. */
+/**
+ * A message counts as unroutable only if the topology was synced with Meta at most this long ago. Nodes notify each
+ * other of changes, so this matters only if a notification failed.
+ */
 const FRESH_MS = 1000;
-/** What may wait for a check, or behind one, before the connection has to. */
+/** Limits on the messages waiting for a check, or queued behind one, before the connection is paused. */
 const MAX_WAITING = 512;
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;
-/** Of the copies that a connection's messages to several queues have on their way into storage. */
+/** Limit on the in-flight copies of one connection's messages that go to several queues. */
 const MAX_COPY_BYTES = 8 * 1024 * 1024;
-/** What a copy takes beside the message. */
+/** Memory overhead of a copy, in addition to the message. */
 const COPY_OVERHEAD_BYTES = 1024;
-/** Queues work on new messages in microtasks. A fanout lets those run after so many queues, so that their time counts. */
+/**
+ * Queues process new messages in microtasks. A fanout lets those run after this many queues, so that their time counts
+ * against its budget.
+ */
 const QUEUES_PER_MICROTASK = 64;
 
 export interface Routed {
   readonly message: Message;
   readonly queues: readonly KnownQueue[];
   readonly delayMs: number;
-  /** Of the queues' schemas. */
+  /** Pending schema checks of the queues. */
   readonly checks: Promise<unknown> | undefined;
   /** Stores the copy for MQTT subscribers, as a queue's `enqueue` does. */
   readonly toMqtt?: (sink: PublishSink, token: number) => Promise<void> | undefined;
 }
 
-export type AddMqtt = (visitor: Visitor, routed: Routed, passed: ReadonlySet<KnownExchange>) => Routed;
+export type AddMqtt = (client: ClientContext, routed: Routed, passed: ReadonlySet<KnownExchange>) => Routed;
 
-/** The messages of one connection on their way into queues, in order. Most get there within the call. */
+/** Routes one connection's messages into queues, in order. Most messages are enqueued synchronously. */
 export class Publishing {
-  /** Resolves when all messages so far are with their queues; undefined while they are. */
+  /** Resolves when all messages so far are enqueued; undefined if they already are. */
   settled: Promise<void> | undefined;
-  readonly #visitor: Visitor;
+  readonly #client: ClientContext;
   readonly #replies: DirectReplies | undefined;
   readonly #budget: TurnBudget;
-  /** Whether the last message is still being routed, which takes longer than one turn of the event loop. */
+  /** True while routing the last message spans more than one event loop iteration. */
   #isRouting = false;
   #copyBytes = 0;
   #onCopiesStored: (() => void) | undefined;
@@ -55,24 +61,24 @@ export class Publishing {
   #freshAt = Number.NEGATIVE_INFINITY;
   #catchingUp: Promise<void> | undefined;
 
-  constructor(visitor: Visitor, replies?: DirectReplies) {
-    this.#visitor = visitor;
+  constructor(client: ClientContext, replies?: DirectReplies) {
+    this.#client = client;
     this.#replies = replies;
-    this.#budget = new TurnBudget(visitor.ctx.clock);
+    this.#budget = new TurnBudget(client.ctx.clock);
   }
 
   publish(given: Message, sink: PublishSink, token: number): Promise<void> | undefined {
     let routed: Routed | Promise<Routed>;
     try {
-      routed = this.#route(this.#checked(given, sink), false);
+      routed = this.#route(this.#validate(given, sink), false);
     } catch (error) {
       if (this.settled === undefined) return void sink.published(token, outcomeOf(error));
       routed = Promise.reject(error);
     }
     if (this.settled === undefined && !(routed instanceof Promise) && routed.checks === undefined) {
       const wait = this.#enqueue(routed, sink, token);
-      // a fanout that was paused has yet to reach some of its queues
-      return wait === undefined || routed.queues.length === 1 ? wait : this.#inTurn(MAX_WAITING_BYTES, () => wait);
+      // a paused fanout has not reached all its queues yet
+      return wait === undefined || routed.queues.length === 1 ? wait : this.#runInOrder(MAX_WAITING_BYTES, () => wait);
     }
     const checked = Promise.resolve(routed)
       .then(async (result) => {
@@ -82,14 +88,17 @@ export class Publishing {
       .catch(outcomeOf);
     const queues = routed instanceof Promise ? 0 : routed.queues.length;
     const bytes = this.#isRouting ? MAX_WAITING_BYTES : sizeInMemory(given) + 8 * queues;
-    return this.#inTurn(bytes, async () => {
+    return this.#runInOrder(bytes, async () => {
       const result = await checked;
       if (typeof result === 'string' || result instanceof AmqpError) sink.published(token, result);
       else await this.#enqueue(result, sink, token);
     });
   }
 
-  /** For a message from MQTT, which the bridge has routed. Checks the queues' schemas, and returns the step that stores it. */
+  /**
+   * For a message from MQTT, which the bridge has routed. Checks the queues' schemas, and returns the step that stores
+   * it.
+   */
   async prepare(
     message: Message,
     queues: readonly KnownQueue[],
@@ -101,7 +110,7 @@ export class Publishing {
     return (sink) => this.#enqueue({ message, queues, delayMs: 0, checks: undefined }, sink, 0);
   }
 
-  #inTurn(bytes: number, work: () => Promise<void>): Promise<void> | undefined {
+  #runInOrder(bytes: number, work: () => Promise<void>): Promise<void> | undefined {
     this.#waiting++;
     this.#waitingBytes += bytes;
     const turn = async (before: Promise<void> | undefined): Promise<void> => {
@@ -117,23 +126,23 @@ export class Publishing {
     return this.#waiting >= MAX_WAITING || this.#waitingBytes >= MAX_WAITING_BYTES ? this.settled : undefined;
   }
 
-  #checked(message: Message, channel: PublishSink): Message {
+  #validate(message: Message, channel: PublishSink): Message {
     const { userId, replyTo, headers } = message.properties;
-    const { user } = this.#visitor;
+    const { user } = this.#client;
     if (userId !== undefined && userId !== user)
       throw failed(`user_id property set to '${userId}' but authenticated user was '${user}'`);
     const { expiration } = message.properties;
     if (expiration !== undefined && ttlOf(message.properties) === undefined)
       throw failed(`invalid expiration '${expiration}': no_integer`);
     if (headers !== undefined && headers.size > MAX_HEADERS)
-      throw failed(`a message may have ${MAX_HEADERS} headers, not ${headers.size}`);
+      throw failed(`a message may have at most ${MAX_HEADERS} headers, not ${headers.size}`);
     if (headers !== undefined)
       for (const name of KEY_HEADERS) {
         const field = headers.get(name);
         if (field !== undefined && field.type !== 'A')
           throw failed(`invalid message: {unacceptable_type_in_header,"${name}",${typeNameOf(field)}}`);
         if (field !== undefined && field.value.length > MAX_CC_KEYS)
-          throw failed(`the header ${name} may have ${MAX_CC_KEYS} routing keys, not ${field.value.length}`);
+          throw failed(`the header ${name} may have at most ${MAX_CC_KEYS} routing keys, not ${field.value.length}`);
       }
     if (replyTo !== REPLY_TO || this.#replies === undefined) return message;
     return { ...message, properties: { ...message.properties, replyTo: this.#replies.addressOf(channel) } };
@@ -149,12 +158,12 @@ export class Publishing {
       .then((result) => result ?? this.#catchUp().then(() => this.#route(message, true)));
   }
 
-  /** @returns undefined if it is unroutable by a topology that may be out of date */
+  /** @returns undefined if the message is unroutable but the topology may be out of date */
   *#findQueues(message: Message, isFresh: boolean): Steps<Routed | undefined> {
-    const visitor = this.#visitor;
-    const { host, ctx } = visitor;
+    const client = this.#client;
+    const { host, ctx } = client;
     const exchange = host.exchanges.get(message.exchange);
-    if (message.exchange !== '') visitor.allow('write', 'exchange', message.exchange, exchange?.resource);
+    if (message.exchange !== '') client.allow('write', 'exchange', message.exchange, exchange?.resource);
     if (exchange?.internal === true)
       throw new AmqpError(
         'ACCESS_REFUSED',
@@ -163,18 +172,18 @@ export class Publishing {
     const { queues, forbidden, passed }: Destinations =
       exchange === undefined
         ? { queues: [] }
-        : yield* route(visitor.topology.catalog, host, exchange, message, visitor.mayWrite);
+        : yield* route(client.topology.catalog, host, exchange, message, client.mayWrite);
     if (forbidden !== undefined) {
-      // for the audit file
-      visitor.allow('write', 'queue', forbidden.name, forbidden.resource);
-      throw visitor.refusal('queue', forbidden.name);
+      // records the denial in the audit log
+      client.allow('write', 'queue', forbidden.name, forbidden.resource);
+      throw client.refusal('queue', forbidden.name);
     }
     if (queues.length === 0 && !isFresh && ctx.nodes !== undefined)
       if (exchange === undefined || ctx.clock.monotonic() - this.#freshAt > FRESH_MS) return undefined;
     if (exchange === undefined) throw notFound('exchange', message.exchange, host.name);
-    // who may not write to a queue does not learn whether it is there
+    // a user who may not write to a queue must not learn whether it exists
     if (queues.length === 0 && exchange.name === '' && !isReplyQueue(message.routingKey))
-      visitor.allow('write', 'queue', message.routingKey);
+      client.allow('write', 'queue', message.routingKey);
 
     const stored = withoutBcc(message);
     let checks: Promise<unknown> | undefined;
@@ -183,29 +192,29 @@ export class Publishing {
       const check = this.#checkSchema(queue, stored);
       if (check !== undefined) {
         checks = checks === undefined ? check : Promise.all([checks, check]);
-        checks.catch(() => {}); // reported when the message has its turn
+        checks.catch(() => {}); // the error is reported when the message reaches the head of the publish queue
       }
       if (++steps < queues.length && (check !== undefined || steps % STEPS_PER_YIELD === 0)) yield;
     }
     const routed = { message: stored, queues, delayMs: delayOf(exchange, message), checks };
-    const { addMqtt } = visitor.topology;
-    return addMqtt === undefined || passed === undefined ? routed : addMqtt(visitor, routed, passed);
+    const { addMqtt } = client.topology;
+    return addMqtt === undefined || passed === undefined ? routed : addMqtt(client, routed, passed);
   }
 
   #checkSchema({ identity, resource, queue }: KnownQueue, message: Message): Promise<void> | undefined {
-    const { storage, schemas } = this.#visitor.ctx;
+    const { storage, schemas } = this.#client.ctx;
     const topic = identity.node === undefined ? storage.topic(resource.name) : undefined;
     const stored = topic !== undefined && hasSchema(topic) ? queue.recordOf?.(message, 0) : undefined;
-    return topic && stored && schemas?.check(topic, [stored.record], this.#visitor.principal);
+    return topic && stored && schemas?.check(topic, [stored.record], this.#client.principal);
   }
 
-  /** While Meta does not answer, what is known has to do. */
+  /** If Meta does not answer, the known topology is used. */
   #catchUp(): Promise<void> {
     const done = (): void => {
       this.#catchingUp = undefined;
-      this.#freshAt = this.#visitor.ctx.clock.monotonic();
+      this.#freshAt = this.#client.ctx.clock.monotonic();
     };
-    this.#catchingUp ??= this.#visitor.topology.catchUp().then(done, done);
+    this.#catchingUp ??= this.#client.topology.catchUp().then(done, done);
     return this.#catchingUp;
   }
 
@@ -213,7 +222,7 @@ export class Publishing {
     if (routed.toMqtt !== undefined) return this.#enqueueWithMqtt(routed, sink, token);
     const [first] = routed.queues;
     if (first === undefined) {
-      const { topology, host } = this.#visitor;
+      const { topology, host } = this.#client;
       topology.store.unroutable(host.name, routed.message.exchange);
       return void sink.published(token, 'unroutable');
     }
@@ -223,14 +232,14 @@ export class Publishing {
 
   async #enqueueWithMqtt({ toMqtt, ...routed }: Routed, sink: PublishSink, token: number): Promise<void> {
     if (routed.queues.length === 0) return toMqtt?.(sink, token);
-    const both = new AllQueues(sink, 2, () => {});
+    const both = new FanOutSink(sink, 2, () => {});
     await toMqtt?.(both, token);
     await this.#enqueue(routed, both, token);
   }
 
   *#fanOut(routed: Routed, sink: PublishSink, token: number): Steps<undefined> {
     const bytes = COPY_OVERHEAD_BYTES + sizeInMemory(routed.message);
-    const each = new AllQueues(sink, routed.queues.length, () => {
+    const each = new FanOutSink(sink, routed.queues.length, () => {
       this.#copyBytes -= bytes;
       if (this.#copyBytes > MAX_COPY_BYTES / 2) return;
       this.#onCopiesStored?.();
@@ -255,29 +264,29 @@ export class Publishing {
     sink: PublishSink,
     token: number,
   ): Promise<void> | undefined {
-    const { topology, principal } = this.#visitor;
+    const { topology, principal } = this.#client;
     if (delayMs > 0) return topology.delays.enqueue(known, message, delayMs, principal, sink, token);
     return known.queue.enqueue(message, sink, token);
   }
 }
 
-/** Tells the worst outcome, when each queue has told its own. */
-class AllQueues implements PublishSink {
+/** Reports the worst outcome once every queue has reported its own. */
+class FanOutSink implements PublishSink {
   readonly #sink: PublishSink;
   readonly #onEach: () => void;
-  #left: number;
+  #remaining: number;
   #worst: Outcome = 'unroutable';
 
   constructor(sink: PublishSink, queues: number, onEach: () => void) {
     this.#onEach = onEach;
     this.#sink = sink;
-    this.#left = queues;
+    this.#remaining = queues;
   }
 
   published(token: number, outcome: Outcome): void {
     this.#onEach();
     if (severityOf(outcome) > severityOf(this.#worst)) this.#worst = outcome;
-    if (--this.#left === 0) this.#sink.published(token, this.#worst);
+    if (--this.#remaining === 0) this.#sink.published(token, this.#worst);
   }
 }
 

@@ -34,7 +34,7 @@ export function hostGone(vhost: string): AmqpError {
   return new AmqpError('CONNECTION_FORCED', `vhost '${vhost}' is deleted`);
 }
 
-/** Storage's errors have no reply code. */
+/** Wraps errors that have no reply code, such as storage errors. */
 export function asAmqpError(error: unknown): AmqpError {
   if (error instanceof AmqpError) return error;
   return new AmqpError('INTERNAL_ERROR', error instanceof Error ? error.message : String(error));

@@ -1,4 +1,4 @@
-/** Questions about permissions that are asked outside of a single operation of a client. */
+/** Permission checks that are not tied to a single client operation. */
 
 import type { BrokerContext, Operation, Principal } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
@@ -8,11 +8,11 @@ import { DEFAULT_HOST } from './catalog.ts';
 import { textOf } from './fields.ts';
 import type { Kind } from './refusals.ts';
 
-/** Stands for any name that no rule singles out. */
+/** A placeholder for any name that no rule mentions. */
 const ANY_NAME = '_any_';
-/** Begins the topics of all queues but those with a plain name in `/`. */
+/** Prefix of the topics of all queues, except those with a plain name in `/`. */
 const DERIVED = 'amqp-';
-/** `describe` follows from other permissions even where they are denied, so it counts only if a rule names it. */
+/** `describe` is implied by other permissions even where they are denied, so it counts only if a rule names it. */
 const OPERATIONS: readonly Operation[] = ['read', 'write', 'create', 'delete'];
 
 /** Whether the user may do anything to some queue or exchange of the virtual host, existing or not. */
@@ -36,7 +36,9 @@ export function hasRightsIn(
   return false;
 }
 
-/** What a user needs to set up the dead-letter route of a queue, and to keep it. Empty if the queue has none. */
+/**
+ * The permissions that a user needs to set up and keep the dead-letter route of a queue. Empty if the queue has none.
+ */
 export function deadLetterRights({
   name,
   arguments: table,

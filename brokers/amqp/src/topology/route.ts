@@ -6,21 +6,24 @@ import type { Catalog, KnownExchange, KnownHost, KnownQueue } from './catalog.ts
 import { isReplyQueue } from './direct-replies.ts';
 import { textOf } from './fields.ts';
 
-/** Headers with more routing keys. */
+/** Headers that carry additional routing keys. */
 export const KEY_HEADERS = ['CC', 'BCC'] as const;
 
 export interface Destinations {
-  /** Each once. Empty if the message is refused. */
+  /** Without duplicates. Empty if the message is refused. */
   readonly queues: readonly KnownQueue[];
-  /** The first queue on its way that the sender may not write to. */
+  /** The first destination queue that the sender may not write to. */
   readonly forbidden?: KnownQueue;
-  /** The exchanges on its way; may be left out for the default exchange. */
+  /** The exchanges that the message passed through; may be omitted for the default exchange. */
   readonly passed?: ReadonlySet<KnownExchange>;
 }
 
 type MayWrite = (resource: Resource) => boolean;
 
-/** The queues that a message reaches from `first`. Each exchange is passed once, so bindings and alternate exchanges may form cycles. */
+/**
+ * The queues that a message reaches from `first`. Each exchange is visited once, so bindings and alternate exchanges
+ * may form cycles.
+ */
 export function* route(
   catalog: Catalog,
   host: KnownHost,
@@ -36,7 +39,7 @@ export function* route(
     return mayEnter(queue, first, mayWrite) ? { queues: [queue] } : { queues: [], forbidden: queue };
   }
   const queues = new Set<KnownQueue>();
-  // a set's iterator visits what is added meanwhile
+  // a Set iterator also visits elements added during iteration
   const exchanges = new Set<KnownExchange>().add(first);
   let steps = 0;
   for (const exchange of exchanges) {
@@ -60,7 +63,10 @@ export function* route(
   return { queues: [...queues], passed: exchanges };
 }
 
-/** Only its own connection can bind an exclusive queue, which thereby accepts whoever may write to that exchange. */
+/**
+ * Only its own connection can bind an exclusive queue, so the queue accepts messages from any user who may write to the
+ * bound exchange.
+ */
 function mayEnter(queue: KnownQueue, from: KnownExchange, mayWrite: MayWrite): boolean {
   const isInvited = from.name === '' ? isReplyQueue(queue.name) : queue.identity.exclusive && mayWrite(from.resource);
   return isInvited || mayWrite(queue.resource);

@@ -11,16 +11,19 @@ import {
 import type { Entry } from './entries.ts';
 
 export interface Change {
-  /** Keys of rows that must still be as this node knows them, or absent as it believes. */
+  /** Keys of rows that must still be as this node knows them: at the same revision, or absent. */
   readonly unchanged?: readonly string[];
   readonly puts?: readonly (readonly [key: string, entry: Entry])[];
   readonly deletes?: readonly string[];
 }
 
-/** Written by every change, so that its revision says how far a node has followed. Sorts first: a listing has seen all that is older. */
+/**
+ * Written by every change, so that its revision shows how far a node has caught up. It sorts first, so a listing
+ * includes everything older than the head it saw.
+ */
 export const HEAD = '0';
-export const DELETES_AT_ONCE: number = META_LIMITS.operations - 8;
-const PATIENCE_MS = 15_000;
+export const MAX_DELETES_PER_COMMIT: number = META_LIMITS.operations - 8;
+const TIMEOUT_MS = 15_000;
 
 type Row = Entry | { readonly kind: 'head' };
 
@@ -32,14 +35,17 @@ const HEAD_ROW = { key: HEAD, value: codec.encode({ kind: 'head' }) };
 
 type World = Pick<BrokerContext, 'clock' | 'random' | 'logger'>;
 
-/** The entries that outlive connections. Every node takes them from the watch alone, also its own, and so in the same order. */
-export class Rows {
+/**
+ * The entries stored in Meta, which outlive connections. Every node applies them only from the watch, even its own
+ * changes, so all nodes see the same order.
+ */
+export class TopologyRows {
   readonly #world: World;
   readonly #meta: RetryingMeta;
   readonly #waiting = new Set<{ readonly revision: number; readonly resolve: () => void }>();
   #rows: FollowedRows<Row> | undefined;
   #reached = 0;
-  /** The read of the head that is on its way, and the one that those share who came after it had left. */
+  /** The head read in flight, and the next one, shared by callers that arrived after the first was sent. */
   #reading: Promise<void> | undefined;
   #nextReading: Promise<void> | undefined;
 
@@ -73,7 +79,7 @@ export class Rows {
     return row?.kind === 'head' ? undefined : row;
   }
 
-  /** A listing that is under way has brought it, and maybe not yet what it refers to. */
+  /** True if a listing in progress has delivered this row, but possibly not yet the rows it refers to. */
   isAhead(key: string): boolean {
     return (this.#rows?.revisionOf(key) ?? 0) > this.#reached;
   }
@@ -82,19 +88,23 @@ export class Rows {
     for (const [key, row] of this.#rows?.entries() ?? []) if (row.kind !== 'head') yield [key, row];
   }
 
-  /** @returns whether it was made. Either way this node has caught up with it, or with what was in its way. @throws META_UNAVAILABLE */
+  /**
+   * @returns whether the change was committed. Either way this node has caught up with it, or with the conflicting
+   * change.
+   * @throws META_UNAVAILABLE
+   */
   async commit({ unchanged = [], puts: entries = [], deletes = [] }: Change): Promise<boolean> {
     const guards = unchanged.map((key): MetaGuard => ({ key, revision: this.#rows?.revisionOf(key) ?? 0 }));
     const puts = [HEAD_ROW, ...entries.map(([key, entry]) => ({ key, value: codec.encode(entry) }))];
-    const result = await this.#inTime(this.#meta.commit({ id: this.#world.random.uuid(), guards, puts, deletes }));
+    const result = await this.#withTimeout(this.#meta.commit({ id: this.#world.random.uuid(), guards, puts, deletes }));
     await (result.ok ? this.reach(result.revision) : this.catchUp());
     return result.ok;
   }
 
-  /** Resolves when this node knows all that was committed before the call. */
+  /** Resolves when this node knows everything that was committed before the call. */
   catchUp(): Promise<void> {
     if (this.#reading === undefined) {
-      this.#reading = this.#inTime(this.#meta.get(HEAD))
+      this.#reading = this.#withTimeout(this.#meta.get(HEAD))
         .then((head) => this.reach(head?.revision ?? 0))
         .finally(() => (this.#reading = undefined));
       return this.#reading;
@@ -112,7 +122,7 @@ export class Rows {
     const waiter = { revision, resolve: () => {} };
     this.#waiting.add(waiter);
     try {
-      await this.#inTime(new Promise<void>((resolve) => (waiter.resolve = resolve)));
+      await this.#withTimeout(new Promise<void>((resolve) => (waiter.resolve = resolve)));
     } finally {
       this.#waiting.delete(waiter);
     }
@@ -124,9 +134,9 @@ export class Rows {
     for (const waiter of this.#waiting) waiter.resolve();
   }
 
-  #inTime<T>(work: Promise<T>): Promise<T> {
+  #withTimeout<T>(work: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
-      const timer = this.#world.clock.timer(PATIENCE_MS, () =>
+      const timer = this.#world.clock.timer(TIMEOUT_MS, () =>
         reject(new StorageError('META_UNAVAILABLE', 'the metadata of the cluster does not answer')),
       );
       work.then(resolve, reject).finally(() => timer.cancel());

@@ -30,17 +30,17 @@ import { NameLocks } from './name-locks.ts';
 import { Peers } from './peers.ts';
 import type { AddMqtt } from './publishing.ts';
 import { hostGone, inUse } from './refusals.ts';
-import { type Change, DELETES_AT_ONCE, HEAD, Rows } from './rows.ts';
+import { type Change, HEAD, MAX_DELETES_PER_COMMIT, TopologyRows } from './rows.ts';
 import { SharedCommits } from './shared-commits.ts';
 
-/** Virtual hosts, exchanges, queues and bindings together: each node has them all in memory. */
+/** Limit on virtual hosts, exchanges, queues and bindings together. Each node keeps all of them in memory. */
 const MAX_ENTRIES = 1_000_000;
 const MAX_ARGUMENT_BYTES = 16_384;
-const COMMITS_AT_ONCE = 10;
+const COMMIT_CONCURRENCY = 10;
 const CHECK_PEERS_MS = 1000;
 const REPAIR_MS = 60_000;
-/** After so many tries an unused exchange is deleted although other rows keep changing. */
-const STRICT_TRIES = 5;
+/** After this many attempts an unused exchange is deleted even if other rows keep changing. */
+const MAX_STRICT_ATTEMPTS = 5;
 
 export type NewQueue = QueueDeclaration & WithPolicy & Pick<QueueEntry, 'deadLetterUser'>;
 
@@ -51,7 +51,10 @@ export interface Link {
   readonly arguments: FieldTable;
 }
 
-/** Changes the topology; who may do so was asked before. When a call has resolved, each node that answers knows of the change. */
+/**
+ * Changes the topology. Callers check permissions first. When a call resolves, every responsive node knows of the
+ * change.
+ */
 export class Topology {
   readonly catalog: Catalog;
   readonly store: QueueStore;
@@ -60,7 +63,7 @@ export class Topology {
   addMqtt: AddMqtt | undefined;
   readonly #ctx: BrokerContext;
   readonly #meta: Meta;
-  readonly #rows: Rows;
+  readonly #rows: TopologyRows;
   readonly #peers: Peers | undefined;
   readonly #memory: MemoryEntries;
   readonly #locks: NameLocks;
@@ -75,7 +78,7 @@ export class Topology {
     this.store = store;
     this.catalog = new Catalog(store);
     this.delays = new Delays(ctx, this.catalog);
-    this.#rows = new Rows(meta, ctx);
+    this.#rows = new TopologyRows(meta, ctx);
     this.#peers = ctx.nodes && new Peers(ctx, ctx.nodes);
     this.#memory = new MemoryEntries(this.catalog, this.#peers, ctx.random);
     this.#locks = new NameLocks(ctx, this.#peers);
@@ -84,13 +87,13 @@ export class Topology {
   async open(): Promise<void> {
     await this.#rows.follow(this.#meta, (key, entry) => this.catalog.set(key, entry));
     this.#unserve = this.#peers?.serve({
-      news: (body, from) => this.#memory.take(body, from),
-      hello: (_, from) => this.#memory.tellAnew(from),
+      news: (body, from) => this.#memory.receive(body, from),
+      hello: (_, from) => this.#memory.resync(from),
       reach: (revision) => this.#rows.reach(revision),
       isBusy: (key) => this.#locks.isBusy(key),
-      change: ({ key, entry }) => this.#changeOwn(key, entry ?? undefined),
+      change: ({ key, entry }) => this.#changeLocal(key, entry ?? undefined),
     });
-    await Promise.all([this.#peers?.askAll('hello', null), this.#memory.tell()]);
+    await Promise.all([this.#peers?.callAll('hello', null), this.#memory.broadcast()]);
     if (this.#peers !== undefined) this.#repeat(CHECK_PEERS_MS, CHECK_PEERS_MS, () => this.#memory.check());
     this.#repeat(0, REPAIR_MS, () => this.repair());
   }
@@ -103,12 +106,12 @@ export class Topology {
     await this.#rows.close();
   }
 
-  /** What `look` finds, if need be after catching up with the other nodes. */
-  async find<T>(look: () => T | undefined): Promise<T | undefined> {
-    const found = look();
+  /** Returns the result of `lookup`. If that finds nothing, catches up with the other nodes and tries again. */
+  async find<T>(lookup: () => T | undefined): Promise<T | undefined> {
+    const found = lookup();
     if (found !== undefined || this.#peers === undefined) return found;
     await this.catchUp();
-    return look();
+    return lookup();
   }
 
   catchUp(): Promise<void> {
@@ -119,7 +122,7 @@ export class Topology {
   async addHost(vhost: string): Promise<boolean> {
     const key = keyOf('vhost', vhost);
     while (this.catalog.host(vhost) === undefined) {
-      this.#checkRoom([]);
+      this.#checkLimits([]);
       if (await this.#commit({ unchanged: [key], puts: [[key, { kind: 'vhost', vhost }]] })) return true;
     }
     return false;
@@ -134,13 +137,13 @@ export class Topology {
         if (isPredeclared(exchange.name)) await this.#dropBindingsOf(exchange.id);
         else await this.deleteExchange(exchange);
     };
-    // the row goes last, so that a crash hides no queue; then what clients have declared meanwhile
+    // delete the row after the contents, so that a crash hides no queue; then delete what clients declared meanwhile
     await empty();
     await this.#commit({ deletes: [keyOf('vhost', vhost)] });
     await empty();
   }
 
-  /** @returns the exchange of this name, which somebody else may have declared first */
+  /** @returns the exchange of this name, which another client may have declared first */
   async addExchange(
     vhost: string,
     declared: ExchangeDeclaration & WithPolicy,
@@ -154,7 +157,7 @@ export class Topology {
       if (host === undefined) throw hostGone(vhost);
       const known = host.exchanges.get(name);
       if (known !== undefined) return known;
-      this.#checkRoom(tables.arguments);
+      this.#checkLimits(tables.arguments);
       const id = this.#ctx.random.uuid();
       await this.#commit({
         unchanged: [key, ...hostKeys(vhost)],
@@ -169,8 +172,8 @@ export class Topology {
   }
 
   /**
-   * `id`: what the queue gets if it is new. `isUnique`: the broker has made the name up.
-   * @returns the queue of this name, which somebody else may have declared first
+   * `id` is used if the queue is new. `isUnique`: the broker generated the name.
+   * @returns the queue of this name, which another client may have declared first
    */
   async addQueue(vhost: string, declared: NewQueue, id: string, isUnique: boolean): Promise<KnownQueue> {
     const { name, durable, exclusive, autoDelete, deadLetterUser } = declared;
@@ -193,16 +196,16 @@ export class Topology {
         if (host === undefined) throw hostGone(vhost);
         const known = host.queues.get(name);
         if (known !== undefined) return known;
-        this.#checkRoom(tables.arguments);
+        this.#checkLimits(tables.arguments);
         if (this.#rows.get(key) !== undefined) await this.#finish(key);
-        else if (isInMemory(declared)) await this.#addOwn({ ...entry, node: this.#ctx.node.id });
+        else if (isInMemory(declared)) await this.#addLocal({ ...entry, node: this.#ctx.node.id });
         else await this.#rows.commit({ unchanged: [key, ...hostKeys(vhost)], puts: [[key, creating(entry)]] });
       }
     };
     return isUnique ? await add() : await this.#locks.hold(key, add);
   }
 
-  /** For a queue on a topic. */
+  /** For topic-backed queues only. */
   async setDeadLetterUser({ vhost, name, id }: QueueIdentity, deadLetterUser: StoredPrincipal): Promise<void> {
     const key = keyOf('queue', vhost, name);
     const row = this.#rows.get(key);
@@ -220,7 +223,7 @@ export class Topology {
     });
   }
 
-  /** @returns false when one of its ends has gone meanwhile */
+  /** @returns false if the source or destination was deleted meanwhile */
   async bind(link: Link): Promise<boolean> {
     const { source, destination, routingKey } = link;
     const { vhost, routing } = source;
@@ -232,7 +235,7 @@ export class Topology {
     const node = nodeOf(destination);
     while (this.#hasBothEnds(entry)) {
       if (this.catalog.binding(key) !== undefined) return true;
-      this.#checkRoom(entry.arguments);
+      this.#checkLimits(entry.arguments);
       if (node !== undefined) {
         await this.#changeAt(node, key, entry);
         return this.#hasBothEnds(entry);
@@ -254,13 +257,13 @@ export class Topology {
     if (binding !== undefined) await this.#drop([binding]);
   }
 
-  /** Finishes what a crash has left half done. */
+  /** Finishes operations that a crash interrupted. */
   async repair(): Promise<void> {
     await this.catchUp();
     const pace = new Pace(this.#ctx.clock);
-    const loose: KnownBinding[] = [];
-    await pace.map(this.catalog.bindings(), (binding) => this.#hasBothEnds(binding) || loose.push(binding));
-    await this.#drop(loose.filter((binding) => !this.#hasBothEnds(binding) && !this.#rows.isAhead(binding.key)));
+    const dangling: KnownBinding[] = [];
+    await pace.map(this.catalog.bindings(), (binding) => this.#hasBothEnds(binding) || dangling.push(binding));
+    await this.#drop(dangling.filter((binding) => !this.#hasBothEnds(binding) && !this.#rows.isAhead(binding.key)));
     const unfinished: string[] = [];
     await pace.map(
       this.#rows.entries(),
@@ -269,7 +272,7 @@ export class Topology {
     await Promise.all(unfinished.map((key) => this.#locks.hold(key, () => this.#finish(key))));
   }
 
-  /** Makes or removes the topic of a queue whose row says so, then the row says that it is done. */
+  /** Creates or deletes the topic of a queue whose row is marked unfinished, then records the completion in Meta. */
   async #finish(key: string): Promise<void> {
     const row = this.#rows.get(key);
     if (row?.kind !== 'queue' || row.unfinished === undefined) return;
@@ -285,7 +288,7 @@ export class Topology {
     try {
       await this.store.create(identityOf(row));
     } catch (error) {
-      // what can never be made must not keep its name
+      // a queue that can never be created must release its name
       const isFinal = error instanceof RobustError && !error.retryable && !this.#isClosed;
       if (isFinal && (await commit({ puts: [[key, { ...row, unfinished: 'deleting' }]] }))) await this.#finish(key);
       throw error;
@@ -298,7 +301,7 @@ export class Topology {
     const key = keyOf('exchange', vhost, name);
     for (let tries = 0; this.catalog.byId(id) !== undefined; tries++) {
       if (ifUnused && this.catalog.isBound(id)) return false;
-      await this.#commit({ unchanged: ifUnused && tries < STRICT_TRIES ? [key, HEAD] : [key], deletes: [key] });
+      await this.#commit({ unchanged: ifUnused && tries < MAX_STRICT_ATTEMPTS ? [key, HEAD] : [key], deletes: [key] });
     }
     await this.#dropBindingsOf(id);
     return true;
@@ -308,7 +311,10 @@ export class Topology {
     return this.#drop([...this.catalog.bindingsFrom(id), ...this.catalog.bindingsTo(id)]);
   }
 
-  /** Those in Meta and in this node's memory, and with them each auto-delete exchange that has no other. Another node finds its own when it repairs. */
+  /**
+   * Removes the bindings from Meta and from this node's memory, and each auto-delete exchange left without bindings.
+   * Other nodes remove their in-memory bindings in `repair`.
+   */
   async #drop(bindings: readonly KnownBinding[]): Promise<void> {
     if (bindings.length === 0) return;
     const stored: string[] = [];
@@ -317,43 +323,43 @@ export class Topology {
       if (this.#rows.get(key) !== undefined) stored.push(key);
     });
     const deleteSome = async (): Promise<void> => {
-      while (stored.length > 0) await this.#commit({ deletes: stored.splice(-DELETES_AT_ONCE) });
+      while (stored.length > 0) await this.#commit({ deletes: stored.splice(-MAX_DELETES_PER_COMMIT) });
     };
-    await Promise.all(Array.from({ length: COMMITS_AT_ONCE }, deleteSome));
-    await this.#memory.tell();
+    await Promise.all(Array.from({ length: COMMIT_CONCURRENCY }, deleteSome));
+    await this.#memory.broadcast();
     for (const id of new Set(bindings.map(({ source }) => source))) {
       const source = this.catalog.byId(id);
       if (source?.kind === 'exchange' && source.autoDelete) await this.#deleteExchange(source, true);
     }
   }
 
-  async #addOwn(entry: QueueEntry): Promise<void> {
+  async #addLocal(entry: QueueEntry): Promise<void> {
     await this.store.create(identityOf(entry));
     this.#memory.set(entry.id, entry);
-    await this.#memory.tell();
+    await this.#memory.broadcast();
   }
 
   async #changeAt(node: number, key: string, entry: BindingEntry | undefined): Promise<void> {
-    if (node === this.#ctx.node.id) await this.#changeOwn(key, entry);
-    else await this.#peers?.ask(node, 'change', { key, entry: entry ?? null });
+    if (node === this.#ctx.node.id) await this.#changeLocal(key, entry);
+    else await this.#peers?.call(node, 'change', { key, entry: entry ?? null });
   }
 
-  async #changeOwn(key: string, entry: Entry | undefined): Promise<void> {
+  async #changeLocal(key: string, entry: Entry | undefined): Promise<void> {
     if (entry?.kind === 'binding') {
       if (await this.find(() => this.#hasBothEnds(entry) || undefined)) this.#memory.set(key, entry);
-      return await this.#memory.tell();
+      return await this.#memory.broadcast();
     }
     const before = this.#memory.own(key);
     const binding = this.catalog.binding(key);
     if (binding !== undefined) return await this.#drop([binding]);
     if (before?.kind !== 'queue') return;
     this.#memory.set(key, undefined);
-    await Promise.all([this.#dropBindingsOf(key), this.#memory.tell(), this.store.destroy(identityOf(before))]);
+    await Promise.all([this.#dropBindingsOf(key), this.#memory.broadcast(), this.store.destroy(identityOf(before))]);
   }
 
   async #commit(change: Change): Promise<boolean> {
     if (!(await this.#rows.commit(change))) return false;
-    await this.#peers?.askAll('reach', this.#rows.reached);
+    await this.#peers?.callAll('reach', this.#rows.reached);
     return true;
   }
 
@@ -361,7 +367,7 @@ export class Topology {
     return this.catalog.byId(source) !== undefined && this.catalog.byId(destination) !== undefined;
   }
 
-  #checkRoom(table: SavedTable): void {
+  #checkLimits(table: SavedTable): void {
     const refuse = (why: string): AmqpError => new AmqpError('PRECONDITION_FAILED', why);
     if (this.catalog.size >= MAX_ENTRIES)
       throw refuse(`the limit of ${MAX_ENTRIES} exchanges, queues and bindings is reached; delete some`);
@@ -374,7 +380,7 @@ export class Topology {
     const timer = this.#ctx.clock.timer(firstMs, () => {
       this.#timers.delete(timer);
       work()
-        .catch((err: unknown) => this.#isClosed || this.#ctx.logger.warn({ err }, 'upkeep of the topology failed'))
+        .catch((err: unknown) => this.#isClosed || this.#ctx.logger.warn({ err }, 'topology maintenance failed'))
         .finally(() => this.#repeat(thenMs, thenMs, work));
     });
     this.#timers.add(timer);

@@ -2,22 +2,22 @@ import { ANONYMOUS, Bridge } from '@robustmq/broker-common';
 import { type BrokerContext, type Principal, RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { VirtualHosts } from '../model/port.ts';
-import type { QueueStore, QueueSurroundings } from '../model/stored-queue.ts';
+import type { QueueStore, TopologyCallbacks } from '../model/stored-queue.ts';
+import { ClientContext } from './client-context.ts';
 import { routeDeadLetter } from './dead-letter-route.ts';
 import { Session } from './session.ts';
 import { Topology } from './topology.ts';
-import { Visitor } from './visitor.ts';
 
 export interface OpenVirtualHosts extends VirtualHosts {
   readonly topology: Topology;
   open(name: string, principal: Principal, user?: string): Promise<Session>;
-  /** With the store. Sessions are closed before. */
+  /** Also closes the store. Sessions must be closed first. */
   close(): Promise<void>;
 }
 
 type OpenStore<Config> = (
   ctx: BrokerContext<Config>,
-  surroundings: QueueSurroundings,
+  surroundings: TopologyCallbacks,
 ) => QueueStore | Promise<QueueStore>;
 
 export async function openVirtualHosts<Config extends object>(
@@ -25,8 +25,10 @@ export async function openVirtualHosts<Config extends object>(
   openStore: OpenStore<Config>,
 ): Promise<OpenVirtualHosts> {
   if (ctx.meta === undefined)
-    throw new RobustError('NOT_SUPPORTED', 'this node keeps no metadata for brokers', { hint: 'Upgrade the server' });
-  // the store asks only about queues that the topology has given it
+    throw new RobustError('NOT_SUPPORTED', 'this node does not store metadata for brokers', {
+      hint: 'Upgrade the server',
+    });
+  // the store calls back only for queues that the topology has opened
   const store = await openStore(ctx, {
     route: (source, letter) => routeDeadLetter(ctx, topology, source, letter),
     unused: (queue) => topology.deleteQueue(queue),
@@ -50,12 +52,12 @@ export async function openVirtualHosts<Config extends object>(
     close,
     open: async (name, principal, user = 'guest') => {
       const known = principal.name === ANONYMOUS.name ? user : principal.name;
-      const visitor = new Visitor(ctx, topology, name, principal, known);
-      // first, so that a user without permissions does not learn whether it exists
-      visitor.allowHost();
+      const client = new ClientContext(ctx, topology, name, principal, known);
+      // check this first, so that a user without permissions does not learn whether the virtual host exists
+      client.allowHost();
       if ((await topology.find(() => topology.catalog.host(name))) === undefined)
         throw new AmqpError('NOT_ALLOWED', `vhost ${name} not found`);
-      return new Session(visitor);
+      return new Session(client);
     },
   };
 }

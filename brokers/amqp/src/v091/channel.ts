@@ -1,4 +1,7 @@
-/** One channel: its commands in their order, and what it holds. It knows no socket and no clock. */
+/**
+ * One channel: runs its commands in order and tracks its deliveries. It has no direct access to the socket or the
+ * clock.
+ */
 import type { Steps, TurnBudget } from '@robustmq/broker-common';
 import type { MemoryShare } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
@@ -13,39 +16,39 @@ import type { Client } from './classes/connection.ts';
 import { onExchange } from './classes/exchange.ts';
 import { onQueue } from './classes/queue.ts';
 import { onTx, type Transaction } from './classes/tx.ts';
-import { closeFields, endsOnlyChannel, notForServers } from './closing.ts';
+import { closeFields, endsOnlyChannel, unexpectedMethod } from './closing.ts';
 import type { Method, MethodName, MethodOf } from './codec/method.ts';
 import type { Command } from './commands.ts';
 import type { ChannelConsumer } from './consumer.ts';
 import { Publishes } from './publishes.ts';
-import { type Held, Unacked } from './unacked.ts';
+import { Unacked, type UnackedEntry } from './unacked.ts';
 
 export type Outcome = Parameters<Delivery['settle']>[0];
 
-/** What a channel asks of its connection. */
+/** What a channel needs from its connection. */
 export interface ChannelPort {
   readonly host: HostSession;
   readonly client: Client;
   readonly uncommitted: MemoryShare;
   readonly budget: TurnBudget;
   readonly isWritable: boolean;
-  /** While there is one, no channel publishes. It never rejects. */
+  /** While this is set, no channel publishes. It never rejects. */
   readonly backpressure: Promise<void> | undefined;
-  /** What all channels of the connection have together. */
+  /** Totals over all channels of the connection. */
   readonly used: { consumers: number; transactionBytes: number; waitingBytes: number };
   readonly limits: Pick<AmqpSettings, 'maxConsumers' | 'maxTransactionBytes' | 'consumerTimeoutMs'>;
-  /** No delivery has been held for too long before this time. */
+  /** The earliest time at which a delivery can exceed its acknowledgement timeout. */
   overdueAt: number;
   /** Monotonic ms. */
   now(): number;
   send(channel: number, method: Method, content?: Message): void;
   publish(message: Message, sink: PublishSink, token: number): void;
   newConsumerTag(): string;
-  /** Calls {@link Channel.flush} when the event at hand is done. */
+  /** Calls {@link Channel.flush} after the current event. */
   flushSoon(channel: Channel): void;
-  /** Commands that waited are done. */
+  /** Called when waiting commands have completed. */
   progressed(): void;
-  /** Its number is free. `rest`: commands that came behind its end. */
+  /** The channel number is free again. `rest` holds the commands that arrived after the close. */
   ended(channel: Channel, rest: readonly Command[]): void;
   refused(error: AmqpError): void;
   fail(error: unknown, cause?: MethodName): void;
@@ -58,20 +61,23 @@ export class Channel {
   readonly unacked: Unacked;
   readonly publishes: Publishes = new Publishes(this);
   transaction: Transaction | undefined;
-  /** What an empty name of a queue stands for. */
+  /** The queue that an empty queue name refers to. */
   lastQueue: string | undefined;
-  /** For each consumer that is made from now on; 0: no limit. */
+  /** The prefetch limit of each consumer created from now on; 0: no limit. */
   consumerPrefetch = 0;
-  /** For all its consumers together, and what they hold. */
+  /** The prefetch limit shared by all consumers of the channel, and their unacknowledged deliveries. */
   prefetch = 0;
   held = 0;
-  /** `releasing`: it delivers nothing, but still confirms. `closing`: we have sent `channel.close`, or the connection ends. */
+  /**
+   * `releasing`: it delivers nothing, but still confirms. `closing`: we have sent `channel.close`, or the connection
+   * ends.
+   */
   #state: 'open' | 'releasing' | 'closing' = 'open';
   #waiting: Command[] = [];
-  /** The command at hand, while it waits for something. It never rejects. */
+  /** The current command, while it is waiting. It never rejects. */
   #busy: Promise<void> | undefined;
   #released: Promise<unknown> | undefined;
-  /** Settled deliveries that still count in `held`, until their credit is offered to the consumers in turn. */
+  /** Settled deliveries that still count in `held` until their credit is offered to the consumers round-robin. */
   #freed = 0;
   readonly #credited = new Set<ChannelConsumer>();
 
@@ -101,7 +107,7 @@ export class Channel {
     if (!this.isClosing) this.port.send(this.id, method, content);
   }
 
-  /** `timeoutMs`: in place of the node's. @returns its delivery tag */
+  /** Registers a delivery. `timeoutMs` overrides the node's consumer timeout. @returns its delivery tag */
   hold(delivery: Delivery, noAck: boolean, timeoutMs: number | undefined, consumer?: ChannelConsumer): number {
     const tag = this.unacked.nextTag();
     if (noAck) return tag;
@@ -114,7 +120,7 @@ export class Channel {
     if (consumer !== undefined) {
       consumer.held++;
       this.held++;
-      // queues on other nodes must hear that the channel's other consumers have less credit now
+      // queues on other nodes must be notified that the channel's other consumers now have less credit
       if (this.prefetch > 0 && this.consumers.size > 1) {
         this.#credited.add(consumer);
         this.port.flushSoon(this);
@@ -123,12 +129,12 @@ export class Channel {
     return tag;
   }
 
-  /** @returns a promise if there are too many for one turn of the event loop */
-  settle(settled: readonly Held[], outcome: Outcome): Promise<void> | undefined {
+  /** @returns a promise if there are too many for one event loop iteration */
+  settle(settled: readonly UnackedEntry[], outcome: Outcome): Promise<void> | undefined {
     return this.port.budget.run(this.#settle(settled, outcome));
   }
 
-  /** @returns whether it was still there */
+  /** @returns whether the consumer was still registered */
   remove(consumer: ChannelConsumer): boolean {
     if (this.consumers.get(consumer.tag) !== consumer) return false;
     this.consumers.delete(consumer.tag);
@@ -136,25 +142,25 @@ export class Channel {
     return true;
   }
 
-  /** Confirms and new credit, once for all that an event has brought. */
+  /** Sends confirms and offers new credit, once per event. */
   flush(): void {
     this.publishes.flush();
     const credited = [...this.#credited];
     this.#credited.clear();
-    // after the queues that the acknowledgements have woken, which would otherwise always be first
+    // run after the queues that the acknowledgements woke, which would otherwise always get the credit first
     if (this.#freed > 0) queueMicrotask(() => this.#offerFreed());
     else if (this.prefetch > 0 && credited.length > 0) this.pump();
     else
       for (const consumer of credited) if (this.consumers.get(consumer.tag) === consumer) consumer.subscription?.pump();
   }
 
-  /** Consumers share a limit and a socket, so the one that has waited longest is first. */
+  /** Consumers share a limit and a socket, so the one that has waited longest goes first. */
   pump(): void {
     const consumers = [...this.consumers.values()].sort((a, b) => a.lastDeliveryTag - b.lastDeliveryTag);
     for (const consumer of consumers) consumer.subscription?.pump();
   }
 
-  /** Resolves when all commands so far are done, and their messages answered. */
+  /** Resolves when all commands so far are done and their messages are answered. */
   async finished(): Promise<void> {
     while (this.#busy !== undefined) await this.#busy;
     await this.publishes.answered();
@@ -176,7 +182,7 @@ export class Channel {
     this.port.progressed();
   }
 
-  /** At the client's wish. */
+  /** Handles the client's `channel.close`. */
   async close(): Promise<void> {
     await Promise.all([this.#release(), this.publishes.answered()]);
     this.publishes.flush();
@@ -189,20 +195,20 @@ export class Channel {
     this.port.ended(this, this.#takeWaiting());
   }
 
-  /** It does and says nothing more. */
+  /** Stops the channel from processing or sending anything. */
   silence(): void {
     this.#state = 'closing';
     this.#takeWaiting();
   }
 
-  /** Resolves when it holds nothing. */
+  /** Resolves when all consumers and deliveries are released. */
   async abandon(): Promise<void> {
     this.silence();
     await this.#release();
     await this.#busy;
   }
 
-  *#settle(settled: readonly Held[], outcome: Outcome): Steps<undefined> {
+  *#settle(settled: readonly UnackedEntry[], outcome: Outcome): Steps<undefined> {
     let steps = 0;
     for (const { delivery, consumer } of settled) {
       if (consumer !== undefined) {
@@ -228,7 +234,7 @@ export class Channel {
     if (this.isOpen) this.#state = 'releasing';
     const consumers = [...this.consumers.values()];
     for (const consumer of consumers) this.remove(consumer);
-    // first, or what is given back would come here again
+    // cancel first, or requeued messages would be delivered here again
     const cancelled = consumers.map((consumer) => consumer.subscription?.cancel());
     this.transaction?.rollBack();
     this.#released = Promise.allSettled([...cancelled, this.settle(this.unacked.take(0, true), 'requeue')]);
@@ -267,14 +273,14 @@ export class Channel {
     if (isOf('channel.', method) || isOf('access.', method)) return onChannel(this, method);
     throw method.name.startsWith('connection.')
       ? new AmqpError('COMMAND_INVALID', `'${method.name}' belongs on channel 0`)
-      : notForServers(method);
+      : unexpectedMethod(method);
   }
 
   #waitFor(work: Promise<void>, cause: MethodName): void {
-    this.#busy = work.catch((error: unknown) => this.fail(error, cause)).then(() => this.#goOn());
+    this.#busy = work.catch((error: unknown) => this.fail(error, cause)).then(() => this.#resume());
   }
 
-  #goOn(): void {
+  #resume(): void {
     this.#busy = undefined;
     while (this.#busy === undefined) {
       const command = this.#waiting[0];

@@ -53,7 +53,7 @@ export class Channels implements ChannelPort {
     return this.#channels.get(id)?.isClosing === true;
   }
 
-  /** A message has begun to arrive. @throws CHANNEL_ERROR */
+  /** Called when a message starts to arrive. @throws CHANNEL_ERROR */
   expect(id: number): void {
     if (!this.#channels.has(id)) throw notOpen();
   }
@@ -64,7 +64,7 @@ export class Channels implements ChannelPort {
     const { maxChannels } = this.limits;
     if (channel !== undefined) channel.receive(command);
     else if (name === 'channel.close-ok')
-      return; // both sides have closed it at once
+      return; // both sides closed the channel simultaneously
     else if (name !== 'channel.open') this.fail(notOpen(), name);
     else if (this.#channels.size >= maxChannels) {
       const why = `number of channels opened (${maxChannels}) has reached the negotiated channel_max (${maxChannels})`;
@@ -75,12 +75,12 @@ export class Channels implements ChannelPort {
     }
   }
 
-  /** The socket takes more. */
+  /** Called when the socket is writable again. */
   pump(): void {
     const channels = this.all();
     const [first] = channels;
     if (first === undefined) return;
-    // another one is first next time
+    // rotate, so that another channel goes first next time
     this.#channels.delete(first.id);
     this.#channels.set(first.id, first);
     for (const channel of channels) channel.pump();
@@ -96,7 +96,7 @@ export class Channels implements ChannelPort {
       }
   }
 
-  /** Closes channels that have held a delivery for too long, in RabbitMQ's words. */
+  /** Closes channels whose delivery acknowledgement timed out, with RabbitMQ's error text. */
   closeOverdue(now: number): void {
     this.overdueAt = Number.POSITIVE_INFINITY;
     for (const channel of this.all()) {
@@ -117,7 +117,7 @@ export class Channels implements ChannelPort {
 
   async abandon(): Promise<void> {
     const channels = this.all();
-    // none is given what another gives back
+    // silence all first, so that no channel receives what another requeues
     for (const channel of channels) channel.silence();
     await Promise.all(channels.map((channel) => channel.abandon()));
   }
@@ -167,7 +167,10 @@ export class Channels implements ChannelPort {
 
   refused(error: AmqpError): void {
     const { log, peer } = this.#transport;
-    log.info({ peer: `${peer.host}:${peer.port}`, why: error.message }, 'an AMQP channel was closed for an error');
+    log.info(
+      { peer: `${peer.host}:${peer.port}`, why: error.message },
+      'an AMQP channel was closed because of an error',
+    );
   }
 
   fail(error: unknown, cause?: MethodName): void {

@@ -2,7 +2,7 @@ import { AmqpError, REPLY } from '../errors.ts';
 import type { Method, MethodName } from './codec/method.ts';
 import { METHODS } from './codec/methods.ts';
 
-/** The specification's soft errors; all others end the connection. */
+/** The specification's soft errors. All others close the connection. */
 export function endsOnlyChannel(error: unknown): error is AmqpError {
   if (!(error instanceof AmqpError)) return false;
   const code = REPLY[error.reply];
@@ -15,6 +15,6 @@ export function closeFields(error: AmqpError, cause: MethodName | undefined): Om
   return { replyCode: REPLY[error.reply], replyText: `${error.reply} - ${error.message}`, classId, methodId };
 }
 
-export function notForServers({ name }: Method): AmqpError {
+export function unexpectedMethod({ name }: Method): AmqpError {
   return new AmqpError('COMMAND_INVALID', `unexpected method '${name}'`);
 }

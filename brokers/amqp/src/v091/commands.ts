@@ -8,46 +8,46 @@ import type { Reader } from './codec/reader.ts';
 /** A method with its content, if it has any. */
 export interface Command {
   readonly method: Method;
-  /** Of `basic.publish`: the message, or why it was not read. */
+  /** For `basic.publish`: the message, or the reason why it was not read. */
   readonly content: Message | AmqpError | undefined;
-  /** What it is charged as, while it is kept. */
+  /** The memory charged for it while it is kept. */
   readonly bytes: number;
 }
 
-interface Arriving {
+interface PartialMessage {
   readonly method: Method<'basic.publish'>;
   /** Undefined before the header. */
   properties: Properties | undefined;
   size: number;
   missing: number;
-  /** Of method, header and the objects that hold them. */
+  /** Memory used by the method, the header and their objects. */
   bytes: number;
   body: Buffer | undefined;
 }
 
-/** About what the objects of a command take. */
+/** Approximate heap overhead of a command. */
 const COMMAND_BYTES = 256;
-/** Of the largest size: messages of one connection whose frames may be mixed. */
+/** How many maximum-size messages one connection may send with interleaved frames. */
 const MAX_ARRIVING = 8;
 const MIN_ARRIVING_BYTES = 16_777_216;
 const EMPTY: Buffer = Buffer.alloc(0);
 
-/** Puts the frames of all channels of a connection together to commands. */
+/** Assembles the frames of all channels of a connection into commands. */
 export class CommandAssembler {
-  /** Of messages that have begun to arrive, as their headers announce them. */
+  /** Total size of partly received messages, as announced by their headers. */
   arrivingBytes = 0;
-  /** How often that has changed: the same number may be of other messages. */
+  /** How often `arrivingBytes` has changed, since the same value may refer to different messages. */
   changes = 0;
   readonly #maxMessageBytes: number;
-  readonly #arriving = new Map<number, Arriving>();
-  /** Most publishers send the same properties again and again. */
+  readonly #arriving = new Map<number, PartialMessage>();
+  /** Caches the last decoded properties, since most publishers repeat them. */
   #last: { readonly bytes: Buffer; readonly properties: Properties; readonly size: number } | undefined;
 
   constructor(maxMessageBytes: number) {
     this.#maxMessageBytes = maxMessageBytes;
   }
 
-  /** @returns the command that this frame ends. @throws FRAME_ERROR, UNEXPECTED_FRAME, RESOURCE_ERROR */
+  /** @returns the command that this frame completes. @throws FRAME_ERROR, UNEXPECTED_FRAME, RESOURCE_ERROR */
   take(type: number, channel: number, payload: Reader): Command | undefined {
     const arriving = this.#arriving.get(channel);
     const expected = arriving === undefined ? 'method' : arriving.properties === undefined ? 'header' : 'body';
@@ -73,7 +73,7 @@ export class CommandAssembler {
     return { method, content, bytes: arriving.bytes + size };
   }
 
-  /** Its channel is being closed: the rest of a message may never come. */
+  /** Call this when the channel is closing, since the rest of its message may never arrive. */
   forget(channel: number): void {
     const arriving = this.#arriving.get(channel);
     this.#arriving.delete(channel);
@@ -81,7 +81,7 @@ export class CommandAssembler {
       this.#count(-arriving.size - arriving.bytes);
   }
 
-  #header(arriving: Arriving, payload: Reader): void {
+  #header(arriving: PartialMessage, payload: Reader): void {
     const classId = payload.short();
     if (classId !== BASIC_CLASS)
       throw new AmqpError(
@@ -101,15 +101,15 @@ export class CommandAssembler {
     if (arriving.size > this.#maxMessageBytes) return;
     arriving.bytes += this.#last.size;
     this.#count(arriving.size + arriving.bytes);
-    const most = Math.max(MAX_ARRIVING * this.#maxMessageBytes, MIN_ARRIVING_BYTES);
-    if (this.arrivingBytes > most)
+    const max = Math.max(MAX_ARRIVING * this.#maxMessageBytes, MIN_ARRIVING_BYTES);
+    if (this.arrivingBytes > max)
       throw new AmqpError(
         'RESOURCE_ERROR',
-        `unfinished messages take more than ${most} bytes: send one after the other`,
+        `unfinished messages take more than ${max} bytes: send one after the other`,
       );
   }
 
-  #body(arriving: Arriving, { bytes, at, end }: Reader): void {
+  #body(arriving: PartialMessage, { bytes, at, end }: Reader): void {
     const { size, missing } = arriving;
     if (end - at > missing) throw new AmqpError('FRAME_ERROR', 'a body is longer than its content header says');
     arriving.missing -= end - at;

@@ -1,4 +1,4 @@
-/** The shell around one session of AMQP 0-9-1: the socket, when it is read, heartbeats, quotas. */
+/** The I/O layer around one AMQP 0-9-1 session: the socket, read flow control, heartbeats and quotas. */
 import type { Duplex } from 'node:stream';
 import { type ClientLog, CorkedWriter, type Deadline, PacketRoom, type Peer } from '@robustmq/broker-common';
 import { type ConnectedClient, type QuotaMeter, sleep } from '@robustmq/core';
@@ -12,13 +12,16 @@ import { Session, type Transport } from './session.ts';
 
 /** Deliveries stop while more than this waits for the socket. */
 const SOFT_BACKLOG_BYTES = 262_144;
-/** Reading stops while more than this has been answered, deliveries aside, to a peer that takes nothing. */
-const MAX_UNTAKEN_BYTES = 4_194_304;
-/** How long a peer may take to answer our `connection.close`, and to hang up after the closing handshake. */
+/**
+ * Reading stops while more than this many bytes of replies, excluding deliveries, are queued for a peer that does not
+ * read.
+ */
+const MAX_UNREAD_REPLY_BYTES = 4_194_304;
+/** How long a peer may take to answer our `connection.close`, and to disconnect after the closing handshake. */
 const LINGER_MS = 3000;
-/** How long the frames of a peer that has hung up may wait for the storage. */
+/** How long the remaining frames of a disconnected peer may wait for storage. */
 const LAST_FRAMES_MS = 30_000;
-/** Publishers are told `connection.blocked` when they have been held back for so long. */
+/** Publishers are sent `connection.blocked` after being held back for this long. */
 const BLOCKED_AFTER_MS = 1000;
 const HEADER_BYTES = 8;
 const LISTED_QUEUES = 10;
@@ -33,19 +36,19 @@ export class Connection implements ClientConnection, Transport, Deadline {
   readonly #socket: Duplex;
   readonly #writer: CorkedWriter;
   readonly #framer: Framer;
-  readonly #room: PacketRoom;
+  readonly #reservation: PacketRoom;
   readonly #since: number;
-  /** The assembler's count of changes when room was last asked for. */
-  #roomFor = 0;
+  /** The assembler's change count when memory was last reserved. */
+  #reservedAtChange = 0;
   #meter: QuotaMeter | undefined;
   /** The state of the session that deadlines were last set for. */
   #state: Session['state'] = 'start-ok';
   #endsAt: number;
-  #heardAt: number;
-  #beatAt = NEVER;
-  #untakenBytes = 0;
-  #look: NodeJS.Immediate | undefined;
-  /** For how many things reading waits: memory, a quota, its turn. */
+  #lastReceivedAt: number;
+  #nextHeartbeatAt = NEVER;
+  #unreadReplyBytes = 0;
+  #drainCheck: NodeJS.Immediate | undefined;
+  /** How many things reading is waiting for: memory, a quota, or its share of the event loop. */
   #waits = 0;
   #isOverQuota = false;
   #isHeld = false;
@@ -54,7 +57,7 @@ export class Connection implements ClientConnection, Transport, Deadline {
   #hasHungUp = false;
   #isDestroyed = false;
 
-  /** `socket`: paused, at its protocol header. */
+  /** `socket` must be paused, with its protocol header unread. */
   constructor(socket: Duplex, services: AmqpServices, log: ClientLog, peer: Peer) {
     const { settings, clock } = services;
     this.peer = peer;
@@ -63,9 +66,9 @@ export class Connection implements ClientConnection, Transport, Deadline {
     this.#socket = socket;
     this.#writer = new CorkedWriter(socket);
     this.#framer = new Framer(settings.maxFrameBytes);
-    this.#room = new PacketRoom(services.memory, clock);
+    this.#reservation = new PacketRoom(services.memory, clock);
     this.#since = clock.monotonic();
-    this.#heardAt = this.#since;
+    this.#lastReceivedAt = this.#since;
     this.#endsAt = this.#since + settings.connectTimeoutMs;
     this.session = new Session(services, this);
     services.sweep.add(this);
@@ -79,18 +82,23 @@ export class Connection implements ClientConnection, Transport, Deadline {
   }
 
   get dueAt(): number {
-    return Math.min(this.#endsAt, this.#beatAt, this.#room.dueAt, this.session.channels?.overdueAt ?? NEVER);
+    return Math.min(
+      this.#endsAt,
+      this.#nextHeartbeatAt,
+      this.#reservation.dueAt,
+      this.session.channels?.overdueAt ?? NEVER,
+    );
   }
 
-  /** By the sweep. */
+  /** Called by the deadline sweep. */
   expired(): void {
     const { session } = this;
     const now = this.#services.clock.monotonic();
-    if (this.#room.dueAt <= now)
+    if (this.#reservation.dueAt <= now)
       session.fail(new AmqpError('RESOURCE_ERROR', 'a large message did not arrive in time'));
     else if (session.channels !== undefined && session.channels.overdueAt <= now) session.channels.closeOverdue(now);
-    else if (this.#endsAt > now) this.#beat(now);
-    else if (session.state === 'running' && !this.#hasHungUp) this.kick('its token has ended');
+    else if (this.#endsAt > now) this.#heartbeat(now);
+    else if (session.state === 'running' && !this.#hasHungUp) this.kick('its token has expired');
     else this.#drop(session.hasEnded || this.#hasHungUp ? undefined : 'it did not open a virtual host in time');
   }
 
@@ -126,7 +134,7 @@ export class Connection implements ClientConnection, Transport, Deadline {
     this.#isDestroyed = true;
     this.isWritable = false;
     this.#services.sweep.delete(this);
-    this.#room.close();
+    this.#reservation.close();
     this.#socket.destroy();
     await this.session.end();
     this.#services.closed(this);
@@ -138,13 +146,13 @@ export class Connection implements ClientConnection, Transport, Deadline {
     const bytesOut = writeFrames(this.#writer, this.session.tuning.frameMax, channel, method, content);
     traffic.bytes.sent.value += bytesOut;
     if (this.#writer.backlog > SOFT_BACKLOG_BYTES) {
-      // the kernel may take all at once, and then no 'drain' need follow
-      this.#look ??= setImmediate(() => {
-        this.#look = undefined;
+      // the kernel may accept everything at once, in which case no 'drain' event need follow
+      this.#drainCheck ??= setImmediate(() => {
+        this.#drainCheck = undefined;
         this.#onDrain();
       });
       this.isWritable = false;
-      if (method.name !== 'basic.deliver') this.#untakenBytes += bytesOut;
+      if (method.name !== 'basic.deliver') this.#unreadReplyBytes += bytesOut;
     }
     if (content === undefined) return;
     traffic.messages.sent.value++;
@@ -172,13 +180,13 @@ export class Connection implements ClientConnection, Transport, Deadline {
     if (!session.client?.capabilities.has('connection.blocked')) return;
     const timer = this.#services.clock.timer(BLOCKED_AFTER_MS, () => {
       if (session.hasEnded) return;
-      this.send(0, { name: 'connection.blocked', reason: 'the storage takes no more for now' });
+      this.send(0, { name: 'connection.blocked', reason: 'storage is not accepting messages for now' });
       void until.then(() => session.hasEnded || this.send(0, { name: 'connection.unblocked' }));
     });
     void until.then(() => timer.cancel());
   }
 
-  /** Frame by frame until the input is used up or has to wait. */
+  /** Processes frames until the input is used up or has to wait. */
   progressed(): void {
     if (this.#isReading || this.#isDestroyed) return;
     const { session } = this;
@@ -198,13 +206,13 @@ export class Connection implements ClientConnection, Transport, Deadline {
       }
     } catch (error) {
       session.fail(error);
-      void session.end(); // its answer could not be found
+      void session.end(); // framing is lost, so its close-ok could not be read
     }
     this.#isReading = false;
-    this.#makeRoom();
+    this.#reserveMemory();
     this.#followState();
     this.#setFlow();
-    if (this.#hasHungUp && (isUsedUp || session.state !== 'running')) void this.#leave();
+    if (this.#hasHungUp && (isUsedUp || session.state !== 'running')) void this.#finishAndClose();
   }
 
   get #address(): string {
@@ -214,37 +222,40 @@ export class Connection implements ClientConnection, Transport, Deadline {
   get #takesFrames(): boolean {
     const { session } = this;
     if (!session.takesFrames) return false;
-    return session.hasEnded || (this.#waits === 0 && !this.#isHeld && this.#untakenBytes <= MAX_UNTAKEN_BYTES);
+    return session.hasEnded || (this.#waits === 0 && !this.#isHeld && this.#unreadReplyBytes <= MAX_UNREAD_REPLY_BYTES);
   }
 
   #onData(chunk: Buffer): void {
     if (this.session.state === 'closed') return;
     const { clock, traffic, reading } = this.#services;
     traffic.bytes.received.value += chunk.length;
-    this.#heardAt = clock.monotonic();
+    this.#lastReceivedAt = clock.monotonic();
     this.#framer.push(chunk);
     this.#waits++;
-    if (!reading.run(this.#goOn, chunk.length)) this.#setFlow();
+    if (!reading.run(this.#resume, chunk.length)) this.#setFlow();
   }
 
-  readonly #goOn = (): void => {
+  readonly #resume = (): void => {
     this.#waits--;
     this.progressed();
   };
 
   #waitFor(until: Promise<void>): void {
     this.#waits++;
-    void until.then(this.#goOn);
+    void until.then(this.#resume);
   }
 
-  /** For messages of which a part is here: all at once, so that no connection holds some memory while it waits for more. */
-  #makeRoom(): void {
+  /**
+   * Reserves memory for all partly received messages at once, so that no connection holds some memory while it waits
+   * for more.
+   */
+  #reserveMemory(): void {
     const { arrivingBytes, changes } = this.session.assembler;
-    if (changes === this.#roomFor) return;
-    this.#room.leave();
+    if (changes === this.#reservedAtChange) return;
+    this.#reservation.leave();
     if (this.#waits > 0 || this.session.hasEnded) return;
-    this.#roomFor = changes;
-    const waiting = this.#room.enter(arrivingBytes);
+    this.#reservedAtChange = changes;
+    const waiting = this.#reservation.enter(arrivingBytes);
     if (waiting === undefined) return;
     this.heldBack(waiting);
     this.#waitFor(waiting);
@@ -262,38 +273,41 @@ export class Connection implements ClientConnection, Transport, Deadline {
     if (state === 'running' && client !== undefined) {
       this.log.clientId = client.id === this.#address ? null : client.id;
       this.#meter = this.#services.meter(client.principal, client.id);
-      if (tuning.heartbeat > 0) this.#beatAt = clock.monotonic() + tuning.heartbeat * 500;
+      if (tuning.heartbeat > 0) this.#nextHeartbeatAt = clock.monotonic() + tuning.heartbeat * 500;
     }
     if (!this.session.hasEnded) return;
     this.#endsAt = clock.monotonic() + LINGER_MS;
-    this.#beatAt = NEVER;
-    this.#room.close();
+    this.#nextHeartbeatAt = NEVER;
+    this.#reservation.close();
     if (state !== 'closed') return;
     this.#writer.flush();
-    // amqp091-go takes an end of stream right behind close-ok for a lost connection
+    // amqp091-go treats an end of stream right after close-ok as a lost connection
     if (!this.session.awaitsHangUp && !this.#socket.writableEnded) this.#socket.end();
   }
 
-  /** Twice within the timeout; a peer that is silent for two timeouts is gone. */
-  #beat(now: number): void {
+  /** Runs twice per heartbeat timeout. A peer that is silent for two timeouts is disconnected. */
+  #heartbeat(now: number): void {
     const timeoutMs = this.session.tuning.heartbeat * 1000;
-    // it may have spoken: we are the ones who don't listen
-    if (this.#isPaused && this.#untakenBytes <= MAX_UNTAKEN_BYTES) this.#heardAt = now;
-    this.#beatAt = now + timeoutMs / 2;
-    if (now - this.#heardAt > 2 * timeoutMs) this.#drop('nothing heard for two heartbeat timeouts');
+    // the peer may have sent data while we were not reading
+    if (this.#isPaused && this.#unreadReplyBytes <= MAX_UNREAD_REPLY_BYTES) this.#lastReceivedAt = now;
+    this.#nextHeartbeatAt = now + timeoutMs / 2;
+    if (now - this.#lastReceivedAt > 2 * timeoutMs) this.#drop('nothing received for two heartbeat timeouts');
     else if (this.#writer.backlog === 0) this.#writer.write(HEARTBEAT);
   }
 
   #onDrain(): void {
     if (this.#hasHungUp || this.#isDestroyed || this.#writer.backlog > SOFT_BACKLOG_BYTES) return;
-    this.#untakenBytes = 0;
+    this.#unreadReplyBytes = 0;
     this.progressed();
     if (this.isWritable || this.#isOverQuota) return;
     this.isWritable = true;
     this.session.channels?.pump();
   }
 
-  /** Reads the socket exactly while its frames can be worked on; at the end to throw them away, so that the peer gets our last words and no reset. */
+  /**
+   * Reads the socket only while its frames can be processed. After the close it reads and discards, so that the peer
+   * gets our last frames instead of a reset.
+   */
   #setFlow(): void {
     const pause = this.session.state !== 'closed' && !this.#takesFrames;
     if (pause === this.#isPaused) return;
@@ -302,17 +316,17 @@ export class Connection implements ClientConnection, Transport, Deadline {
     else this.#socket.resume();
   }
 
-  /** What came before still counts: messages and acknowledgements. */
+  /** Messages and acknowledgements received before the disconnect are still processed. */
   #onHangUp(): void {
     if (this.#hasHungUp) return;
     this.#hasHungUp = true;
     this.isWritable = false;
-    this.#beatAt = NEVER;
+    this.#nextHeartbeatAt = NEVER;
     this.#endsAt = this.#services.clock.monotonic() + LAST_FRAMES_MS;
     this.progressed();
   }
 
-  async #leave(): Promise<void> {
+  async #finishAndClose(): Promise<void> {
     if (!this.session.hasEnded) await this.session.channels?.finished();
     if (!this.#isDestroyed) this.#drop(this.session.state === 'running' ? 'the client hung up' : undefined);
   }

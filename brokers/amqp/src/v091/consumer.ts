@@ -3,8 +3,8 @@ import type { Consumer, Delivery, PublishSink, Subscription } from '../model/por
 import type { Channel } from './channel.ts';
 import type { Method } from './codec/method.ts';
 
-/** The credit of a consumer without a prefetch limit: its socket is what holds it back. */
-const PLENTY = 65_535;
+/** The credit of a consumer without a prefetch limit. Only its socket limits it. */
+const UNLIMITED_CREDIT = 65_535;
 
 /** One `basic.consume`. */
 export class ChannelConsumer implements Consumer {
@@ -14,7 +14,7 @@ export class ChannelConsumer implements Consumer {
   readonly noAck: boolean;
   readonly exclusive: boolean;
   readonly arguments: FieldTable;
-  /** Once its client has `consume-ok`. */
+  /** Set once the client has been sent `consume-ok`. */
   subscription: Subscription | undefined;
   /** Its own `x-consumer-timeout`, or its queue's. */
   timeoutMs: number | undefined;
@@ -49,8 +49,8 @@ export class ChannelConsumer implements Consumer {
   credit(): number {
     const channel = this.#channel;
     if (this.subscription === undefined || !channel.isOpen || !channel.port.isWritable) return 0;
-    if (this.noAck) return PLENTY;
-    const own = this.#prefetch === 0 ? PLENTY : this.#prefetch - this.held;
+    if (this.noAck) return UNLIMITED_CREDIT;
+    const own = this.#prefetch === 0 ? UNLIMITED_CREDIT : this.#prefetch - this.held;
     return Math.max(0, channel.prefetch === 0 ? own : Math.min(own, channel.prefetch - channel.held));
   }
 

@@ -3,19 +3,19 @@ import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import type { Channel } from './channel.ts';
 
-/** The messages of a channel that are on their way into queues; returns and confirms. */
+/** Tracks a channel's in-flight publishes, and sends their returns and confirms. */
 export class Publishes implements PublishSink {
-  /** How many a queue did not take. */
+  /** How many messages a queue refused. */
   refused = 0;
   readonly #channel: Channel;
-  /** By token; the message where it is mandatory. */
+  /** By token. The value is the message if it is mandatory. */
   readonly #pending = new Map<number, Message | undefined>();
   #newest = 0;
   /** The newest token at `confirm.select`: delivery tags count from there. */
   #confirmsFrom = Number.POSITIVE_INFINITY;
-  /** The client has been told of all tokens up to this one. */
-  #told = 0;
-  /** Tokens to tell; negative for a nack. */
+  /** All tokens up to this one have been confirmed to the client. */
+  #confirmedTo = 0;
+  /** Tokens to confirm; negative for a nack. */
   #done: number[] = [];
   #waiting: (() => void)[] = [];
 
@@ -30,7 +30,7 @@ export class Publishes implements PublishSink {
   confirm(): void {
     if (this.areConfirmed) return;
     this.#confirmsFrom = this.#newest;
-    this.#told = this.#newest;
+    this.#confirmedTo = this.#newest;
   }
 
   publish(message: Message, mandatory: boolean): void {
@@ -57,12 +57,15 @@ export class Publishes implements PublishSink {
     if (this.#pending.size === 0 && this.#waiting.length > 0) for (const wake of this.#waiting.splice(0)) wake();
   }
 
-  /** Resolves when none is on its way. */
+  /** Resolves when no message is in flight. */
   async answered(): Promise<void> {
     if (this.#pending.size > 0) await new Promise<void>((resolve) => this.#waiting.push(resolve));
   }
 
-  /** Sends confirms. `multiple` never spans a tag that was told before: some clients would take a nack back for it. */
+  /**
+   * Sends confirms. `multiple` never covers a tag that was already confirmed, because some clients would let it
+   * override an earlier nack.
+   */
   flush(): void {
     if (this.#done.length === 0) return;
     const done = this.#done.sort((a, b) => Math.abs(a) - Math.abs(b));
@@ -71,9 +74,9 @@ export class Publishes implements PublishSink {
       const first = done[at] ?? 0;
       const step = Math.sign(first);
       let last = first;
-      if (Math.abs(first) === this.#told + 1) {
+      if (Math.abs(first) === this.#confirmedTo + 1) {
         for (; done[at + 1] === last + step; at++) last += step;
-        this.#told = Math.abs(last);
+        this.#confirmedTo = Math.abs(last);
       }
       const deliveryTag = Math.abs(last) - this.#confirmsFrom;
       const multiple = last !== first;
@@ -83,6 +86,6 @@ export class Publishes implements PublishSink {
           : { name: 'basic.nack', deliveryTag, multiple, requeue: false },
       );
     }
-    while (this.#told < this.#newest && !this.#pending.has(this.#told + 1)) this.#told++;
+    while (this.#confirmedTo < this.#newest && !this.#pending.has(this.#confirmedTo + 1)) this.#confirmedTo++;
   }
 }

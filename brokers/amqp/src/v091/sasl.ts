@@ -12,7 +12,7 @@ export function mechanismsFor(hasCertificate: boolean): readonly string[] {
   return ['PLAIN', 'AMQPLAIN', 'ANONYMOUS', ...(hasCertificate ? ['EXTERNAL'] : [])];
 }
 
-/** Nothing, where the connection is all that speaks for the client. @throws SYNTAX_ERROR, FRAME_ERROR */
+/** Empty for mechanisms that carry no credentials. @throws SYNTAX_ERROR, FRAME_ERROR */
 export function credentialsIn(mechanism: string, response: Uint8Array): Credentials {
   const bytes = Buffer.from(response);
   if (mechanism === 'PLAIN') {

@@ -1,4 +1,4 @@
-/** The protocol of one connection: frames in, methods out. It knows no socket and no clock. */
+/** The protocol state of one connection: frames in, methods out. It has no direct access to the socket or timers. */
 import { type Peer, TurnBudget } from '@robustmq/broker-common';
 import { type Logger, RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
@@ -7,7 +7,7 @@ import type { Message } from '../model/message.ts';
 import type { HostSession } from '../model/port.ts';
 import type { AmqpServices } from '../services.ts';
 import { Channels } from './channels.ts';
-import { agree, type Client, logIn, offer, start, type Tuning, updateSecret } from './classes/connection.ts';
+import { type Client, logIn, negotiate, offer, start, type Tuning, updateSecret } from './classes/connection.ts';
 import { closeFields } from './closing.ts';
 import { FRAME } from './codec/frame.ts';
 import { type Method, type MethodName, readMethod } from './codec/method.ts';
@@ -19,25 +19,28 @@ export type SessionServices = Pick<
   'settings' | 'hosts' | 'clusterId' | 'clock' | 'random' | 'identify' | 'uncommitted'
 >;
 
-/** What a session asks of the shell around it. */
+/** What a session needs from its I/O layer. */
 export interface Transport {
   readonly peer: Peer;
   readonly log: Logger;
   readonly isWritable: boolean;
   send(channel: number, method: Method, content?: Message): void;
-  /** A message has come whole. */
+  /** Called when a complete message has arrived. */
   received(bytes: number): void;
-  /** Publishing is held back until then. */
+  /** Publishing is held back until the promise resolves. */
   heldBack(until: Promise<void>): void;
-  /** Something that the session has waited for is done, or its state is another one. */
+  /** Called when something that the session waited for has completed, or its state has changed. */
   progressed(): void;
 }
 
-/** Commands of busy channels; beyond it no frame is read. */
+/** Limit on the queued commands of busy channels. Above it, no frame is read. */
 const MAX_WAITING_BYTES = 262_144;
 
 export class Session {
-  /** Up to `open` the method that is expected. `closing`: we have sent `connection.close`. `closed`: there is nothing more to say. */
+  /**
+   * Up to `open`, the state names the expected method. `closing`: we have sent `connection.close`. `closed`: nothing
+   * more will be sent.
+   */
   state: 'start-ok' | 'tune-ok' | 'open' | 'running' | 'closing' | 'closed' = 'start-ok';
   /** We have sent `connection.close-ok`, so it is the client that closes the socket. */
   awaitsHangUp = false;
@@ -46,12 +49,12 @@ export class Session {
   vhost: string | undefined;
   channels: Channels | undefined;
   readonly assembler: CommandAssembler;
-  /** For all that the connection asks for. */
+  /** Time budget for all work that the connection causes. */
   readonly budget: TurnBudget;
   readonly #services: SessionServices;
   readonly #transport: Transport;
   #host: HostSession | undefined;
-  /** A method of channel 0 that waits for something. It never rejects. */
+  /** A channel 0 method that is waiting. It never rejects. */
   #busy: Promise<void> | undefined;
   #opening: Promise<unknown> | undefined;
   #released: Promise<void> | undefined;
@@ -101,25 +104,25 @@ export class Session {
     }
   }
 
-  /** Tells the client why the connection ends. */
+  /** Closes the connection and sends the client the reason. */
   fail(error: unknown, cause?: MethodName): void {
     if (this.hasEnded) return;
     const { log, peer } = this.#transport;
     const known = error instanceof RobustError;
-    const told =
+    const reported =
       error instanceof AmqpError
         ? error
         : new AmqpError('INTERNAL_ERROR', known ? error.message : 'an error in the broker');
-    if (known) log.info({ peer: `${peer.host}:${peer.port}`, why: told.message }, 'an AMQP connection has ended');
-    else log.error({ err: error }, 'an AMQP connection is closed because of an error in the broker');
+    if (known) log.info({ peer: `${peer.host}:${peer.port}`, why: reported.message }, 'an AMQP connection has ended');
+    else log.error({ err: error }, 'closing an AMQP connection because of an internal broker error');
     this.channels?.flush();
-    this.#transport.send(0, { name: 'connection.close', ...closeFields(told, cause) });
+    this.#transport.send(0, { name: 'connection.close', ...closeFields(reported, cause) });
     this.state = 'closing';
     void this.#release();
     this.#transport.progressed();
   }
 
-  /** After users or rules have changed. */
+  /** Rechecks permissions after users or rules have changed. */
   checkRights(): void {
     try {
       if (!this.hasEnded) this.#host?.checkHost();
@@ -129,7 +132,7 @@ export class Session {
     this.channels?.checkRights();
   }
 
-  /** Without a word. Resolves when it holds nothing. */
+  /** Ends the session without notifying the client. Resolves when all its resources are released. */
   end(): Promise<void> {
     this.state = 'closed';
     return this.#release();
@@ -161,7 +164,7 @@ export class Session {
     } else if (method.name === 'connection.close') this.#waitFor(this.#close(), method);
     else if (method.name === 'connection.start-ok' && state === 'start-ok') this.#waitFor(this.#logIn(method), method);
     else if (method.name === 'connection.tune-ok' && state === 'tune-ok') {
-      this.tuning = agree(this.tuning, method);
+      this.tuning = negotiate(this.tuning, method);
       this.state = 'open';
     } else if (method.name === 'connection.open' && state === 'open' && client !== undefined) {
       this.#waitFor(this.#open(method.virtualHost, client), method);
@@ -205,7 +208,7 @@ export class Session {
     if (!this.hasEnded) this.#transport.send(0, { name: 'connection.update-secret-ok' });
   }
 
-  /** When the client has the answer, what it published is stored and its exclusive queues are gone. */
+  /** By the time the client gets `close-ok`, its messages are stored and its exclusive queues are deleted. */
   async #close(): Promise<void> {
     await this.channels?.finished();
     await this.#release();
@@ -231,7 +234,7 @@ export class Session {
     this.#released ??= Promise.all([this.channels?.abandon(), this.#opening])
       .then(() => this.#host?.close())
       .catch((error: unknown) =>
-        this.#transport.log.warn({ err: error }, 'what an AMQP connection held was not all given back'),
+        this.#transport.log.warn({ err: error }, 'failed to release all resources of an AMQP connection'),
       );
     return this.#released;
   }

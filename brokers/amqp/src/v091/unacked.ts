@@ -2,24 +2,24 @@ import { AmqpError } from '../errors.ts';
 import type { Delivery } from '../model/port.ts';
 import type { ChannelConsumer } from './consumer.ts';
 
-export interface Held {
+export interface UnackedEntry {
   readonly tag: number;
   readonly delivery: Delivery;
   /** Undefined after `basic.get`. */
   readonly consumer: ChannelConsumer | undefined;
-  /** Undefined where it may be held for ever. `at`: monotonic. */
+  /** Undefined if there is no acknowledgement timeout. `at` is monotonic time. */
   readonly timeout: { readonly ms: number; readonly at: number } | undefined;
 }
 
-/** What a channel has delivered, and its client has not settled. */
+/** The deliveries of a channel that its client has not settled. */
 export class Unacked {
-  readonly #held = new Map<number, Held>();
+  readonly #held = new Map<number, UnackedEntry>();
   /** No tag below it is held. */
   #oldest = 1;
   #newest = 0;
   readonly #connection: { overdueAt: number };
 
-  /** `overdueAt` is lowered to the first time at which something may have been held for too long. */
+  /** Lowers `connection.overdueAt` to the earliest time at which a delivery can time out. */
   constructor(connection: { overdueAt: number }) {
     this.#connection = connection;
   }
@@ -28,13 +28,13 @@ export class Unacked {
     return ++this.#newest;
   }
 
-  add(held: Held): void {
+  add(held: UnackedEntry): void {
     this.#held.set(held.tag, held);
     if (held.tag < this.#oldest) this.#oldest = held.tag;
     if (held.timeout !== undefined) this.#dueBy(held.timeout.at);
   }
 
-  /** @returns the time-out of a delivery that has been held for too long */
+  /** @returns the timeout of a delivery that has exceeded it */
   overdue(now: number): number | undefined {
     for (const { timeout } of this.#held.values()) {
       if (timeout === undefined) continue;
@@ -44,8 +44,11 @@ export class Unacked {
     return undefined;
   }
 
-  /** With `multiple` all up to the tag, oldest first; 0 stands for the newest then. @throws PRECONDITION_FAILED */
-  take(tag: number, multiple: boolean): Held[] {
+  /**
+   * With `multiple`, takes all deliveries up to the tag, oldest first, and tag 0 means all.
+   * @throws PRECONDITION_FAILED
+   */
+  take(tag: number, multiple: boolean): UnackedEntry[] {
     if (multiple && tag === 0) return this.#upTo(this.#newest);
     const held = this.#held.get(tag);
     if (held === undefined) throw new AmqpError('PRECONDITION_FAILED', `unknown delivery tag ${tag}`);
@@ -59,9 +62,9 @@ export class Unacked {
     this.#connection.overdueAt = Math.min(this.#connection.overdueAt, at);
   }
 
-  #upTo(last: number): Held[] {
-    const taken: Held[] = [];
-    // counting is cheaper than looking at all, unless one has been held while many came and went
+  #upTo(last: number): UnackedEntry[] {
+    const taken: UnackedEntry[] = [];
+    // iterating over the tag range is cheaper than scanning the map, unless one old delivery has made the range sparse
     if (last - this.#oldest > this.#held.size) {
       for (const held of this.#held.values()) if (held.tag <= last) taken.push(held);
       taken.sort((a, b) => a.tag - b.tag);

@@ -3,7 +3,7 @@ import { ConditionError } from './condition.ts';
 import { isShortString } from './field-values.ts';
 
 export type Address =
-  /** `declares`: the queue is made where it is missing. */
+  /** `declares`: the queue is created if it does not exist. */
   | { readonly kind: 'queue'; readonly queue: string; readonly declares: boolean }
   /** Without a key a message's subject is its routing key. The exchange `''` is the default one. */
   | { readonly kind: 'exchange'; readonly exchange: string; readonly key: string | undefined };

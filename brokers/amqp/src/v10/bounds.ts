@@ -1,10 +1,11 @@
 /**
- * rhea's reader believes the counts in its input and ignores the sizes: ten bytes can make it build an array of four billion values. So it reads only what was
- * measured here.
+ * rhea's reader trusts the counts in its input and ignores the sizes: ten bytes can make it build an array of four
+ * billion values. So it is given only input that was validated here.
  *
  *     value       = constructor data
  *     constructor = code | %x00 value constructor
- *     data        = by the code's upper four bits: 0, 1, 2, 4, 8 or 16 bytes | size bytes | size count *value | size count constructor *data
+ *     data = by the code's upper four bits: 0, 1, 2, 4, 8 or 16 bytes | size bytes | size count *value | size count
+ *     constructor *data
  */
 import { MAX_VALUES } from '../limits.ts';
 import { decodeError } from './condition.ts';
@@ -14,14 +15,14 @@ export const MAX_DEPTH = 32;
 const SPARE_VALUES = 256;
 const FIXED_BYTES = [0, 1, 2, 4, 8, 16];
 
-/** @returns where the value at `at` ends, after a look at all that is in it. @throws amqp:decode-error */
+/** Validates the value at `at` and everything nested in it. @returns where it ends. @throws amqp:decode-error */
 export function checkedEnd(bytes: Buffer, at: number): number {
   const end = endOf(bytes, at);
   new Walk(bytes, at, Math.min(end - at + SPARE_VALUES, MAX_VALUES)).value(end, 0);
   return end;
 }
 
-/** @returns where the value at `at` says that it ends. @throws amqp:decode-error */
+/** @returns the declared end of the value at `at`. @throws amqp:decode-error */
 export function endOf(bytes: Buffer, at: number): number {
   const walk = new Walk(bytes, at, undefined);
   walk.value(bytes.length, 0);
@@ -31,7 +32,7 @@ export function endOf(bytes: Buffer, at: number): number {
 class Walk {
   at: number;
   readonly #bytes: Buffer;
-  /** Undefined: lists, maps and arrays are stepped over. */
+  /** If undefined, lists, maps and arrays are skipped without validation. */
   #valuesLeft: number | undefined;
 
   constructor(bytes: Buffer, at: number, values: number | undefined) {
@@ -48,7 +49,7 @@ class Walk {
     if (depth > MAX_DEPTH) throw decodeError(`values are nested more than ${MAX_DEPTH} deep`);
     const code = this.#uint(1, limit);
     if (code >= 0x40) return code;
-    if (code !== 0) throw decodeError(`0x${code.toString(16)} is no type`);
+    if (code !== 0) throw decodeError(`0x${code.toString(16)} is not a type code`);
     // descriptors are numbers or symbols (1.5); others would let this branch twice at each depth
     const descriptor = this.#uint(1, limit);
     if (descriptor < 0x40 || descriptor >= 0xc0) throw decodeError('a descriptor must be a number or a symbol');
@@ -61,7 +62,7 @@ class Walk {
     const width = kind % 2 === 0 ? 1 : 4;
     const size = FIXED_BYTES[kind - 4] ?? this.#uint(width, limit);
     const end = this.at + size;
-    if (end > limit) throw decodeError('a value is longer than what holds it');
+    if (end > limit) throw decodeError('a value is longer than its container');
     if (kind < 0xc || this.#valuesLeft === undefined) {
       this.at = end;
       return;
@@ -79,7 +80,7 @@ class Walk {
   }
 
   #uint(width: number, limit: number): number {
-    if (this.at + width > limit) throw decodeError('a value is cut short');
+    if (this.at + width > limit) throw decodeError('a value is truncated');
     this.at += width;
     return this.#bytes.readUIntBE(this.at - width, width);
   }

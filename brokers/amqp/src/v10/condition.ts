@@ -29,7 +29,7 @@ export type Condition = keyof typeof CONDITIONS;
 /** A description may quote the client, and has to fit in a frame of 512 bytes. */
 const MAX_DESCRIPTION_BYTES = 360;
 
-/** An error for which 1.0 has a more exact word than 0-9-1. */
+/** An error for which 1.0 has a more specific condition than 0-9-1. */
 export class ConditionError extends AmqpError {
   readonly condition: Condition;
 
@@ -39,10 +39,10 @@ export class ConditionError extends AmqpError {
   }
 }
 
-/** What a client is told of an error. Of one that was not meant for clients it learns nothing. */
+/** The error as reported to a client. Details of internal errors are hidden. */
 export function conditionOf(error: unknown): { readonly condition: string; readonly description: string } {
   if (!(error instanceof RobustError))
-    return { condition: 'amqp:internal-error', description: 'the log of the node has the reason' };
+    return { condition: 'amqp:internal-error', description: "see the node's log for the reason" };
   const condition =
     error instanceof ConditionError
       ? error.condition

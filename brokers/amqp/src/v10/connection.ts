@@ -1,4 +1,7 @@
-/** A client with AMQP 1.0: its socket, its way from the protocol header to a virtual host, and its sessions. Frames are worked on one after the other. */
+/**
+ * An AMQP 1.0 connection: its socket, the handshake from the protocol header to a virtual host, and its sessions.
+ * Frames are processed one at a time.
+ */
 import type { Duplex } from 'node:stream';
 import { type ClientLog, CorkedWriter, type Deadline, type Peer, TurnBudget } from '@robustmq/broker-common';
 import type { ConnectedClient, Login, Principal, QuotaMeter, Timer } from '@robustmq/core';
@@ -7,7 +10,7 @@ import { MAX_LOGIN_FRAME_BYTES } from '../limits.ts';
 import type { HostSession } from '../model/port.ts';
 import type { AmqpServices, ClientConnection } from '../services.ts';
 import { ConditionError } from './condition.ts';
-import { AMQP_FRAME, frameStart, HEADER_BYTES, Received, readFrame, SASL_FRAME } from './frames.ts';
+import { AMQP_FRAME, frameStart, HEADER_BYTES, ReceiveBuffer, readFrame, SASL_FRAME } from './frames.ts';
 import { Handshake, type Mechanism, written } from './handshake.ts';
 import type { Transport } from './link.ts';
 import { loginOf } from './login.ts';
@@ -19,11 +22,11 @@ const AMQP_HEADER = Buffer.from('AMQP\x00\x01\x00\x00', 'latin1');
 const SASL_HEADER = Buffer.from('AMQP\x03\x01\x00\x00', 'latin1');
 const MIN_FRAME_BYTES = 512;
 const MIN_IDLE_TIMEOUT_MS = 100;
-/** Half of it has to fit in a timer of Node. */
+/** Half of it has to fit in a Node timer. */
 const MAX_IDLE_TIMEOUT_MS = 2 ** 32 - 2;
-/** No message is delivered while so much waits for the socket. */
+/** No message is delivered while this many bytes are waiting for the socket. */
 const FULL_BYTES = 1_048_576;
-/** How long a client may take to hang up after the broker has. */
+/** How long a client may take to disconnect after the broker has closed its side. */
 const LINGER_MS = 1000;
 
 /** What is expected next. */
@@ -35,7 +38,7 @@ export class Connection implements ClientConnection, Deadline {
   readonly #log: ClientLog;
   readonly #peer: Peer;
   readonly #writer: CorkedWriter;
-  readonly #received = new Received();
+  readonly #received = new ReceiveBuffer();
   readonly #sessions = new Map<number, Session>();
   readonly #budget: TurnBudget;
   readonly #since: number;
@@ -44,21 +47,21 @@ export class Connection implements ClientConnection, Deadline {
   #loginEndsAt = Number.POSITIVE_INFINITY;
   #phase: Phase = 'first header';
   #handshake: Handshake | undefined;
-  /** As the login returned it. */
+  /** The principal returned by the login. */
   #principal: Principal | undefined;
   #clientId = '';
   #user: string | undefined;
   #transport: Transport | undefined;
   #meter: QuotaMeter | undefined;
-  /** What has to end before the next frame is read. */
+  /** Work that must finish before the next frame is read. */
   #waiting: Promise<void> | undefined;
-  /** While a quota is used up. */
+  /** Set while a quota is exhausted. */
   #throttle: Timer | undefined;
   #isFull = false;
   #isHeld = false;
   #publishing = 0;
   #answered: (() => void) | undefined;
-  #left: Promise<void> | undefined;
+  #hostSessionClosed: Promise<void> | undefined;
 
   constructor(stream: Duplex, services: AmqpServices, log: ClientLog, peer: Peer) {
     this.#stream = stream;
@@ -72,10 +75,10 @@ export class Connection implements ClientConnection, Deadline {
     services.sweep.add(this);
     stream.on('error', () => stream.destroy());
     stream.on('data', (chunk: Buffer) => this.#receive(chunk));
-    // what a client has sent before it hangs up is still worked on
+    // data that a client sent before disconnecting is still processed
     stream.allowHalfOpen = true;
     stream.on('end', () => this.#read());
-    stream.on('drain', () => this.#goOn());
+    stream.on('drain', () => this.#resume());
     if (stream.destroyed) queueMicrotask(() => void this.#closed());
     else stream.once('close', () => void this.#closed());
     stream.resume();
@@ -132,8 +135,9 @@ export class Connection implements ClientConnection, Deadline {
     else if (this.#transport.partialBytes.dueAt <= now)
       this.#fail(new ConditionError('amqp:resource-limit-exceeded', 'a large message did not arrive in time'));
     else {
-      // a client that the broker does not listen to is not idle
-      if (this.#waiting !== undefined || this.#throttle !== undefined || this.#isHeld) this.#handshake?.heard();
+      // a client is not idle while the broker is not reading from it
+      if (this.#waiting !== undefined || this.#throttle !== undefined || this.#isHeld)
+        this.#handshake?.resetIdleTimer();
       this.#dueAt = now + this.#services.settings.heartbeatMs / 4;
     }
   }
@@ -141,7 +145,7 @@ export class Connection implements ClientConnection, Deadline {
   #receive(chunk: Buffer): void {
     if (this.#phase === 'nothing') return;
     this.#services.traffic.bytes.received.value += chunk.length;
-    if (this.#phase === 'frames') this.#handshake?.heard();
+    if (this.#phase === 'frames') this.#handshake?.resetIdleTimer();
     this.#received.add(chunk);
     if (!this.#services.reading.run(() => this.#read(), chunk.length)) this.#stream.pause();
     this.#slowDown(this.#meter?.take({ bytesIn: chunk.length }));
@@ -151,8 +155,8 @@ export class Connection implements ClientConnection, Deadline {
     const { settings } = this.#services;
     try {
       while (this.#phase !== 'nothing') {
-        // a client that asks and does not read gets no further answers
-        const isStuck = this.#writer.backlog > settings.maxMessageBytes + 2 * FULL_BYTES && this.#awaitRoom();
+        // stop answering a client that sends requests but does not read
+        const isStuck = this.#writer.backlog > settings.maxMessageBytes + 2 * FULL_BYTES && this.#awaitDrain();
         if (this.#waiting !== undefined || this.#throttle !== undefined || this.#isHeld || isStuck) {
           this.#stream.pause();
           return;
@@ -243,7 +247,8 @@ export class Connection implements ClientConnection, Deadline {
     } else if (type === AMQP_FRAME) {
       if (performative === undefined) return undefined;
       if (this.#transport !== undefined) {
-        if (performative.code !== CODE.close) return this.#ofSession(this.#transport, channel, performative, payload);
+        if (performative.code !== CODE.close)
+          return this.#sessionFrame(this.#transport, channel, performative, payload);
         return this.#close(bytes);
       }
       if (performative.code === CODE.open) return this.#open(performative, bytes);
@@ -299,8 +304,8 @@ export class Connection implements ClientConnection, Deadline {
         this.#write(frameStart(channel, performative, bytes));
         for (const piece of payload) this.#write(piece);
       },
-      hasRoom: () => {
-        this.#isFull ||= this.#writer.backlog > FULL_BYTES && this.#awaitRoom();
+      canSend: () => {
+        this.#isFull ||= this.#writer.backlog > FULL_BYTES && this.#awaitDrain();
         return !this.#isFull && this.#throttle === undefined && this.#phase === 'frames';
       },
       publishing: () => {
@@ -318,7 +323,7 @@ export class Connection implements ClientConnection, Deadline {
     };
   }
 
-  #ofSession(transport: Transport, channel: number, frame: Fields, payload: Buffer): Promise<void> | undefined {
+  #sessionFrame(transport: Transport, channel: number, frame: Fields, payload: Buffer): Promise<void> | undefined {
     const session = this.#sessions.get(channel);
     if (session === undefined) {
       const { maxChannels } = this.#services.settings;
@@ -334,9 +339,9 @@ export class Connection implements ClientConnection, Deadline {
     return session.close().then(() => transport.write(channel, composite(CODE.end)));
   }
 
-  /** When the client has the answer, what it held is back in the queues, and its exclusive queues are gone. */
+  /** By the time the client gets the reply, its deliveries are requeued and its exclusive queues are deleted. */
   async #close(frame: Buffer): Promise<void> {
-    await this.#leaveHost();
+    await this.#closeHostSession();
     if (this.#phase === 'nothing') return;
     this.#handshake?.receive(frame);
     await written();
@@ -348,9 +353,9 @@ export class Connection implements ClientConnection, Deadline {
     this.#writer.write(bytes);
   }
 
-  /** A socket that takes all at once says no `drain`. */
-  #awaitRoom(): true {
-    setImmediate(() => this.#stream.writableNeedDrain || this.#goOn());
+  /** A socket that accepts everything at once emits no `drain`. */
+  #awaitDrain(): true {
+    setImmediate(() => this.#stream.writableNeedDrain || this.#resume());
     return true;
   }
 
@@ -358,11 +363,11 @@ export class Connection implements ClientConnection, Deadline {
     if (waitMs <= 0 || this.#throttle !== undefined) return;
     this.#throttle = this.#services.clock.timer(waitMs, () => {
       this.#throttle = undefined;
-      this.#goOn();
+      this.#resume();
     });
   }
 
-  #goOn(): void {
+  #resume(): void {
     this.#isFull = false;
     for (const session of this.#sessions.values()) session.pump();
     this.#read();
@@ -392,16 +397,16 @@ export class Connection implements ClientConnection, Deadline {
     this.#throttle?.cancel();
     this.#transport?.partialBytes.close();
     this.#answered?.();
-    await Promise.all([this.#leaveHost(), this.#waiting]);
+    await Promise.all([this.#closeHostSession(), this.#waiting]);
   }
 
-  #leaveHost(): Promise<void> {
+  #closeHostSession(): Promise<void> {
     const sessions = [...this.#sessions.values()];
     this.#sessions.clear();
-    this.#left ??= Promise.all(sessions.map((session) => session.close()))
+    this.#hostSessionClosed ??= Promise.all(sessions.map((session) => session.close()))
       .then(() => this.#transport?.host.close())
       .catch((error) => this.#log.warn({ err: error }, 'could not clean up after a connection'));
-    return this.#left;
+    return this.#hostSessionClosed;
   }
 
   async #closed(): Promise<void> {

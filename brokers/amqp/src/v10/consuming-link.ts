@@ -10,10 +10,16 @@ import { CODE, composite, entriesOf, type Fields, type Typed, types } from './va
 import { writeMessage } from './write-message.ts';
 
 const STREAM_OFFSET = 'rabbitmq:stream-offset-spec';
-/** RabbitMQ's Bloom filter may let any message pass, so its receivers look at each. */
-const MERE_HINTS = ['rabbitmq:stream-filter', 'rabbitmq:stream-match-unfiltered'];
+/**
+ * Filters that can be ignored: RabbitMQ's Bloom filter may let any message pass, so its receivers check each message
+ * anyway.
+ */
+const IGNORED_FILTERS = ['rabbitmq:stream-filter', 'rabbitmq:stream-match-unfiltered'];
 const DRAIN_CHECK_MS = 20;
-/** A queue may have messages and give this consumer none, as with a single active consumer: so many checks without a delivery end a drain. */
+/**
+ * A drain ends after this many checks without a delivery. A queue may have messages and give this consumer none, as
+ * with a single active consumer.
+ */
 const DRAIN_CHECKS = 50;
 
 export class ConsumingLink implements Link, Consumer {
@@ -22,7 +28,7 @@ export class ConsumingLink implements Link, Consumer {
   readonly tag: string;
   /** Deliveries are sent settled: at most once. */
   readonly isPresettled: boolean;
-  /** A presettled message, too, stays in its queue until all its frames are written. */
+  /** Even a presettled message stays in its queue until all its frames are written. */
   readonly noAck = false;
   readonly exclusive = false;
   readonly arguments: Map<string, FieldValue> = new Map();
@@ -32,9 +38,9 @@ export class ConsumingLink implements Link, Consumer {
   readonly #start: readonly Typed[];
   readonly #target: string | undefined;
   readonly #maxMessageBytes: number;
-  /** Of those in the source, what is in force: a client takes the others as refused. */
+  /** The source's filters that are in effect. A client treats the others as refused. */
   #filter: Typed | undefined;
-  /** The name of one that would keep messages from the client, and is not served. */
+  /** The name of an unsupported filter that would have withheld messages from the client. */
   readonly #unserved: string | undefined;
   #queueName: string | undefined;
   #queue: Queue | undefined;
@@ -55,7 +61,7 @@ export class ConsumingLink implements Link, Consumer {
     this.handle = attach.requiredUint(1);
     this.tag = attach.text(0) ?? '';
     this.isPresettled = attach.uint(3) === SETTLED;
-    // JMS asks so for a QueueBrowser, and with a durable source for a subscription
+    // JMS sets distribution-mode copy for a QueueBrowser, and together with a durable source for a subscription
     this.#wantsCopies = source.text(6) === 'copy' && !source.uint(1);
     const max = attach.any(10)?.value;
     this.#maxMessageBytes = typeof max === 'number' && max > 0 ? max : Number.POSITIVE_INFINITY;
@@ -64,7 +70,8 @@ export class ConsumingLink implements Link, Consumer {
     if (offset !== undefined && !Array.isArray(offset.value))
       this.#filter = types.Map32([types.wrap_symbol(STREAM_OFFSET), offset]);
     this.#unserved = entriesOf(source.any(7)).find(
-      ([name, { value }]) => name !== STREAM_OFFSET && !MERE_HINTS.includes(name) && value !== null && value !== '',
+      ([name, { value }]) =>
+        name !== STREAM_OFFSET && !IGNORED_FILTERS.includes(name) && value !== null && value !== '',
     )?.[0];
   }
 
@@ -73,16 +80,17 @@ export class ConsumingLink implements Link, Consumer {
   }
 
   async open(): Promise<void> {
-    // the specification has the client look for its filters in the answer. Qpid JMS does not, and would consume what is meant for others
+    // the specification expects the client to check the reply for its filters. Qpid JMS does not, and would consume
+    // messages meant for others
     if (this.#unserved !== undefined)
       throw new ConditionError(
         'amqp:not-implemented',
-        `the filter '${this.#unserved}' is not served: bind a queue to a headers or topic exchange instead`,
+        `the filter '${this.#unserved}' is not supported: bind a queue to a headers or topic exchange instead`,
       );
     this.#queueName = await this.#terminus.source();
     this.#queue = await this.#transport.host.queue(this.#queueName, 'read');
     this.#subscription = await this.#queue.consume(this);
-    // the permission may have been revoked while the queue was being reached
+    // the permission may have been revoked while we waited for the queue
     this.#transport.host.checkRead(this.#queueName);
   }
 
@@ -105,29 +113,29 @@ export class ConsumingLink implements Link, Consumer {
 
   flow(flow: Fields): void {
     const credit = flow.uint(6);
-    // what was sent before the client knew of it counts against the credit (2.6.7)
+    // deliveries that the client had not seen yet count against the credit (2.6.7)
     const unseen = (this.#deliveryCount - (flow.uint(5) ?? 0)) | 0;
     if (credit !== undefined) this.#credit = Math.min(Math.max(0, credit - unseen), 0xffff_ffff);
     this.#drain = flow.flag(8) ? 'asked' : 'off';
     this.pump();
     if (this.#drain === 'asked') this.#checkDrain().catch((error) => this.#session.fail(this.handle, this, error));
-    else if (flow.flag(9)) this.#tellCredit();
+    else if (flow.flag(9)) this.#sendCredit();
   }
 
   pump(): void {
-    // also without credit: the queue's node may have been told of more
+    // pump even without credit, since the queue's node may have been granted more
     if (!this.#isClosed) this.#subscription?.pump();
   }
 
   credit(): number {
-    return this.#isClosed || !this.#session.outgoing.hasRoom() ? 0 : this.#credit;
+    return this.#isClosed || !this.#session.outgoing.canSend() ? 0 : this.#credit;
   }
 
   deliver(delivery: Delivery): void {
     const payload = writeMessage(delivery);
     const bytes = payload.reduce((sum, piece) => sum + piece.length, 0);
     if (bytes > this.#maxMessageBytes) {
-      const why = `the next message has ${bytes} bytes, and the link takes ${this.#maxMessageBytes}`;
+      const why = `the next message has ${bytes} bytes, but the link accepts at most ${this.#maxMessageBytes}`;
       this.#session.fail(this.handle, this, new ConditionError('amqp:link:message-size-exceeded', why));
     }
     if (this.#isClosed) {
@@ -144,7 +152,7 @@ export class ConsumingLink implements Link, Consumer {
     this.#session.fail(this.handle, this, gone);
   }
 
-  /** After rules of access have changed. */
+  /** Rechecks permissions after access rules have changed. */
   checkRights(): void {
     try {
       if (this.#queueName !== undefined) this.#transport.host.checkRead(this.#queueName);
@@ -168,7 +176,7 @@ export class ConsumingLink implements Link, Consumer {
     return value && typed;
   }
 
-  /** Gives up the credit that is left once the queue has nothing more for this link. */
+  /** Discards the remaining credit once the queue has nothing more for this link. */
   async #checkDrain(): Promise<void> {
     if (this.#isCheckingDrain) return;
     this.#isCheckingDrain = true;
@@ -180,17 +188,17 @@ export class ConsumingLink implements Link, Consumer {
         this.#deliveryCount = (this.#deliveryCount + this.#credit) >>> 0;
         this.#credit = 0;
         this.#drain = 'done';
-        this.#tellCredit();
+        this.#sendCredit();
         this.pump();
         break;
       }
       await new Promise<void>((resolve) => this.#transport.clock.timer(DRAIN_CHECK_MS, resolve));
-      idle = before === this.#deliveryCount && this.#session.outgoing.hasRoom() ? idle + 1 : 0;
+      idle = before === this.#deliveryCount && this.#session.outgoing.canSend() ? idle + 1 : 0;
     }
     this.#isCheckingDrain = false;
   }
 
-  #tellCredit(): void {
+  #sendCredit(): void {
     const drain = this.#drain !== 'off';
     this.#session.writeFlow({ handle: this.handle, deliveryCount: this.#deliveryCount, credit: this.#credit, drain });
   }

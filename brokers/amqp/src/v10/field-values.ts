@@ -1,4 +1,4 @@
-/** Values of 1.0 as values of a field table, and back, by RabbitMQ's table of conversions. */
+/** Converts between AMQP 1.0 values and field table values, following RabbitMQ's conversion table. */
 import { isUtf8 } from 'node:buffer';
 import type { FieldValue } from '../model/message.ts';
 import { entriesOf, itemsOf, type Typed, types } from './values.ts';
@@ -102,12 +102,12 @@ export function isShortString(text: string): boolean {
   return Buffer.byteLength(text) < 256 && !text.includes('\0');
 }
 
-/** Unsigned. rhea gives the bytes of what no number holds. */
+/** Reads the value as unsigned. rhea returns raw bytes for values that do not fit in a number. */
 export function longOf({ value }: Typed): bigint {
   return Buffer.isBuffer(value) ? value.readBigUInt64BE() : BigInt(Number(value));
 }
 
-/** Undefined for a time that 0-9-1 cannot say. */
+/** Undefined for a time that 0-9-1 cannot represent. */
 export function secondsOf(timestamp: Typed | undefined): bigint | undefined {
   const ms = timestamp?.value instanceof Date ? timestamp.value.getTime() : -1;
   return ms >= 0 ? BigInt(Math.floor(ms / 1000)) : undefined;

@@ -4,7 +4,7 @@
 import { ConditionError } from './condition.ts';
 import { decode, encode, Fields, type Typed } from './values.ts';
 
-/** Of a protocol header, too. */
+/** Size of a frame header, and also of a protocol header. */
 export const HEADER_BYTES = 8;
 export const AMQP_FRAME = 0;
 export const SASL_FRAME = 1;
@@ -17,8 +17,8 @@ export interface Frame {
   readonly payload: Buffer;
 }
 
-/** What was received and not yet worked on. */
-export class Received {
+/** Bytes that were received but not yet processed. */
+export class ReceiveBuffer {
   #chunks: Buffer[] = [];
   #bytes = 0;
 
@@ -36,12 +36,15 @@ export class Received {
     return first.subarray(0, bytes);
   }
 
-  /** A frame that is too large is refused by its first four bytes. */
+  /** An oversized frame is rejected as soon as its first four bytes arrive. */
   takeFrame(maxBytes: number): Buffer | undefined {
     const size = this.#peek(4)?.readUInt32BE();
     if (size === undefined) return undefined;
     if (size < HEADER_BYTES || size > maxBytes)
-      throw new ConditionError('amqp:connection:framing-error', `a frame has 8 to ${maxBytes} bytes, not ${size}`);
+      throw new ConditionError(
+        'amqp:connection:framing-error',
+        `a frame must have 8 to ${maxBytes} bytes, not ${size}`,
+      );
     return this.take(size);
   }
 
@@ -65,7 +68,7 @@ export function readFrame(bytes: Buffer): Frame {
   };
 }
 
-/** All of a frame before its payload. */
+/** Encodes the part of a frame that precedes its payload. */
 export function frameStart(
   channel: number,
   performative: Typed,

@@ -1,6 +1,6 @@
 /**
- * rhea in server mode: protocol headers, SASL, open and close, heartbeats and the idle time-out. It is given whole frames that were checked, and none of a
- * session: docs/decisions/007-dependencies.md says why.
+ * Runs rhea in server mode for protocol headers, SASL, open and close, heartbeats and the idle time-out. rhea gets only
+ * complete, validated frames, and no session frames; docs/decisions/007-dependencies.md explains why.
  */
 import { EventEmitter } from 'node:events';
 import rhea from 'rhea';
@@ -9,7 +9,7 @@ import { conditionOf } from './condition.ts';
 export type Mechanism = 'PLAIN' | 'ANONYMOUS' | 'EXTERNAL';
 
 export interface HandshakeOptions {
-  /** None: the client has left out SASL. */
+  /** Empty if the client skipped SASL. */
   readonly mechanisms: readonly Mechanism[];
   readonly containerId: string;
   readonly maxFrameBytes: number;
@@ -18,7 +18,7 @@ export interface HandshakeOptions {
   readonly idleTimeoutMs: number;
   logIn(mechanism: Mechanism, response: Buffer | undefined): Promise<boolean>;
   write(bytes: Buffer): void;
-  /** rhea has nothing more to say. */
+  /** Called when rhea has nothing more to send. */
   end(): void;
 }
 
@@ -41,7 +41,7 @@ export class Handshake {
   constructor(options: HandshakeOptions) {
     this.#options = options;
     const container = rhea.create_container({ id: options.containerId });
-    // without a prototype: rhea looks up the name that the client sends
+    // no prototype, because rhea looks up a name that the client sends
     container.sasl_server_mechanisms = Object.create(null);
     for (const name of options.mechanisms) container.sasl_server_mechanisms[name] = () => this.#mechanism(name);
     const settings = {
@@ -55,16 +55,16 @@ export class Handshake {
       offered_capabilities: ['ANONYMOUS-RELAY'],
       properties: { product: 'RobustMQ' },
     };
-    // rhea's declarations know clients only
+    // rhea's type declarations cover only clients
     this.#connection = container.create_connection(settings as never) as unknown as ServerConnection;
-    // what nobody listens for, rhea throws or prints
+    // rhea throws or prints events that have no listener
     for (const event of ['error', 'protocol_error']) this.#connection.on(event, options.end);
     for (const event of ['connection_error', 'disconnected']) this.#connection.on(event, () => {});
     this.#socket = Object.assign(new EventEmitter(), { write: options.write, end: options.end });
     this.#connection.accept(this.#socket);
   }
 
-  /** A protocol header, an open or a close. */
+  /** Passes a protocol header, an open or a close to rhea. */
   receive(bytes: Buffer): void {
     this.#socket.emit('data', bytes);
   }
@@ -78,19 +78,19 @@ export class Handshake {
     return step;
   }
 
-  /** The client is not idle. */
-  heard(): void {
+  /** Resets rhea's idle timer. */
+  resetIdleTimer(): void {
     this.receive(HEARTBEAT);
   }
 
-  /** After the AMQP header. Resolves when the close is written, behind an open if there was none yet. */
+  /** Valid only after the AMQP header. Resolves when the close is written, preceded by an open if none was sent yet. */
   close(error: unknown): Promise<void> {
     this.#connection.open();
     this.#connection.close(conditionOf(error));
     return written();
   }
 
-  /** Stops rhea's timers, once it can start no more. */
+  /** Stops rhea's timers, after it can no longer start new ones. */
   async dispose(): Promise<void> {
     await written();
     this.#socket.emit('end');

@@ -4,37 +4,37 @@ import { conditionOf } from './condition.ts';
 import type { PartialBytes } from './partial-bytes.ts';
 import { CODE, composite, type Fields, optional, type Typed, types } from './values.ts';
 
-/** What sessions and links ask of their connection. */
+/** What sessions and links need from their connection. */
 export interface Transport {
   readonly host: HostSession;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Of an encoded message. */
+  /** Maximum size of an encoded message. */
   readonly maxMessageBytes: number;
-  /** The largest that the client takes. */
+  /** The largest frame that the client accepts. */
   readonly maxFrameBytes: number;
   readonly maxLinks: number;
-  /** Of all sessions. */
+  /** The number of links in all sessions. */
   links: number;
   readonly partialBytes: PartialBytes;
   write(channel: number, performative: Typed, payload?: readonly Uint8Array[]): void;
-  /** False while the socket is full, or a quota used up: sessions are pumped when that is over. */
-  hasRoom(): boolean;
-  /** A message goes to its queues. */
+  /** False while the socket is full or a quota is exhausted. Sessions are pumped when that ends. */
+  canSend(): boolean;
+  /** Called when a message is handed to its queues. */
   publishing(): void;
   published(): void;
   delivered(bytes: number): void;
 }
 
 export interface Link {
-  /** Finds its queue or exchange. @throws what the link is refused with */
+  /** Resolves the link's queue or exchange. @throws the error with which the link is refused */
   open(): Promise<void>;
-  /** The broker's attach. A refusal has no terminus of the broker's. */
+  /** The broker's attach frame. A refusal omits the broker's terminus. */
   answer(isRefused: boolean): Typed;
-  /** After the answer. */
+  /** Called after the broker's attach is sent. */
   start(): void;
   flow(flow: Fields): void;
-  /** From the call on the link sends nothing. */
+  /** The link sends nothing after this call. */
   close(): Promise<void>;
 }
 
@@ -43,7 +43,7 @@ export const MIXED = 2;
 /** The receiver waits for the sender to settle. */
 export const SECOND = 1;
 
-/** The fields of an attach up to the settle modes, which the broker takes as the client wants them. */
+/** The fields of an attach up to the settle modes, for which the broker accepts the client's choice. */
 export function attachStart(attach: Fields): Typed[] {
   return [
     types.wrap_string(attach.text(0) ?? ''),

@@ -1,7 +1,7 @@
 import type { Login } from '@robustmq/core';
 import type { Mechanism } from './handshake.ts';
 
-/** What a client says of itself by a mechanism. Undefined: nothing that could be right. */
+/** Parses the credentials of a SASL response. Undefined if they cannot be valid. */
 export function loginOf(mechanism: Mechanism, response: Buffer | undefined, connection: Login): Login | undefined {
   if (mechanism !== 'PLAIN') return connection;
   // [authorization id] NUL user NUL password (RFC 4616)

@@ -1,21 +1,23 @@
-/** What a session sends: deliveries as frames within the client's window, and those that it has not settled. */
+/**
+ * The sending side of a session: writes deliveries as frames within the client's window, and tracks the unsettled ones.
+ */
 import type { Delivery } from '../model/port.ts';
 import type { ConsumingLink } from './consuming-link.ts';
 import type { Transport } from './link.ts';
 import { CODE, composite, type Fields, types } from './values.ts';
 
-/** More than the frame header and the transfer before a payload. */
+/** An upper bound for the frame header and transfer performative before a payload. */
 const TRANSFER_BYTES = 64;
-/** A stream sets no limit of its own. */
+/** Needed because a stream has no limit of its own. */
 const MAX_UNSETTLED = 65_536;
 
 interface Sending {
   readonly link: ConsumingLink;
-  /** Without its delivery, so that a message that was sent can be forgotten. */
+  /** Only the function is kept, so that a sent message can be garbage collected. */
   readonly settle: Delivery['settle'];
   readonly payload: Uint8Array[];
   bytesLeft: number;
-  /** From its first frame on. */
+  /** Assigned when its first frame is written. */
   id: number | undefined;
 }
 
@@ -24,10 +26,10 @@ export class Outgoing {
   readonly #transport: Transport;
   readonly #channel: number;
   readonly #unsettled = new Map<number, Pick<Sending, 'link' | 'settle'>>();
-  /** No link has credit while one waits here. */
+  /** No link has credit while a delivery waits here. */
   #sending: Sending[] = [];
   #nextDeliveryId = 0;
-  /** Frames that the client takes. */
+  /** How many more frames the client accepts. */
   #window: number;
 
   constructor(transport: Transport, channel: number, window: number) {
@@ -36,9 +38,9 @@ export class Outgoing {
     this.#window = window;
   }
 
-  hasRoom(): boolean {
+  canSend(): boolean {
     const isOpen = this.#window > 0 && this.#sending.length === 0 && this.#unsettled.size < MAX_UNSETTLED;
-    return isOpen && this.#transport.hasRoom();
+    return isOpen && this.#transport.canSend();
   }
 
   isSending(link: ConsumingLink): boolean {
@@ -73,7 +75,7 @@ export class Outgoing {
     const state = disposition.fields(4);
     const outcome = outcomeOf(state) ?? (isSettled ? 'requeue' : undefined);
     if (outcome === undefined) return;
-    // a range may have four billion ids
+    // a range may span four billion ids
     const span = (last - first) >>> 0;
     const ids =
       span < this.#unsettled.size
@@ -92,7 +94,7 @@ export class Outgoing {
     );
   }
 
-  /** What a link holds goes back to its queue. */
+  /** Requeues the link's unsettled and unsent deliveries. */
   release(link: ConsumingLink): void {
     const unsent = this.#sending.filter((sending) => sending.link === link);
     this.#sending = this.#sending.filter((sending) => sending.link !== link);
@@ -127,7 +129,7 @@ export class Outgoing {
   }
 }
 
-/** Undefined for a state that is no outcome. */
+/** Undefined for a non-terminal state. */
 function outcomeOf(state: Fields): 'ack' | 'requeue' | 'reject' | undefined {
   if (state.code === CODE.accepted) return 'ack';
   if (state.code === CODE.rejected) return 'reject';

@@ -1,35 +1,35 @@
 import { PacketRoom } from '@robustmq/broker-common';
 import type { AmqpServices } from '../services.ts';
 
-/** So many of the largest messages may a connection be sending at once. */
-const MESSAGES = 4;
+/** How many maximum-size messages a connection may be sending at once. */
+const MAX_PARTIAL_MESSAGES = 4;
 
-const ofNodes = new WeakMap<AmqpServices, { bytes: number }>();
+const nodeTotals = new WeakMap<AmqpServices, { bytes: number }>();
 
-/** Counts the bytes of messages whose last frame has not come, for a connection, for all, and in the node's memory share. */
+/** Accounts for the bytes of partly received messages: per connection, per node, and in the node's memory share. */
 export class PartialBytes {
-  readonly #ofNode: { bytes: number };
+  readonly #nodeTotal: { bytes: number };
   readonly #max: number;
-  readonly #maxOfNode: number;
-  readonly #room: PacketRoom;
+  readonly #nodeMax: number;
+  readonly #reservation: PacketRoom;
   #bytes = 0;
   #hasChanged = false;
 
   constructor(services: AmqpServices) {
-    this.#ofNode = ofNodes.get(services) ?? { bytes: 0 };
-    ofNodes.set(services, this.#ofNode);
-    this.#room = new PacketRoom(services.memory, services.clock);
-    this.#max = MESSAGES * services.settings.maxMessageBytes;
-    this.#maxOfNode = Math.max(MESSAGES * this.#max, services.memory.limit);
+    this.#nodeTotal = nodeTotals.get(services) ?? { bytes: 0 };
+    nodeTotals.set(services, this.#nodeTotal);
+    this.#reservation = new PacketRoom(services.memory, services.clock);
+    this.#max = MAX_PARTIAL_MESSAGES * services.settings.maxMessageBytes;
+    this.#nodeMax = Math.max(MAX_PARTIAL_MESSAGES * this.#max, services.memory.limit);
   }
 
-  /** When the unfinished messages have held their share of memory for too long. */
+  /** The time at which the unfinished messages will have held their memory for too long. */
   get dueAt(): number {
-    return this.#room.dueAt;
+    return this.#reservation.dueAt;
   }
 
   tryTake(bytes: number): boolean {
-    if (this.#bytes + bytes > this.#max || this.#ofNode.bytes + bytes > this.#maxOfNode) return false;
+    if (this.#bytes + bytes > this.#max || this.#nodeTotal.bytes + bytes > this.#nodeMax) return false;
     this.give(-bytes);
     return true;
   }
@@ -37,20 +37,20 @@ export class PartialBytes {
   give(bytes: number): void {
     if (bytes === 0) return;
     this.#bytes -= bytes;
-    this.#ofNode.bytes -= bytes;
+    this.#nodeTotal.bytes -= bytes;
     this.#hasChanged = true;
-    this.#room.leave();
+    this.#reservation.leave();
   }
 
-  /** Takes the current total from the memory share. @returns a promise when no frame may be read before it has resolved */
+  /** Reserves the current total in the memory share. @returns a promise if reading must pause until it resolves */
   reserve(): Promise<void> | undefined {
     if (!this.#hasChanged) return undefined;
     this.#hasChanged = false;
-    this.#room.leave();
-    return this.#room.enter(this.#bytes);
+    this.#reservation.leave();
+    return this.#reservation.enter(this.#bytes);
   }
 
   close(): void {
-    this.#room.close();
+    this.#reservation.close();
   }
 }

@@ -11,15 +11,15 @@ import type { Session } from './session.ts';
 import { Terminus } from './terminus.ts';
 import { CODE, composite, type Fields, type Typed, types } from './values.ts';
 
-/** Messages that a link may have on their way to the queues. */
+/** Maximum in-flight messages per link. */
 const CREDIT = 1024;
-/** A token is a delivery id, with this added if the client waits for no outcome. */
+/** A token is a delivery id, plus this value if the delivery is presettled. */
 const PRESETTLED = 2 ** 32;
 const ACCEPTED = composite(CODE.accepted);
 const RELEASED = composite(CODE.released);
 const REFUSED = new ConditionError('amqp:resource-limit-exceeded', 'a queue is full or unavailable; send again later');
 
-/** A delivery of which further frames are to come. */
+/** A delivery whose last frame has not arrived yet. */
 interface Incomplete {
   readonly id: number;
   readonly format: number;
@@ -83,10 +83,10 @@ export class PublishingLink implements Link, PublishSink {
       this.#credit = Math.max(0, this.#credit - advanced);
       this.#grant();
     }
-    if (flow.flag(9)) this.#tellCredit();
+    if (flow.flag(9)) this.#sendCredit();
   }
 
-  /** @returns a promise when no further frame may be read before it has resolved */
+  /** @returns a promise if reading must pause until it resolves */
   transfer(transfer: Fields, payload: Buffer): Promise<void> | undefined {
     const isSettled = transfer.flag(4);
     const hasMore = transfer.flag(5);
@@ -122,7 +122,7 @@ export class PublishingLink implements Link, PublishSink {
   published(token: number, outcome: 'stored' | 'unroutable' | 'refused' | AmqpError): void {
     this.#inFlight--;
     if (token < PRESETTLED) this.#session.confirm(token, stateOf(outcome), this.#settlesFirst);
-    // there is no other way to tell a sender that waits for no outcome
+    // detaching is the only way to report an error to a sender that presettles
     else if (outcome instanceof AmqpError) this.#detach(outcome);
     this.#grant();
     this.#transport.published();
@@ -134,12 +134,15 @@ export class PublishingLink implements Link, PublishSink {
     await this.#terminus.close();
   }
 
-  /** Copies, so that a few bytes do not keep all that was read with them. */
+  /** Copies the payload, so that a few bytes do not pin the whole read buffer. */
   #append(partial: Incomplete, payload: Buffer): AmqpError | undefined {
     const { partialBytes, maxMessageBytes } = this.#transport;
     const length = partial.length + payload.length;
     if (length > maxMessageBytes)
-      return new ConditionError('amqp:link:message-size-exceeded', `a message may have ${maxMessageBytes} bytes`);
+      return new ConditionError(
+        'amqp:link:message-size-exceeded',
+        `a message may have at most ${maxMessageBytes} bytes`,
+      );
     if (length > partial.bytes.length) {
       const size = Math.min(Math.max(length, 2 * partial.bytes.length), maxMessageBytes);
       if (!partialBytes.tryTake(size - partial.bytes.length))
@@ -181,17 +184,20 @@ export class PublishingLink implements Link, PublishSink {
     if (address.kind === 'queue') return { exchange: '', routingKey: address.queue, ...content };
     const routingKey = address.key ?? subject;
     if (!isShortString(routingKey))
-      throw new ConditionError('amqp:invalid-field', 'a subject that is the routing key may have 255 bytes');
+      throw new ConditionError(
+        'amqp:invalid-field',
+        'a subject that is used as the routing key may have at most 255 bytes',
+      );
     return { exchange: address.exchange, routingKey, ...content };
   }
 
   #grant(): void {
     if (this.#isClosed || this.#partial !== undefined || this.#credit + this.#inFlight > CREDIT / 2) return;
     this.#credit = CREDIT - this.#inFlight;
-    this.#tellCredit();
+    this.#sendCredit();
   }
 
-  #tellCredit(): void {
+  #sendCredit(): void {
     this.#session.writeFlow({ handle: this.#handle, deliveryCount: this.#deliveryCount, credit: this.#credit });
   }
 

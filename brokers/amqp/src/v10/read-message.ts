@@ -1,4 +1,7 @@
-/** A message of 1.0 as one of the model. Consumers with 0-9-1 get what RabbitMQ would give them; receivers with 1.0 get the bytes back. */
+/**
+ * Converts an AMQP 1.0 message to the shared model. 0-9-1 consumers get what RabbitMQ would give them; 1.0 receivers
+ * get the original bytes.
+ */
 import { isUtf8 } from 'node:buffer';
 import { MAX_SECTIONS } from '../limits.ts';
 import type { FieldValue, Message, Properties } from '../model/message.ts';
@@ -7,7 +10,7 @@ import { isShortString, longOf, secondsOf, toFieldTable, toFieldValue, urnOf } f
 import { sectionOf, sectionsOf, withoutBody } from './sections.ts';
 import { CODE, Fields, type Typed } from './values.ts';
 
-/** The `type` of a message whose body is sections in the encoding of 1.0. */
+/** The `type` of a message whose body consists of encoded AMQP 1.0 sections. */
 export const ENCODED_BODY = 'amqp-1.0';
 
 export interface Received extends Omit<Message, 'exchange' | 'routingKey'> {
@@ -21,7 +24,7 @@ export function readMessage(bytes: Buffer): Received {
   const header = new Fields(sectionOf(bytes, sections, CODE.header));
   const fields = new Fields(sectionOf(bytes, sections, CODE.properties));
   const headers = toFieldTable(mapOnly(sectionOf(bytes, sections, CODE['application-properties'])));
-  // as headers these would be further routing keys, which 1.0 says in the annotation x-cc
+  // as headers these would act as extra routing keys, for which 1.0 uses the annotation x-cc
   for (const name of ['CC', 'BCC']) headers.delete(name);
   for (const [key, value] of toFieldTable(mapOnly(sectionOf(bytes, sections, CODE['message-annotations']))))
     if (key.startsWith('x-')) headers.set(key === 'x-cc' ? 'CC' : key, value);
@@ -62,7 +65,7 @@ function defined(all: { [Name in keyof Properties]: Properties[Name] | undefined
   return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined));
 }
 
-/** An id that is no short string goes into a header. */
+/** An id that is not a short string goes into a header. */
 function idOf(id: Typed | undefined, header: string, headers: Map<string, FieldValue>): string | undefined {
   if (id === undefined) return undefined;
   if (typeof id.value === 'string' && isShortString(id.value)) return id.value;

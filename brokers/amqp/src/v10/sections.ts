@@ -1,15 +1,16 @@
 /**
- *     message = [header] [delivery-annotations] [message-annotations] [properties] [application-properties] (1*data | 1*amqp-sequence | amqp-value) [footer]
+ * message = [header] [delivery-annotations] [message-annotations] [properties] [application-properties] (1*data |
+ * 1*amqp-sequence | amqp-value) [footer]
  */
 import { endOf } from './bounds.ts';
 import { ConditionError, decodeError } from './condition.ts';
 import { CODE, codeOf, decode, type Typed } from './values.ts';
 
-/** Of all sections before the body, which are decoded. A body is never decoded. */
+/** Limit for all sections before the body, which are decoded. A body is never decoded. */
 export const MAX_HEAD_BYTES = 65_536;
 /** As many as earlier releases accepted. */
 const MAX_STORED_SECTIONS = 65_536;
-/** rhea writes a footer before the body: its place in the order. */
+/** The sort position of a footer that precedes the body, as rhea writes it. */
 const EARLY_FOOTER = CODE.data - 0.5;
 
 export interface Span {
@@ -18,9 +19,9 @@ export interface Span {
 }
 
 export interface Sections {
-  /** Those before the body, by descriptor; each span is the section's value. */
+  /** The sections before the body, by descriptor; each span is the section's value. */
   readonly head: ReadonlyMap<number, Span>;
-  /** Where the bare message begins: what follows no broker may change. */
+  /** Where the bare message begins. No broker may change what follows. */
   readonly bareAt: number;
   /** The content of the only data section, or else all sections of the body, encoded. */
   readonly body: Span;
@@ -35,12 +36,12 @@ export function sectionsOf(bytes: Buffer, maxSections: number = MAX_STORED_SECTI
   let bodyEnd = 0;
   let dataAt: number | undefined;
   for (let at = 0, before = 0, count = 0; at < bytes.length; count++) {
-    if (count === maxSections) throw decodeError(`a message may have ${maxSections} sections`);
+    if (count === maxSections) throw decodeError(`a message may have at most ${maxSections} sections`);
     if (bytes[at] !== 0) throw decodeError('a section of a message must be a described value');
     const end = endOf(bytes, at);
     const { value: descriptor, end: valueAt } = decode(bytes, at + 1);
     const kind = codeOf(descriptor) ?? 0;
-    if (kind < CODE.header || kind > CODE.footer) throw decodeError('a message has a section of no known kind');
+    if (kind < CODE.header || kind > CODE.footer) throw decodeError('a message has a section of an unknown kind');
     const code = kind === CODE.footer && before < CODE.data ? EARLY_FOOTER : kind;
     const isBody = code >= CODE.data && code < CODE.footer;
     const repeats = code === before && (code === CODE.data || code === CODE['amqp-sequence']);
@@ -50,7 +51,7 @@ export function sectionsOf(bytes: Buffer, maxSections: number = MAX_STORED_SECTI
       if (end > MAX_HEAD_BYTES)
         throw new ConditionError(
           'amqp:link:message-size-exceeded',
-          `annotations and properties may have ${MAX_HEAD_BYTES} bytes together; put the rest in the body`,
+          `annotations and properties may have at most ${MAX_HEAD_BYTES} bytes together; put the rest in the body`,
         );
       head.set(code, { at: valueAt, end });
       if (code < CODE.properties) bareAt = end;
@@ -77,7 +78,7 @@ function contentAt(bytes: Buffer, binaryAt: number): number {
   throw decodeError('a data section must be binary');
 }
 
-/** What `Message.sections` holds: where the body was (4 bytes), and the encoded message without it. */
+/** Builds `Message.sections`: the position of the body (4 bytes), then the encoded message without the body. */
 export function withoutBody(bytes: Buffer, { body }: Sections): Buffer {
   const rest = Buffer.allocUnsafe(4 + bytes.length - (body.end - body.at));
   rest.writeUInt32BE(body.at);

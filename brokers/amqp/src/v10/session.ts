@@ -1,4 +1,4 @@
-/** A session and its links (2.5 to 2.7). Channels and handles have the client's numbers in both directions. */
+/** A session and its links (2.5 to 2.7). Channels and handles use the client's numbers in both directions. */
 import { RobustError } from '@robustmq/core';
 import { ConditionError } from './condition.ts';
 import { ConsumingLink } from './consuming-link.ts';
@@ -7,7 +7,7 @@ import { Outgoing } from './outgoing.ts';
 import { PublishingLink } from './publishing-link.ts';
 import { CODE, composite, type Fields, optional, type Typed, types } from './values.ts';
 
-/** Link credit and the socket hold a sender back, so the window need not. Each flow renews it. */
+/** Link credit and the socket already limit a sender, so the window need not. Each flow renews it. */
 const WINDOW = 0x7fff_ffff;
 
 export interface LinkFlow {
@@ -21,11 +21,14 @@ export class Session {
   readonly outgoing: Outgoing;
   readonly #transport: Transport;
   readonly #channel: number;
-  /** `detached`: by the broker; the client has yet to answer, and what it sends until then is dropped. */
+  /**
+   * `detached`: the broker has detached the link and the client has not answered yet. Frames for it are dropped until
+   * then.
+   */
   readonly #links = new Map<number, Link | 'detached'>();
   readonly #closing = new Set<Promise<void>>();
   #nextIncomingId: number;
-  /** Outcomes of deliveries in a row share one disposition. */
+  /** Consecutive deliveries with the same outcome share one disposition. */
   #confirmed: { first: number; last: number; state: Typed; settles: boolean } | undefined;
   #hasEnded = false;
 
@@ -38,7 +41,7 @@ export class Session {
     this.#write(composite(CODE.begin, types.wrap_ushort(channel), ...numbers));
   }
 
-  /** @returns a promise when no further frame may be read before it has resolved. @throws what ends the connection */
+  /** @returns a promise if reading must pause until it resolves. @throws errors that close the connection */
   receive(frame: Fields, payload: Buffer): Promise<void> | undefined {
     switch (frame.code) {
       case CODE.transfer: {
@@ -49,7 +52,7 @@ export class Session {
         throw new ConditionError('amqp:illegal-state', 'a transfer came on a link on which the client receives');
       }
       case CODE.disposition:
-        // a sender that settles tells nothing new
+        // a sender's disposition carries no new information
         if (frame.flag(0)) this.#disposition(frame);
         return undefined;
       case CODE.flow:
@@ -64,7 +67,7 @@ export class Session {
     }
   }
 
-  /** There is room again. */
+  /** Called when the session can send again. */
   pump(): void {
     for (const link of this.#links.values()) if (link instanceof ConsumingLink) link.pump();
   }
@@ -92,7 +95,7 @@ export class Session {
     );
   }
 
-  /** Ends a link with an error, unless it has ended. */
+  /** Detaches a link with an error, unless it is already detached. */
   fail(handle: number, link: Link, error: unknown): void {
     if (this.#links.get(handle) !== link) return;
     this.#links.set(handle, 'detached');
@@ -100,7 +103,7 @@ export class Session {
     this.pump();
   }
 
-  /** Gives back what its consumers hold. */
+  /** Requeues the deliveries that its consumers hold. */
   async close(): Promise<void> {
     this.#writeConfirmed();
     this.#hasEnded = true;
@@ -112,20 +115,20 @@ export class Session {
   }
 
   #disposition(disposition: Fields): void {
-    const hadRoom = this.outgoing.hasRoom();
+    const couldSend = this.outgoing.canSend();
     this.outgoing.disposition(disposition);
-    if (!hadRoom && this.outgoing.hasRoom()) this.pump();
+    if (!couldSend && this.outgoing.canSend()) this.pump();
   }
 
   #flow(flow: Fields): void {
-    const hadRoom = this.outgoing.hasRoom();
+    const couldSend = this.outgoing.canSend();
     const handle = flow.uint(4);
     const link = handle === undefined ? undefined : this.#link(handle);
-    // before the window opens: the flow may take credit away
+    // apply this before the window opens, since the flow may reduce credit
     if (link !== 'detached') link?.flow(flow);
     this.outgoing.flow(flow);
     if (link === undefined && flow.flag(9)) this.writeFlow();
-    if (!hadRoom && this.outgoing.hasRoom()) this.pump();
+    if (!couldSend && this.outgoing.canSend()) this.pump();
   }
 
   async #attach(attach: Fields): Promise<void> {
@@ -133,7 +136,7 @@ export class Session {
     const handle = attach.requiredUint(1);
     if (this.#links.has(handle)) throw new ConditionError('amqp:session:handle-in-use', `handle ${handle} is in use`);
     if (links >= maxLinks)
-      throw new ConditionError('amqp:resource-limit-exceeded', `a connection may have ${maxLinks} links`);
+      throw new ConditionError('amqp:resource-limit-exceeded', `a connection may have at most ${maxLinks} links`);
     const link = new (attach.flag(2) ? ConsumingLink : PublishingLink)(this, this.#transport, attach);
     this.#transport.links++;
     this.#links.set(handle, 'detached');
@@ -156,11 +159,11 @@ export class Session {
     this.#links.delete(handle);
     this.#transport.links--;
     if (link === 'detached') return;
-    const hadRoom = this.outgoing.hasRoom();
+    const couldSend = this.outgoing.canSend();
     await this.#close(link);
     this.#writeConfirmed();
     this.#write(composite(CODE.detach, types.wrap_uint(handle), closed));
-    if (!hadRoom) this.pump();
+    if (!couldSend) this.pump();
   }
 
   #writeDetach(handle: number, link: Link, error: unknown): void {

@@ -7,12 +7,12 @@ import { ConditionError } from './condition.ts';
 import { CODE, type Fields } from './values.ts';
 
 export class Terminus {
-  /** What the client is told in the answer to its attach. */
+  /** The address sent to the client in the reply to its attach. */
   address: string | undefined;
   readonly isDynamic: boolean;
   readonly #host: HostSession;
   readonly #code: number | undefined;
-  /** A queue that was made for this link, and ends with it. */
+  /** A queue that was created for this link, and is deleted with it. */
   #temporary: string | undefined;
 
   /** `fields`: a source or a target. */
@@ -30,7 +30,7 @@ export class Terminus {
   /** @returns undefined for the anonymous terminus, where each message has its own address */
   async target(): Promise<Address | undefined> {
     if (this.#code === CODE.coordinator)
-      throw new ConditionError('amqp:not-implemented', 'transactions are served with AMQP 0-9-1 only');
+      throw new ConditionError('amqp:not-implemented', 'transactions are supported only with AMQP 0-9-1');
     if (this.isDynamic) return { kind: 'queue', queue: await this.#dynamic(), declares: false };
     if (!this.address) return undefined;
     const address = parseAddress(this.address);
@@ -71,7 +71,7 @@ export class Terminus {
       await this.#host.queue(name, 'describe');
     } catch (error) {
       if (!(error instanceof AmqpError)) throw error;
-      // anybody may send to the exclusive queue of another connection: that is how replies travel
+      // any client may send to another connection's exclusive queue, which is how replies are delivered
       if (error.reply === 'RESOURCE_LOCKED') return;
       if (error.reply !== 'NOT_FOUND' || !declares) throw error;
       await this.#host.declareQueue({ name, durable: true, exclusive: false, autoDelete: false, arguments: NO_FIELDS });

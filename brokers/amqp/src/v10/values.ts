@@ -3,7 +3,7 @@ import rhea from 'rhea';
 import { checkedEnd } from './bounds.ts';
 import { decodeError } from './condition.ts';
 
-/** A value with its type, as rhea has it. */
+/** A typed value in rhea's representation. */
 export interface Typed {
   readonly type: { readonly name: string };
   readonly value: unknown;
@@ -74,11 +74,11 @@ export function decode(bytes: Buffer, at: number): { readonly value: Typed; read
   try {
     return { value: reader.read(), end };
   } catch {
-    throw decodeError('a value is of no known type');
+    throw decodeError('a value has an unknown type');
   }
 }
 
-/** Saves rhea a kilobyte for each value. */
+/** Saves rhea from allocating a kilobyte for each value. */
 const SCRATCH = Buffer.allocUnsafeSlow(4096);
 
 export function encode(...values: readonly Typed[]): Buffer {
@@ -105,12 +105,12 @@ export function codeOf(descriptor: Typed | undefined): number | undefined {
   return typeof value === 'number' ? value : undefined;
 }
 
-/** Of a list, a map or an array. */
+/** The items of a list, a map or an array. */
 export function itemsOf(value: Typed | undefined): readonly Typed[] {
   return Array.isArray(value?.value) ? value.value : [];
 }
 
-/** Those of a map that have a string or a symbol as their key. */
+/** The entries of a map that have a string or a symbol as their key. */
 export function entriesOf(map: Typed | undefined): [string, Typed][] {
   const items = itemsOf(map);
   const entries: [string, Typed][] = [];
@@ -122,7 +122,10 @@ export function entriesOf(map: Typed | undefined): [string, Typed][] {
   return entries;
 }
 
-/** The fields of a composite value, by their place in the specification. Null and missing are the same; a wrong type is an amqp:decode-error. */
+/**
+ * The fields of a composite value, by their position in the specification. Null and missing are equivalent; a wrong
+ * type is an amqp:decode-error.
+ */
 export class Fields {
   readonly code: number | undefined;
   readonly #items: readonly Typed[];

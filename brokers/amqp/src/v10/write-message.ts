@@ -1,4 +1,7 @@
-/** A delivery as a receiver with 1.0 gets it. Header and annotations are the broker's to write; the bare message of a sender with 1.0 stays as it was. */
+/**
+ * Encodes a delivery for an AMQP 1.0 receiver. The broker writes the header and annotations; the bare message from a
+ * 1.0 sender is unchanged.
+ */
 import { REPLY_TOPIC_HEADER, TOPIC_EXCHANGE } from '../bridge/names.ts';
 import type { Message, Properties } from '../model/message.ts';
 import type { Delivery } from '../model/port.ts';
@@ -9,32 +12,32 @@ import { ENCODED_BODY } from './read-message.ts';
 import { type Span, sectionOf, sectionsOf, withBody } from './sections.ts';
 import { CODE, composite, decode, described, encode, Fields, optional, type Typed, types } from './values.ts';
 
-/** Headers that a queue adds to a message on its way. */
-const OF_THE_BROKER = /^x-(death$|first-death-|last-death-|stream-offset$|delivery-count$)/;
+/** Headers that queues add to a message. */
+const BROKER_HEADERS = /^x-(death$|first-death-|last-death-|stream-offset$|delivery-count$)/;
 const URN = /^urn:uuid:([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})$/;
 const MAP32 = 0xd1;
 const VBIN32 = 0xb0;
 
 /** @returns the encoded message, in pieces */
 export function writeMessage({ message, redelivered }: Pick<Delivery, 'message' | 'redelivered'>): Uint8Array[] {
-  return asItWasSent(message, redelivered) ?? converted(message, redelivered);
+  return fromOriginalSections(message, redelivered) ?? converted(message, redelivered);
 }
 
-function asItWasSent(message: Message, redelivered: boolean): Uint8Array[] | undefined {
+function fromOriginalSections(message: Message, redelivered: boolean): Uint8Array[] | undefined {
   if (message.sections === undefined) return undefined;
   try {
     const bytes = withBody(message.sections, message.body);
     const sections = sectionsOf(bytes);
     const count = new Fields(sectionOf(bytes, sections, CODE.header)).uint(4);
-    const added = annotationsOf(message, (key) => OF_THE_BROKER.test(key));
-    const kept = entriesBut(added, bytes, sections.head.get(CODE['message-annotations']));
+    const added = annotationsOf(message, (key) => BROKER_HEADERS.test(key));
+    const kept = entriesExcept(added, bytes, sections.head.get(CODE['message-annotations']));
     return [
       encode(headerOf(message.properties, redelivered, count)),
       annotationsSection(added, kept),
       bytes.subarray(sections.bareAt),
     ];
   } catch {
-    // a program with Kafka may have copied the headers of a record to another value
+    // a Kafka client may have copied a record's headers to a record with another value
     return undefined;
   }
 }
@@ -79,8 +82,8 @@ function annotationsOf(message: Message, takes: (header: string) => boolean): Ma
     .set('x-routing-key', types.wrap_string(message.routingKey));
 }
 
-/** Each key of a map with its value, still encoded: rhea does not write all that it reads. */
-function entriesBut(replaced: ReadonlyMap<string, Typed>, bytes: Buffer, map: Span | undefined): Buffer[] {
+/** The map's entries except the replaced keys, still encoded, because rhea cannot write everything that it reads. */
+function entriesExcept(replaced: ReadonlyMap<string, Typed>, bytes: Buffer, map: Span | undefined): Buffer[] {
   if (map === undefined) return [];
   const entries: Buffer[] = [];
   for (let at = map.at + (bytes[map.at] === MAP32 ? 9 : 3); at < map.end; ) {

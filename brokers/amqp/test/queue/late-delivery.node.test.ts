@@ -1,6 +1,7 @@
 /**
- * A node that resumes after a pause serves its queues until it learns that they have another owner. No check can prevent that, since a pause may come between
- * the check and the write to the socket. What holds instead: its successor flags every message that the paused node could deliver.
+ * A node that resumes after a pause serves its queues until it learns that they have another owner. No check can
+ * prevent that, since a pause may come between the check and the write to the socket. What holds instead: its successor
+ * flags every message that the paused node could deliver.
  */
 import { systemClock } from '@robustmq/core';
 import { LocalNodes, VirtualClock } from '@robustmq/core/testing';

@@ -17,7 +17,9 @@ export function fields(plain = {}) {
   return new Map(Object.entries(plain).map(([name, value]) => [name, fieldOf(value)]));
 }
 
-/** A store on a node of the world. Dead letters go to the queues that their routing key names, with commas between them. */
+/**
+ * A store on a node of the world. Dead letters go to the queues that their routing key names, with commas between them.
+ */
 export async function site({ world = new World(), config = {}, ...options } = {}) {
   const host = await world.host(options);
   return { world, host, ...storeOn({ storage: host.node.storage, node: { id: 1 } }, config, host.steps) };

@@ -1,4 +1,7 @@
-/** Seeded conversations of AMQP 0-9-1 in which one frame after the other is mutated. Each mutated frame goes to a connection that is still alive. */
+/**
+ * Seeded conversations of AMQP 0-9-1 in which one frame after the other is mutated. Each mutated frame goes to a
+ * connection that is still alive.
+ */
 import { inspect } from 'node:util';
 import type { Random } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
@@ -25,7 +28,8 @@ const USUAL: readonly Method[] = [
 
 /**
  * @returns how many mutated frames had which answer. `hosts`: in place of a scripted one for each connection
- * @throws where the broker logs an error of its own, writes what is no frame, or keeps something of a connection that has ended
+ * @throws where the broker logs an error of its own, writes what is no frame, or keeps something of a connection that
+ * has ended
  */
 export async function fuzz(seed: number, frames: number, hosts?: VirtualHosts): Promise<Record<string, number>> {
   const random = new SeededRandom(seed);

@@ -141,7 +141,10 @@ export class Peer {
     return this.send(channel, { ...PUBLISH, ...fields }, { properties: {}, body: Buffer.from(body) });
   }
 
-  /** What has come since the last call, once the broker has done what it can: names, with the reply code or delivery tag; `+` for `multiple`. */
+  /**
+   * What has come since the last call, once the broker has done what it can: names, with the reply code or delivery
+   * tag; `+` for `multiple`.
+   */
   async answers(): Promise<string[]> {
     await setImmediate();
     return this.heard.splice(0).map((method) => {

@@ -7,7 +7,7 @@ import type { Consumer, HostSession, Queue } from '../../src/model/port.ts';
 import type { AmqpServices } from '../../src/services.ts';
 import type { AmqpSettings } from '../../src/settings.ts';
 import { Connection } from '../../src/v10/connection.ts';
-import { type Frame, frameStart, Received, readFrame } from '../../src/v10/frames.ts';
+import { type Frame, frameStart, ReceiveBuffer, readFrame } from '../../src/v10/frames.ts';
 import { CODE, composite, described, encode, type Typed, types } from '../../src/v10/values.ts';
 
 export const { wrap_uint: uint, wrap_boolean: flag, wrap_string: text } = types;
@@ -60,7 +60,7 @@ export class Wire {
   readonly stream: Duplex;
   /** What `publish` returns. */
   backpressure: Promise<void> | undefined;
-  readonly #received = new Received();
+  readonly #received = new ReceiveBuffer();
   #changed: (() => void) | undefined;
   #unread: (() => void) | undefined;
   #isReading = true;

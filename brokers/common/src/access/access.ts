@@ -23,8 +23,8 @@ import { DEFAULT_TENANT } from '../topics/tenancy.ts';
 import { type AuditEvent, auditEventOf } from './audit-event.ts';
 import { canonicalHost } from './canonical-host.ts';
 import { FailedLogins } from './failed-logins.ts';
-import { KnownPasswords } from './known-passwords.ts';
-import { QuotaBook, quotaKey } from './quotas.ts';
+import { PasswordCache } from './password-cache.ts';
+import { QuotaTracker, quotaKey } from './quotas.ts';
 import {
   DELETED_USERS,
   deletedUserCodec,
@@ -49,7 +49,7 @@ import { hasAllKeys, keysOfPassword } from './user-keys.ts';
 export interface AccessSettings {
   /** Role of clients that don't authenticate. */
   readonly anonymous: Role | 'refused';
-  /** Role of clients that a certificate or a token names, and that are no users of this cluster. */
+  /** Role of clients that are identified by a certificate or token but are not users of this cluster. */
   readonly external: Role;
   readonly rules: readonly Rule[];
 }
@@ -59,39 +59,45 @@ export interface AccessOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** Told of logins, changes and refusals. */
+  /** Receives logins, changes and denied requests. */
   readonly audit?: (event: AuditEvent) => void;
 }
 
-/** Authentication by others than this cluster: tokens, a hook. */
+/** Authentication outside this cluster: tokens or a hook. */
 export interface ExternalAuthenticator {
-  /** `undefined`: not for this one to say. */
+  /** Resolves to `undefined` if this authenticator does not handle the login. */
   authenticate(login: Login): Promise<Pick<Principal, 'name' | 'role' | 'until'> | 'refused' | undefined>;
 }
 
-/** Passwords that are checked at a time: each takes a thread that files need, too. */
-const DERIVED_AT_ONCE = 2;
-const CHANGES_MS = 200;
+/** Maximum concurrent password checks. Each occupies a pool thread that file I/O also needs. */
+const MAX_CONCURRENT_DERIVATIONS = 2;
+const CHANGE_DEBOUNCE_MS = 200;
 
 export interface UserChange {
   readonly role?: Role;
   readonly password?: string;
-  /** What is expected: a new user is not to take the place of one that is there, nor a mistyped name to make one. */
+  /**
+   * Whether the user must already exist. Prevents a new user from overwriting an existing one, and a mistyped name from
+   * creating one.
+   */
   readonly exists?: boolean;
 }
 
 interface KnownPrincipal extends Principal {
-  /** It has the name of a deleted user, and logged in afterwards with a role that its token or the hook named. */
+  /**
+   * The principal has the name of a deleted user, and logged in after the deletion with a role assigned by its token or
+   * the hook.
+   */
   readonly isReadmitted?: true;
 }
 
-/** Users and rules of the cluster: who clients are, and what they may do, for every protocol. */
+/** Authenticates and authorizes clients of every protocol, using the cluster's users and rules. */
 export class Access implements Authenticator, Authorizer, AccessControl {
   readonly #options: AccessOptions;
-  readonly #wrong: FailedLogins;
-  readonly #known = new KnownPasswords();
-  readonly #deriving = new Turns(DERIVED_AT_ONCE);
-  /** Makes the keys of users that don't exist: the same until the node starts again. */
+  readonly #failedLogins: FailedLogins;
+  readonly #passwordCache = new PasswordCache();
+  readonly #deriving = new Turns(MAX_CONCURRENT_DERIVATIONS);
+  /** Used to derive dummy keys for unknown users. Stable until the node restarts. */
   readonly #secret = secretBytes(32);
   readonly #externals: readonly ExternalAuthenticator[];
   /** The keys that a principal's user had when it logged in with a password. */
@@ -100,20 +106,20 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   #deletedUsers: FollowedRows<object> | undefined;
   #rules: FollowedRows<Rule> | undefined;
   #quotas: FollowedRows<Quota> | undefined;
-  readonly #quotaBook: QuotaBook;
-  #book: RuleBook;
+  readonly #quotaTracker: QuotaTracker;
+  #ruleBook: RuleBook;
   readonly #listeners: (() => void)[] = [];
-  #isTelling = false;
+  #isNotifyScheduled = false;
 
   constructor(options: AccessOptions, externals: readonly ExternalAuthenticator[] = []) {
     this.#options = options;
     this.#externals = externals;
-    this.#wrong = new FailedLogins(options.clock);
-    this.#book = new RuleBook(options.settings.rules);
-    this.#quotaBook = new QuotaBook(options.clock);
+    this.#failedLogins = new FailedLogins(options.clock);
+    this.#ruleBook = new RuleBook(options.settings.rules);
+    this.#quotaTracker = new QuotaTracker(options.clock);
   }
 
-  /** Until then there are neither users nor rules but those of the settings. */
+  /** Loads users, rules and quotas. Before this there are no users, and only the rules from the settings apply. */
   async open(meta: Meta): Promise<void> {
     const { clock, random, logger } = this.#options;
     const common = { meta, clock, random, logger };
@@ -121,13 +127,13 @@ export class Access implements Authenticator, Authorizer, AccessControl {
       ...common,
       prefix: USERS,
       codec: userCodec,
-      changed: () => this.#tellSoon(),
+      changed: () => this.#scheduleNotify(),
     });
     this.#deletedUsers = await FollowedRows.open({
       ...common,
       prefix: DELETED_USERS,
       codec: deletedUserCodec,
-      changed: () => this.#tellSoon(),
+      changed: () => this.#scheduleNotify(),
     });
     this.#rules = await FollowedRows.open({
       ...common,
@@ -151,7 +157,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
 
   unnamed(login: Login): Principal | undefined {
     const principal = this.#unnamed(login);
-    // thousands of anonymous ones would say nothing
+    // anonymous logins are too many and too uninformative to audit
     if (login.certificate !== undefined) this.#auditLogin(login, principal);
     return principal;
   }
@@ -161,13 +167,16 @@ export class Access implements Authenticator, Authorizer, AccessControl {
     return this.#options.settings.anonymous === 'refused' ? undefined : this.#principal(login, ANONYMOUS_NAME);
   }
 
-  /** Whom a certificate, a token or the hook names. A deleted user is refused rather than given `access.external`. */
+  /**
+   * The principal identified by a certificate, a token or the hook. A deleted user is refused rather than given
+   * `access.external`.
+   */
   #external(
     login: Login,
     { name, role, until }: Pick<Principal, 'name' | 'role' | 'until'>,
   ): KnownPrincipal | undefined {
     const principal = { ...this.#principal(login, name), ...(until !== undefined && { until }) };
-    // without a role of its own it has nothing to fall back to when the user is deleted
+    // the principal gets no role of its own, so it loses all rights when the user is deleted
     if (this.hasUser(name)) return principal;
     if (!this.#isDeleted(principal)) return { ...principal, role: role ?? this.#options.settings.external };
     return role === undefined ? undefined : { ...principal, role, isReadmitted: true };
@@ -203,11 +212,11 @@ export class Access implements Authenticator, Authorizer, AccessControl {
     return this.explain(principal, operation, resource).allowed;
   }
 
-  /** The same, with the rule that decides. */
+  /** Like `wouldAllow`, but also returns the deciding rule. */
   explain(principal: Principal, operation: Operation, resource: Resource): Verdict {
     if (principal.until !== undefined && principal.until <= this.#options.clock.wall()) return { allowed: false };
     if (this.#isDeleted(principal)) return { allowed: false };
-    return this.#book.decide(principal, this.#roleOf(principal), operation, resource);
+    return this.#ruleBook.decide(principal, this.#roleOf(principal), operation, resource);
   }
 
   isValid(principal: Principal): boolean {
@@ -225,13 +234,13 @@ export class Access implements Authenticator, Authorizer, AccessControl {
 
   #roleOf({ name, role }: Principal): Role {
     const { anonymous } = this.#options.settings;
-    // a certificate or a token may bear this name, too
+    // a certificate or a token may also have this name
     if (name === ANONYMOUS_NAME && role === undefined) return anonymous === 'refused' ? 'none' : anonymous;
     return this.#users?.get(name)?.role ?? role ?? 'none';
   }
 
   meter({ name: user }: Principal, client: { readonly clientId: string; readonly protocol: string }): QuotaMeter {
-    return this.#quotaBook.meter({ user, ...client });
+    return this.#quotaTracker.meter({ user, ...client });
   }
 
   onChange(listener: () => void): void {
@@ -253,10 +262,10 @@ export class Access implements Authenticator, Authorizer, AccessControl {
       return principal === undefined ? this.#refuse(host) : this.#mayConnect(principal);
     }
     if (login.token !== undefined) return this.#refuse(host);
-    // as long as there are no users nobody looks at names: clients send them out of habit
-    // nor at an empty one, or one beside a certificate, that comes without a password
-    const isIdle = !password?.length && (user === '' || login.certificate !== undefined);
-    if (user === undefined || isIdle || this.#hasNoUsers()) {
+    // Clients send a user name out of habit, so it is ignored while the cluster has no users. It is also ignored if
+    // there is no password and the name is empty or comes with a certificate.
+    const isNameIgnored = !password?.length && (user === '' || login.certificate !== undefined);
+    if (user === undefined || isNameIgnored || this.#hasNoUsers()) {
       const unnamed = this.#unnamed(login);
       return unnamed === undefined ? this.#refuse(host) : this.#mayConnect(unnamed);
     }
@@ -273,7 +282,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   }
 
   #auditLogin({ protocol, host, clientId, user }: Login, principal: Principal | undefined): void {
-    // programs ask the Admin HTTP with each request who they are
+    // programs authenticate with every Admin API request, so only failures are audited
     if (principal !== undefined && protocol === 'admin') return;
     const name = principal?.name ?? user;
     this.#options.audit?.({
@@ -298,12 +307,12 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   // ------------------------------------------------------------------ users and rules at run time
 
   *users(): IterableIterator<{ readonly name: string; readonly role: Role; readonly scram: UserRow['keys'] }> {
-    for (const [name, { role, keys }] of this.#opened(this.#users).entries()) yield { name, role, scram: keys };
+    for (const [name, { role, keys }] of this.#requireOpen(this.#users).entries()) yield { name, role, scram: keys };
   }
 
   async setScramKeys(user: string, mechanism: ScramMechanism, keys: ScramKeys | undefined): Promise<void> {
     checkUserName(user);
-    await this.#opened(this.#users).change(user, (before) => {
+    await this.#requireOpen(this.#users).change(user, (before) => {
       const { [mechanism]: _, ...others } = before?.keys ?? {};
       return { role: before?.role ?? 'none', keys: { ...others, ...(keys && { [mechanism]: keys }) } };
     });
@@ -317,26 +326,32 @@ export class Access implements Authenticator, Authorizer, AccessControl {
     return this.#options.settings.rules;
   }
 
-  /** Makes the user, or changes what is named. @throws USER_INVALID; USER_EXISTS or USER_UNKNOWN, where `exists` says otherwise */
+  /**
+   * Creates the user, or changes the given fields.
+   * @throws USER_INVALID; USER_EXISTS or USER_UNKNOWN if `exists` is not met
+   */
   async setUser(name: string, { role, password, exists }: UserChange): Promise<void> {
     checkUserName(name);
     const keys = password !== undefined && (await keysOfPassword(password, this.#users?.get(name)?.keys));
-    await this.#opened(this.#users).change(name, (before) => {
+    await this.#requireOpen(this.#users).change(name, (before) => {
       if (exists === false && before !== undefined)
-        throw new RobustError('USER_EXISTS', `there is a user ${name} already`, {
-          hint: `To give it another role or password: robust-server user alter ${name}`,
+        throw new RobustError('USER_EXISTS', `user ${name} already exists`, {
+          hint: `To change its role or password: robust-server user alter ${name}`,
         });
       if (exists === true && before === undefined) throw userUnknown(name);
       return { role: role ?? before?.role ?? 'write', keys: { ...before?.keys, ...keys } };
     });
   }
 
-  /** Deletes the rules that name the user too, and remembers the name, so that its certificate or token gains nothing. @returns whether there was one */
+  /**
+   * Also deletes the user's rules, and records the name so that a certificate or token with that name is refused.
+   * @returns whether the user existed
+   */
   async deleteUser(name: string): Promise<boolean> {
-    const users = this.#opened(this.#users);
+    const users = this.#requireOpen(this.#users);
     const existed = users.get(name) !== undefined;
-    // first, so that a crash in between cannot leave the name open
-    if (existed) await this.#opened(this.#deletedUsers).change(deletedUserKey(name), () => ({}));
+    // record the deletion first, so that a crash in between cannot leave the name usable
+    if (existed) await this.#requireOpen(this.#deletedUsers).change(deletedUserKey(name), () => ({}));
     await users.change(name, () => undefined);
     for (const rule of [...this.storedRules()]) if (rule.user === name) await this.deleteRule(rule);
     return existed;
@@ -348,18 +363,18 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   }
 
   *storedRules(): IterableIterator<Rule> {
-    for (const [, rule] of this.#opened(this.#rules).entries()) yield rule;
+    for (const [, rule] of this.#requireOpen(this.#rules).entries()) yield rule;
   }
 
   /** @throws RULE_INVALID */
   async addRule(rule: Rule): Promise<void> {
     checkRule(rule);
-    await this.#opened(this.#rules).change(ruleKey(rule), () => rule);
+    await this.#requireOpen(this.#rules).change(ruleKey(rule), () => rule);
   }
 
-  /** @returns whether it was there */
+  /** @returns whether the rule existed */
   async deleteRule(rule: Rule): Promise<boolean> {
-    const rules = this.#opened(this.#rules);
+    const rules = this.#requireOpen(this.#rules);
     const existed = rules.get(ruleKey(rule)) !== undefined;
     await rules.change(ruleKey(rule), () => undefined);
     return existed;
@@ -373,29 +388,29 @@ export class Access implements Authenticator, Authorizer, AccessControl {
     const { user, clientId, protocol, ...limits } = quota;
     const rates = Object.values(limits).filter((rate) => rate !== undefined);
     if (rates.some((rate) => !(rate > 0)))
-      throw new RobustError('QUOTA_INVALID', 'a quota must be more than 0', { hint: 'Leave a limit out to lift it' });
+      throw new RobustError('QUOTA_INVALID', 'a quota must be greater than 0', { hint: 'Omit a limit to remove it' });
     const key = digestOf(quotaKey(quota));
-    await this.#opened(this.#quotas).change(key, () => (rates.length === 0 ? undefined : quota));
+    await this.#requireOpen(this.#quotas).change(key, () => (rates.length === 0 ? undefined : quota));
   }
 
   // ------------------------------------------------------------------
 
   #readRules(): void {
     const stored = this.#rules === undefined ? [] : [...this.#rules.entries()].map(([, rule]) => rule);
-    this.#book = new RuleBook([...this.#options.settings.rules, ...stored]);
-    this.#tellSoon();
+    this.#ruleBook = new RuleBook([...this.#options.settings.rules, ...stored]);
+    this.#scheduleNotify();
   }
 
   #readQuotas(): void {
-    this.#quotaBook.set(this.quotas());
+    this.#quotaTracker.set(this.quotas());
   }
 
-  /** Once for many changes. */
-  #tellSoon(): void {
-    if (this.#isTelling || this.#listeners.length === 0) return;
-    this.#isTelling = true;
-    this.#options.clock.timer(CHANGES_MS, () => {
-      this.#isTelling = false;
+  /** Notifies the listeners once for a burst of changes. */
+  #scheduleNotify(): void {
+    if (this.#isNotifyScheduled || this.#listeners.length === 0) return;
+    this.#isNotifyScheduled = true;
+    this.#options.clock.timer(CHANGE_DEBOUNCE_MS, () => {
+      this.#isNotifyScheduled = false;
       for (const listener of this.#listeners) listener();
     });
   }
@@ -405,18 +420,18 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   }
 
   async #isPassword(user: string, password: Uint8Array | string): Promise<boolean> {
-    // Kafka's tools may have set one of them alone
+    // Kafka's tools may have set only one of the mechanisms
     const has = this.#users?.get(user)?.keys;
     const mechanism =
       has?.['SCRAM-SHA-256'] === undefined && has?.['SCRAM-SHA-512'] ? 'SCRAM-SHA-512' : 'SCRAM-SHA-256';
     const keys = this.scramKeys(user, mechanism);
-    if (this.#known.has(user, password, keys.storedKey)) return true;
+    if (this.#passwordCache.has(user, password, keys.storedKey)) return true;
     const isRight = await this.#deriving.run(() => fits(mechanism, keys, password));
-    if (isRight) this.#known.add(user, password, keys.storedKey);
+    if (isRight) this.#passwordCache.add(user, password, keys.storedKey);
     return isRight;
   }
 
-  /** It has no role: a user's is looked up on each request. */
+  /** The principal has no role: a user's role is looked up on each request. */
   #principal({ host, clientId }: Login, name: string): Principal {
     return {
       ...{ name, tenant: DEFAULT_TENANT, host: canonicalHost(host) },
@@ -430,13 +445,13 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   }
 
   async #refuse(host: string): Promise<undefined> {
-    await this.#wrong.pause(host);
+    await this.#failedLogins.pause(host);
     return undefined;
   }
 
-  #opened<Rows>(rows: Rows | undefined): Rows {
+  #requireOpen<Rows>(rows: Rows | undefined): Rows {
     if (rows !== undefined) return rows;
-    throw new RobustError('NODE_STARTING', 'users are not there yet', { retryable: true });
+    throw new RobustError('NODE_STARTING', 'users are not loaded yet', { retryable: true });
   }
 }
 
@@ -444,13 +459,13 @@ const ANONYMOUS_NAME = 'anonymous';
 
 function checkUserName(name: string): void {
   if (name !== ANONYMOUS_NAME && /^[^\p{C}*,]{1,200}$/u.test(name) && name === name.trim()) return;
-  throw new RobustError('USER_INVALID', `${JSON.stringify(name.slice(0, 50))} can't be the name of a user`, {
-    hint: 'Use 1 to 200 characters without commas and *, and another name than anonymous',
+  throw new RobustError('USER_INVALID', `${JSON.stringify(name.slice(0, 50))} is not a valid user name`, {
+    hint: 'Use 1 to 200 characters without commas or *; the name anonymous is reserved',
   });
 }
 
 export function userUnknown(name: string): RobustError {
-  return new RobustError('USER_UNKNOWN', `there is no user ${name}`, {
-    hint: 'robust-server user ls shows those that are there',
+  return new RobustError('USER_UNKNOWN', `user ${name} does not exist`, {
+    hint: 'robust-server user ls lists the users',
   });
 }

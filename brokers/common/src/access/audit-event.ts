@@ -1,6 +1,6 @@
 import type { Operation, Principal, Resource } from '@robustmq/core';
 
-/** For the log of who did what. */
+/** An entry of the audit log. */
 export interface AuditEvent {
   readonly event: Operation | 'login';
   readonly allowed: boolean;

@@ -1,23 +1,23 @@
 import { type Clock, sleep } from '@robustmq/core';
 import { setNewest } from './set-newest.ts';
 
-/** Each wrong login of an address is answered later than the one before, up to this. */
+/** Each failed login from an address is delayed by this much more than the previous one, up to `MAX_MS`. */
 const STEP_MS = 100;
 const MAX_MS = 3000;
 const FORGET_MS = 60_000;
 const MAX_HOSTS = 10_000;
 
-/** Slows down who tries passwords; right ones are never held up. */
+/** Slows down password guessing. Successful logins are never delayed. */
 export class FailedLogins {
   readonly #clock: Clock;
-  /** The oldest first. */
+  /** Oldest first. */
   readonly #byHost = new Map<string, { count: number; until: number }>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Resolves when the answer may go out. */
+  /** Resolves when the response may be sent. */
   pause(host: string): Promise<void> {
     const now = this.#clock.monotonic();
     const known = this.#byHost.get(host);

@@ -1,27 +1,27 @@
 import type { Clock, Quota, QuotaMeter, QuotaUse } from '@robustmq/core';
 import { setNewest } from './set-newest.ts';
 
-/** Each one that has no quota of its own. */
+/** Matches each user or client that has no quota of its own. */
 const EACH = '*';
-/** A client that is far beyond its quota waits so long at most before it may go on. */
+/** The longest a client is throttled, however far it exceeds its quota. */
 const MAX_WAIT_MS = 30_000;
 const MAX_BUCKETS = 100_000;
 
 const LIMITS = ['bytesIn', 'bytesOut', 'messagesIn', 'messagesOut'] as const;
 
-/** Whom a client's use is counted for. */
-export interface Metered {
+/** The identity that a client's usage is charged to. */
+export interface QuotaIdentity {
   readonly user: string;
   readonly clientId: string;
   readonly protocol: string;
 }
 
-/** Which quota holds for whom, and what each has used lately, on this node. */
-export class QuotaBook {
+/** Finds the quota that applies to a client, and tracks recent usage on this node. */
+export class QuotaTracker {
   readonly #clock: Clock;
   #quotas: ReadonlyMap<string, Quota> = new Map();
-  /** The oldest first. */
-  readonly #buckets = new Map<string, Bucket>();
+  /** Oldest first. */
+  readonly #buckets = new Map<string, TokenBucket>();
   #version = 0;
 
   constructor(clock: Clock) {
@@ -34,9 +34,9 @@ export class QuotaBook {
     this.#version++;
   }
 
-  meter(metered: Metered): QuotaMeter {
+  meter(metered: QuotaIdentity): QuotaMeter {
     let version = -1;
-    let bucket: Bucket | undefined;
+    let bucket: TokenBucket | undefined;
     return {
       take: (use) => {
         if (this.#quotas.size === 0) return 0;
@@ -49,21 +49,21 @@ export class QuotaBook {
     };
   }
 
-  #bucketOf({ user, clientId, protocol }: Metered): Bucket | undefined {
+  #bucketOf({ user, clientId, protocol }: QuotaIdentity): TokenBucket | undefined {
     const quota = this.#find({ user, clientId, protocol });
     if (quota === undefined) return undefined;
     const of = [quota.user && user, quota.clientId && clientId].map((part) => part ?? '');
     const key = `${quotaKey(quota)}\n${of.join('\n')}`;
     let bucket = this.#buckets.get(key);
     if (bucket === undefined) {
-      bucket = new Bucket(quota, this.#clock.monotonic());
+      bucket = new TokenBucket(quota, this.#clock.monotonic());
       setNewest(this.#buckets, key, bucket, MAX_BUCKETS);
     }
     return bucket;
   }
 
-  /** The most exact one, in Kafka's order: the user's before the client's. */
-  #find({ user, clientId, protocol }: Metered): Quota | undefined {
+  /** The most specific quota, in Kafka's order: user quotas before client quotas. */
+  #find({ user, clientId, protocol }: QuotaIdentity): Quota | undefined {
     for (const of of [
       ...[{ user, clientId }, { user, clientId: EACH }, { user }],
       ...[{ user: EACH, clientId }, { user: EACH, clientId: EACH }, { user: EACH }],
@@ -85,8 +85,8 @@ export function quotaKey({
   return JSON.stringify([user, clientId, protocol]);
 }
 
-/** What may be used for a second at once, and is there again a second later. */
-class Bucket {
+/** A token bucket that holds one second of quota and refills in one second. */
+class TokenBucket {
   readonly #limits: Quota;
   readonly #left: { [L in (typeof LIMITS)[number]]: number };
   #at: number;
@@ -98,7 +98,7 @@ class Bucket {
     this.#at = now;
   }
 
-  /** @returns ms until what was taken too much has come back */
+  /** @returns ms until the excess usage is paid back */
   take(use: QuotaUse, now: number): number {
     const seconds = (now - this.#at) / 1000;
     this.#at = now;

@@ -1,4 +1,7 @@
-/** Users, rules and quotas as they are stored in Meta: `user/<name>`, `deleted-user/<name>`, `acl/<hash>` and `quota/<hash>`. */
+/**
+ * Users, rules and quotas as they are stored in Meta: `user/<name>`, `deleted-user/<name>`, `acl/<hash>` and
+ * `quota/<hash>`.
+ */
 import { createHash } from 'node:crypto';
 import {
   type Quota,
@@ -20,7 +23,7 @@ export const QUOTAS = 'quota/';
 
 export interface UserRow {
   readonly role: Role;
-  /** By mechanism. Without any the user has no password, and comes by a certificate or a token. */
+  /** By mechanism. A user without keys has no password, and logs in with a certificate or a token. */
   readonly keys: { readonly [M in ScramMechanism]?: ScramKeys };
 }
 
@@ -42,7 +45,7 @@ export const userCodec: RowCodec<UserRow> = {
       keys: Object.fromEntries(
         Object.entries(keys).map(([mechanism, { salt, iterations, storedKey, serverKey }]) => [
           mechanism,
-          [textOf(salt), iterations, textOf(storedKey), textOf(serverKey)],
+          [toBase64(salt), iterations, toBase64(storedKey), toBase64(serverKey)],
         ]),
       ),
     }),
@@ -53,14 +56,14 @@ export const userCodec: RowCodec<UserRow> = {
       keys: Object.fromEntries(
         Object.entries(keys).map(([mechanism, [salt, iterations, stored, server]]) => [
           mechanism,
-          { salt: bytesOf(salt), iterations, storedKey: bytesOf(stored), serverKey: bytesOf(server) },
+          { salt: fromBase64(salt), iterations, storedKey: fromBase64(stored), serverKey: fromBase64(server) },
         ]),
       ),
     };
   },
 };
 
-/** Meta's keys have 512 bytes, which the prefix and a long name can exceed. No name has a `*`. */
+/** Meta's keys are limited to 512 bytes, which the prefix plus a long name can exceed. User names never contain `*`. */
 export function deletedUserKey(name: string): string {
   return name.length <= 150 ? name : `*${digestOf(name)}`;
 }
@@ -84,7 +87,7 @@ export const ruleCodec: RowCodec<Rule> = rowCodec('A', 1, (json) => {
 
 export const quotaCodec: RowCodec<Quota> = rowCodec('Q', 1, (json) => json as Quota); // checked before it was written
 
-/** The same for the same rule, so that it is there once. */
+/** Equal rules have equal keys, so a rule is stored only once. */
 export function ruleKey({ effect, user, host, operation, resource, name }: Rule): string {
   return digestOf(JSON.stringify([effect, user, host, operation, resource, name]));
 }
@@ -97,10 +100,10 @@ function isOneOf<T>(all: readonly T[], value: unknown): value is T {
   return (all as readonly unknown[]).includes(value);
 }
 
-function textOf(bytes: Uint8Array): string {
+function toBase64(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('base64');
 }
 
-function bytesOf(text: string): Buffer {
+function fromBase64(text: string): Buffer {
   return Buffer.from(text, 'base64');
 }

@@ -13,7 +13,7 @@ import { type HostMatcher, hostMatcher, isHostPattern } from './host-pattern.ts'
 
 export type Rule = AccessRule;
 
-/** One rule for each operation of a list, as settings and requests have them. */
+/** Expands a rule with a list of operations, as in settings and requests, into one rule per operation. */
 export function rulesOf({
   operations,
   ...rule
@@ -47,10 +47,10 @@ export function checkRule({ effect, host, operation, resource, name }: Rule): vo
   if (problem !== undefined) throw fail(`the filter ${name} ${problem}`, 'Use a topic filter such as devices/%c/#');
 }
 
-/** How an answer came about. */
+/** The result of an authorization check. */
 export interface Verdict {
   readonly allowed: boolean;
-  /** Without one it was the role. */
+  /** The deciding rule. Absent if the role decided. */
   readonly rule?: Rule;
 }
 
@@ -63,12 +63,12 @@ const BY_ROLE: { readonly [R in Exclude<Role, 'admin'>]: ReadonlySet<Operation> 
   write: new Set<Operation>(['connect', 'read', 'describe', 'describe-configs', 'write', 'create']),
 };
 
-/** Who may do any of these to something may know of it. */
-const LETS_DESCRIBE: ReadonlySet<Rule['operation']> = new Set(['read', 'write', 'delete', 'alter']);
+/** Permission for any of these operations implies `describe`. */
+const IMPLIES_DESCRIBE: ReadonlySet<Rule['operation']> = new Set(['read', 'write', 'delete', 'alter']);
 
 const INTERNAL: ReadonlySet<string> = new Set(INTERNAL_TOPICS);
 
-/** Rules by user. What denies wins, then what allows, then the role. */
+/** Rules indexed by user. Deny rules take precedence, then allow rules, then the role. */
 export class RuleBook {
   readonly #byUser = new Map<string, { readonly rule: Rule; readonly matchesHost: HostMatcher }[]>();
 
@@ -83,7 +83,7 @@ export class RuleBook {
 
   decide(principal: Principal, role: Role, operation: Operation, resource: Resource): Verdict {
     if (role === 'admin') return ALLOWED;
-    // internal topics hold other topics' payloads, so neither a role nor a wildcard opens them
+    // internal topics hold other topics' payloads, so neither a role nor a wildcard grants read access
     const needsExactRule = operation === 'read' && resource.type === 'topic' && INTERNAL.has(resource.name);
     let allowing: Rule | undefined;
     for (const user of [principal.name, '*'])
@@ -101,12 +101,14 @@ export class RuleBook {
 
 function isDenied(rule: Rule, principal: Principal, operation: Operation, resource: Resource): boolean {
   if (rule.operation !== 'all' && rule.operation !== operation) return false;
-  if (resource.type !== 'mqtt-topic') return rule.resource === resource.type && isNamed(rule.name, nameOf(resource));
-  if (rule.resource === 'mqtt-topic') return filtersMeet(filterOf(rule.name, principal, '+'), resource.name);
-  // a topic's own name is also one of MQTT's
+  if (resource.type !== 'mqtt-topic')
+    return rule.resource === resource.type && matchesName(rule.name, nameOf(resource));
+  if (rule.resource === 'mqtt-topic') return filtersMeet(expandFilter(rule.name, principal, '+'), resource.name);
+  // a topic name is also a valid MQTT topic name
   return (
     rule.resource === 'topic' &&
-    (filtersMeet(rule.name, resource.name) || (resource.topics?.() ?? []).some((topic) => isNamed(rule.name, topic)))
+    (filtersMeet(rule.name, resource.name) ||
+      (resource.topics?.() ?? []).some((topic) => matchesName(rule.name, topic)))
   );
 }
 
@@ -114,37 +116,41 @@ function isAllowed(rule: Rule, principal: Principal, operation: Operation, resou
   const fits =
     rule.operation === 'all' ||
     rule.operation === operation ||
-    (operation === 'describe' && LETS_DESCRIBE.has(rule.operation)) ||
+    (operation === 'describe' && IMPLIES_DESCRIBE.has(rule.operation)) ||
     (operation === 'describe-configs' && rule.operation === 'alter-configs') ||
-    // the operator has named the topic behind an MQTT name, so a rule to write the name lets its first message create it
+    // the operator configured the topic that an MQTT name maps to, so write permission on the name lets the first
+    // message create that topic
     (operation === 'create' && rule.resource === 'mqtt-topic' && rule.operation === 'write') ||
     (operation === 'write' && resource.type === 'cluster' && rule.operation === 'idempotent-write');
   if (!fits) return false;
   if (resource.type === 'cluster')
-    // who may write to any topic may do so idempotently
+    // write permission on any topic implies idempotent writes
     return rule.resource === 'cluster' || (operation === 'write' && rule.resource === 'topic');
-  // who may create topics in the cluster may create this one
+  // create permission on the cluster covers every topic
   if (rule.resource === 'cluster')
     return operation === 'create' && (resource.type === 'topic' || resource.type === 'mqtt-topic');
-  if (resource.type !== 'mqtt-topic') return rule.resource === resource.type && isNamed(rule.name, resource.name);
+  if (resource.type !== 'mqtt-topic') return rule.resource === resource.type && matchesName(rule.name, resource.name);
   if (rule.resource === 'mqtt-topic') {
-    const filter = filterOf(rule.name, principal, undefined);
+    const filter = expandFilter(rule.name, principal, undefined);
     return filter !== undefined && filterCovers(filter, resource.name);
   }
   const topics = rule.resource === 'topic' ? (resource.topics?.() ?? []) : [];
-  return topics.length > 0 && topics.every((topic) => isNamed(rule.name, topic));
+  return topics.length > 0 && topics.every((topic) => matchesName(rule.name, topic));
 }
 
 function nameOf(resource: Resource): string {
   return resource.type === 'cluster' ? '' : resource.name;
 }
 
-function isNamed(pattern: string, name: string): boolean {
+function matchesName(pattern: string, name: string): boolean {
   return pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : pattern === name;
 }
 
-/** A name with a wildcard or a level in it could make a filter wider than its author meant: `instead` stands for such a one. */
-function filterOf<Instead extends string | undefined>(
+/**
+ * Expands `%u` and `%c`. A value that is empty or contains a wildcard or `/` could widen the filter beyond what its
+ * author meant, so `instead` is used for it.
+ */
+function expandFilter<Instead extends string | undefined>(
   filter: string,
   { name, clientId }: Principal,
   instead: Instead,

@@ -1,4 +1,4 @@
-/** SCRAM by RFC 5802 and 7677, the server's side, without channel binding. */
+/** The server side of SCRAM (RFC 5802 and 7677), without channel binding. */
 import { createHash, createHmac, pbkdf2, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
 import type { ScramKeys, ScramMechanism } from '@robustmq/core';
@@ -6,7 +6,7 @@ import { secretBytes } from './secrets.ts';
 
 const derive = promisify(pbkdf2);
 
-/** What the RFC asks for at least, and Kafka's own default. */
+/** The RFC's minimum, and Kafka's default. */
 export const SCRAM_ITERATIONS = 4096;
 const SALT_BYTES = 16;
 
@@ -17,7 +17,7 @@ export function isScramMechanism(name: string): name is ScramMechanism {
   return Object.hasOwn(HASHES, name);
 }
 
-/** Of a new password. */
+/** Derives the keys for a new password. */
 export async function scramKeys(mechanism: ScramMechanism, password: Uint8Array | string): Promise<ScramKeys> {
   const salt = secretBytes(SALT_BYTES);
   return keysOfSalted(mechanism, await saltedPassword(mechanism, password, salt, SCRAM_ITERATIONS), {
@@ -26,7 +26,7 @@ export async function scramKeys(mechanism: ScramMechanism, password: Uint8Array 
   });
 }
 
-/** Where a client has salted the password itself, as Kafka's tools do. */
+/** Derives the keys from a password that the client has already salted, as Kafka's tools do. */
 export function keysOfSalted(
   mechanism: ScramMechanism,
   salted: Uint8Array,
@@ -42,7 +42,7 @@ export function keysOfSalted(
   };
 }
 
-/** Whether a password that was sent as it is belongs to the keys. */
+/** Whether a plaintext password matches the keys. */
 export async function fits(
   mechanism: ScramMechanism,
   keys: ScramKeys,
@@ -62,7 +62,10 @@ function saltedPassword(
   return derive(password, salt, iterations, HASH_BYTES[hash], hash);
 }
 
-/** Always the same for a name, so that nobody learns from them which users there are; no password fits. */
+/**
+ * Dummy keys for an unknown user, which no password matches. The salt is stable for a name, so it does not reveal which
+ * users exist.
+ */
 export function keysOfNobody(mechanism: ScramMechanism, user: string, secret: Uint8Array): ScramKeys {
   const hash = HASHES[mechanism];
   const bytes = HASH_BYTES[hash];
@@ -74,7 +77,7 @@ export function keysOfNobody(mechanism: ScramMechanism, user: string, secret: Ui
   };
 }
 
-/** What is wrong with a client's message. */
+/** A client's SCRAM message is invalid. */
 export class ScramError extends Error {}
 
 export interface ScramOptions {
@@ -83,7 +86,7 @@ export interface ScramOptions {
   readonly keysOf: (user: string) => ScramKeys;
 }
 
-/** One exchange: two messages of the client, each answered. */
+/** One exchange: two client messages, each with a response. */
 export class ScramExchange {
   readonly #options: ScramOptions;
   #started:
@@ -96,15 +99,16 @@ export class ScramExchange {
 
   /** @throws ScramError */
   first(message: string): string {
-    // gs2 header, then `n=user,r=nonce` and what extensions there are
+    // gs2 header, then `n=user,r=nonce` and any extensions
     const [, binding, authorizeAs, bare] = /^([ny]|p=[^,]*),(a=[^,]*)?,(.*)$/s.exec(message) ?? [];
-    if (binding === undefined || bare === undefined) throw new ScramError('no first message of SCRAM');
+    if (binding === undefined || bare === undefined) throw new ScramError('malformed SCRAM client-first message');
     if (binding.startsWith('p')) throw new ScramError('channel binding is not supported');
     const [, name, clientNonce] = /^n=([^,]+),r=([\x21-\x2b\x2d-\x7e]+)(?:,.*)?$/s.exec(bare) ?? [];
-    if (name === undefined || clientNonce === undefined) throw new ScramError('a first message without name or nonce');
+    if (name === undefined || clientNonce === undefined)
+      throw new ScramError('the client-first message has no user name or nonce');
     const user = name.replaceAll('=2C', ',').replaceAll('=3D', '=');
     if (authorizeAs !== undefined && authorizeAs !== `a=${name}`)
-      throw new ScramError('nobody may act in the name of another user');
+      throw new ScramError('the authorization identity must match the user name');
     const { mechanism: _, nonce, keysOf } = this.#options;
     const keys = keysOf(user);
     const whole = clientNonce + nonce;
@@ -113,18 +117,18 @@ export class ScramExchange {
     return answer;
   }
 
-  /** `answer` is for the client, whether it was right or not. @throws ScramError */
+  /** `answer` is sent to the client whether or not the proof is valid. @throws ScramError */
   final(message: string): { readonly user: string; readonly isRight: boolean; readonly answer: string } {
-    if (this.#started === undefined) throw new ScramError('a final message without a first one');
+    if (this.#started === undefined) throw new ScramError('client-final message without a client-first message');
     const { user, keys, nonce, said } = this.#started;
     this.#started = undefined;
     const [, before, binding, repeated, proof] =
       /^(c=([^,]*),r=([^,]*)(?:,.*?)?),p=([A-Za-z0-9+/=]+)$/s.exec(message) ?? [];
-    if (before === undefined || proof === undefined) throw new ScramError('no final message of SCRAM');
+    if (before === undefined || proof === undefined) throw new ScramError('malformed SCRAM client-final message');
     const header = Buffer.from(binding ?? '', 'base64').toString();
-    // older versions of librdkafka put their own nonce in front once more, which Apache Kafka takes, too
+    // older versions of librdkafka prepend their own nonce a second time, which Apache Kafka also accepts
     if (repeated?.endsWith(nonce) !== true || !/^[ny],(a=[^,]*)?,$/.test(header))
-      throw new ScramError('a final message that does not follow from the first one');
+      throw new ScramError('the client-final message does not match the client-first message');
     const hash = HASHES[this.#options.mechanism];
     const signed = `${said},${before}`;
     const signature = createHmac(hash, keys.storedKey).update(signed).digest();

@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto';
 
-/** Nobody may guess these, so they come from the system, not from the chance that is handed in. */
+/** Secrets must be unpredictable, so they come from the system rather than from the injected `Random`. */
 export function secretBytes(count: number): Buffer {
   return randomBytes(count);
 }
 
-/** 20 characters for people to copy. */
+/** A random password of 20 characters. */
 export function newPassword(): string {
   return secretBytes(15).toString('base64url');
 }

@@ -1,4 +1,6 @@
-/** Sets an entry as the newest of a map that keeps so many: the one that was set longest ago goes. */
+/**
+ * Sets an entry as the newest in a bounded map, and evicts the least recently set entry if the map is over its limit.
+ */
 export function setNewest<Key, Value>(map: Map<Key, Value>, key: Key, value: Value, most: number): void {
   map.delete(key);
   map.set(key, value);

@@ -1,4 +1,4 @@
-/** Lets so many run at a time; the others wait, first come, first served. */
+/** A semaphore: limits the number of concurrent tasks. The others wait in FIFO order. */
 export class Turns {
   #free: number;
   readonly #waiting: (() => void)[] = [];

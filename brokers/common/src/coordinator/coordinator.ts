@@ -16,14 +16,14 @@ import { inTime } from './in-time.ts';
 import type { Machine } from './machine.ts';
 import { ShardMachine, type ShardMachineOptions } from './shard-machine.ts';
 
-/** A timer never runs for longer: Node fires one of more than 24.8 days at once. */
+/** The longest timer delay. Node fires a timer of more than 24.8 days immediately. */
 const MAX_SLEEP_MS = 3_600_000;
-/** Where the wall clock counts, a step of it is noticed after this. */
+/** With `followsWallClock`, a jump of the wall clock is noticed within this time. */
 const WALL_SLEEP_MS = 1000;
-/** A machine that has more to do than fits in one step is asked again after this. */
+/** A machine with more work than fits in one step is ticked again after this delay. */
 const MIN_SLEEP_MS = 5;
-/** How long a close waits for the log. */
-const CLOSE_PATIENCE_MS = 5000;
+/** How long `close` waits for pending appends. */
+const CLOSE_TIMEOUT_MS = 5000;
 
 export interface CoordinatorOptions<State, Command, Out> {
   readonly storage: StorageAdapter;
@@ -32,16 +32,20 @@ export interface CoordinatorOptions<State, Command, Out> {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** For times that users name: the machine is told what the wall clock says, also after a step of it. */
+  /** Pass wall-clock time to the machine, including its jumps. For times that users specify. */
   readonly followsWallClock?: boolean;
   /**
-   * An answer whose ground is durable. With `failure`, NOT_COORDINATOR or COORDINATOR_LOADING: what it rests on was not made durable, as far as is known, or this
-   * node answers for the shard no more; the answer must not be sent, its receiver hears the failure.
+   * Delivers a reply once the state it depends on is durable. If `failure` is set (NOT_COORDINATOR or
+   * COORDINATOR_LOADING), that state is not known to be durable or this node no longer owns the shard; the failure must
+   * then be sent instead of the reply.
    */
   deliver(out: Out, failure?: RobustError): void;
 }
 
-/** Runs a {@link Machine} on each shard of an internal topic that is this node's: reads its state, appends its records, sends its answers when they are durable. */
+/**
+ * Runs a {@link Machine} on each shard of an internal topic that this node owns: loads its state, appends its records,
+ * and sends its replies once they are durable.
+ */
 export class Coordinator<State, Command, Out> {
   readonly #options: CoordinatorOptions<State, Command, Out>;
   readonly #topic: Topic;
@@ -52,7 +56,7 @@ export class Coordinator<State, Command, Out> {
   #timer: Timer | undefined;
   #closing: Promise<void> | undefined;
 
-  /** Resolves when the topic is there; what it holds is read behind that. @throws META_UNAVAILABLE */
+  /** Resolves when the topic exists. The state is loaded in the background. @throws META_UNAVAILABLE */
   static async open<State, Command, Out>(
     options: CoordinatorOptions<State, Command, Out>,
   ): Promise<Coordinator<State, Command, Out>> {
@@ -63,7 +67,7 @@ export class Coordinator<State, Command, Out> {
     this.#options = options;
     this.#topic = topic;
     const { storage, clock, metrics } = options;
-    // a wall clock that jumps must end no session
+    // a jump of the wall clock must not expire sessions
     const start = believedTime(clock) - clock.monotonic();
     this.#now = options.followsWallClock ? () => clock.wall() : () => Math.floor(start + clock.monotonic());
     const labels = { topic: topic.name };
@@ -71,7 +75,7 @@ export class Coordinator<State, Command, Out> {
       steps: metrics.counter('robust_coordinator_steps_total', 'Commands and timers processed', labels),
       appends: metrics.counter(
         'robust_coordinator_appends_total',
-        'Appends of state, each for one step or more',
+        'Appends of state, each covering one or more steps',
         labels,
       ),
       loadedRecords: metrics.counter(
@@ -82,7 +86,7 @@ export class Coordinator<State, Command, Out> {
     };
     metrics.gauge(
       'robust_coordinator_loading_shards',
-      'Shards whose state is being read, or cannot be read',
+      'Shards whose state is loading or cannot be loaded',
       () => [...this.#machines.values()].filter(({ isLoading }) => isLoading).length,
       labels,
     );
@@ -101,12 +105,15 @@ export class Coordinator<State, Command, Out> {
     });
   }
 
-  /** Fixed for good, since it says where state lies on the disk: murmur2 of the id in UTF-8, as Kafka's clients choose a partition by key. */
+  /**
+   * The murmur2 hash of the id in UTF-8, as Kafka clients partition by key. This must never change, because it
+   * determines where state is stored.
+   */
   shardOf(id: string): number {
     return shardOf(Buffer.from(id), this.#topic.shards);
   }
 
-  /** The node that answers for the id. */
+  /** The node that coordinates the id. */
   owner(id: string): number {
     return this.ownerOf(this.shardOf(id));
   }
@@ -116,29 +123,29 @@ export class Coordinator<State, Command, Out> {
   }
 
   /**
-   * Gives the command to the machine of the id's shard, whose answers go to `deliver`, never before this has returned.
-   * @throws NOT_COORDINATOR, COORDINATOR_LOADING, BACKPRESSURE: then nothing was done, and it may be tried again. Anything else is a mistake of the
-   * machine's: BATCH_TOO_LARGE for a step of more than 1 MiB of records.
+   * Passes the command to the machine of the id's shard. Replies go to `deliver`, never before this returns.
+   * @throws NOT_COORDINATOR, COORDINATOR_LOADING, BACKPRESSURE: nothing was done, and the command may be retried.
+   * Anything else is a bug in the machine, such as BATCH_TOO_LARGE for a step with more than 1 MiB of records.
    */
   run(id: string, command: Command): void {
     this.runOn(this.shardOf(id), command);
   }
 
   /**
-   * Set while the state in a shard is being read: for those who would rather wait a moment than be told COORDINATOR_LOADING. Resolves when it has been read, or
-   * after `patienceMs`; those who wait go on in the order of their calls.
+   * Returns a promise while the shard's state is loading, for callers that prefer a short wait to COORDINATOR_LOADING.
+   * It resolves when the state is loaded or the timeout expires. Waiters resume in call order.
    */
-  loading(shard: number, patienceMs: number): Promise<unknown> | undefined {
+  loading(shard: number, timeoutMs: number): Promise<unknown> | undefined {
     const machine = this.#machines.get(shard);
-    return machine?.isLoading ? inTime(this.#options.clock, patienceMs, machine.loaded) : undefined;
+    return machine?.isLoading ? inTime(this.#options.clock, timeoutMs, machine.loaded) : undefined;
   }
 
-  /** Those that this node answers for. */
+  /** The shards that this node coordinates. */
   shards(): readonly number[] {
     return this.#closing === undefined ? [...this.#machines.keys()] : [];
   }
 
-  /** As {@link run}, for commands that are about all ids of a shard, such as a listing. */
+  /** Like {@link run}, for commands that concern all ids of a shard, such as a listing. */
   runOn(shard: number, command: Command): void {
     const machine = this.#machines.get(shard);
     if (machine === undefined || this.#closing !== undefined)
@@ -146,7 +153,7 @@ export class Coordinator<State, Command, Out> {
     machine.run(command);
   }
 
-  /** Takes no more commands, lets those it has taken come to their end, and tells everybody who still waits. */
+  /** Stops accepting commands, lets accepted ones finish, and fails the remaining waiters. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -155,7 +162,7 @@ export class Coordinator<State, Command, Out> {
   async #close(): Promise<void> {
     this.#timer?.cancel();
     const settled = [...this.#machines.values()].map((machine) => machine.settle());
-    await inTime(this.#options.clock, CLOSE_PATIENCE_MS, Promise.all(settled));
+    await inTime(this.#options.clock, CLOSE_TIMEOUT_MS, Promise.all(settled));
     this.#unfollow();
     for (const { shard } of [...this.#machines.values()]) this.#lose(shard);
   }
@@ -170,11 +177,11 @@ export class Coordinator<State, Command, Out> {
     try {
       this.#options.deliver(out, failure);
     } catch (err) {
-      this.#options.logger.error({ topic: this.#topic.name, err }, 'an answer could not be delivered');
+      this.#options.logger.error({ topic: this.#topic.name, err }, 'could not deliver a reply');
     }
   }
 
-  /** One timer for all shards, set for the first of them. */
+  /** All shards share one timer, set for the earliest due time. */
   #wake(dueAt: number): void {
     if (dueAt === Number.POSITIVE_INFINITY || this.#closing !== undefined) return;
     const { clock, followsWallClock } = this.#options;

@@ -1,21 +1,24 @@
 interface Due<Key> {
   readonly key: Key;
   at: number;
-  /** Where it stands in the heap. */
+  /** Position in the heap. */
   index: number;
 }
 
-/** Which key is due next, for machines with many of them: members of groups, sessions, delayed messages. A change costs the logarithm of their number. */
+/**
+ * A priority queue of keys by due time, for machines with many timers: group members, sessions, delayed messages.
+ * Updates take O(log n).
+ */
 export class DueTimes<Key> {
   readonly #byKey = new Map<Key, Due<Key>>();
-  /** Each is due no later than the two at twice its index, plus 1 and 2. */
+  /** A binary min-heap ordered by due time. */
   readonly #heap: Due<Key>[] = [];
 
   get size(): number {
     return this.#heap.length;
   }
 
-  /** The earliest time of all; Infinity when there is none: what `due` of a machine gives. */
+  /** The earliest due time, or Infinity if there is none, as a machine's `due` returns it. */
   get next(): number {
     return this.#heap[0]?.at ?? Number.POSITIVE_INFINITY;
   }
@@ -32,7 +35,7 @@ export class DueTimes<Key> {
       this.#heap.push(due);
     }
     due.at = at;
-    this.#settle(due);
+    this.#sift(due);
   }
 
   delete(key: Key): void {
@@ -42,10 +45,10 @@ export class DueTimes<Key> {
     const last = this.#heap.pop();
     if (last === undefined || last === due) return;
     this.#put(last, due.index);
-    this.#settle(last);
+    this.#sift(last);
   }
 
-  /** Takes out the key that is due first, if it is due by `now`. */
+  /** Removes and returns the earliest key, if it is due by `now`. */
   take(now: number): Key | undefined {
     const first = this.#heap[0];
     if (first === undefined || first.at > now) return undefined;
@@ -53,19 +56,19 @@ export class DueTimes<Key> {
     return first.key;
   }
 
-  #settle(due: Due<Key>): void {
-    for (let above = this.#above(due); above !== undefined && above.at > due.at; above = this.#above(due))
+  #sift(due: Due<Key>): void {
+    for (let above = this.#parent(due); above !== undefined && above.at > due.at; above = this.#parent(due))
       this.#swap(due, above);
-    for (let below = this.#below(due); below !== undefined && below.at < due.at; below = this.#below(due))
+    for (let below = this.#earlierChild(due); below !== undefined && below.at < due.at; below = this.#earlierChild(due))
       this.#swap(due, below);
   }
 
-  #above({ index }: Due<Key>): Due<Key> | undefined {
+  #parent({ index }: Due<Key>): Due<Key> | undefined {
     return index === 0 ? undefined : this.#heap[(index - 1) >> 1];
   }
 
-  /** The earlier one of the two. */
-  #below({ index }: Due<Key>): Due<Key> | undefined {
+  /** The child that is due first. */
+  #earlierChild({ index }: Due<Key>): Due<Key> | undefined {
     const left = this.#heap[2 * index + 1];
     const right = this.#heap[2 * index + 2];
     return left !== undefined && right !== undefined && right.at < left.at ? right : left;

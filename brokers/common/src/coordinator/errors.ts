@@ -1,16 +1,16 @@
 import { RobustError, type Shard } from '@robustmq/core';
 
-/** Another node answers for the shard, or will in a moment. */
+/** Another node coordinates the shard, or is about to. */
 export function notCoordinator(shard: Shard, cause?: unknown): RobustError {
-  return new RobustError('NOT_COORDINATOR', `this node does not answer for ${whereOf(shard)}`, {
+  return new RobustError('NOT_COORDINATOR', `this node is not the coordinator of ${whereOf(shard)}`, {
     retryable: true,
-    hint: 'Ask again which node does',
+    hint: 'Look up the coordinator again',
     cause,
   });
 }
 
 export function stillLoading(shard: Shard, cause?: unknown): RobustError {
-  return new RobustError('COORDINATOR_LOADING', `the state in ${whereOf(shard)} is being read`, {
+  return new RobustError('COORDINATOR_LOADING', `the state in ${whereOf(shard)} is still loading`, {
     retryable: true,
     hint: 'Try again in a moment',
     cause,

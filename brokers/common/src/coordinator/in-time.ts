@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '@robustmq/core';
 
-/** Whether `promise` has resolved within `ms`; what becomes of it later is nobody's business. @throws what it rejects with until then */
+/** Whether `promise` resolves within `ms`. A later result is ignored. @throws if it rejects within that time */
 export async function inTime(clock: Clock, ms: number, promise: Promise<unknown>): Promise<boolean> {
   let timer: Timer | undefined;
   const late = new Promise<boolean>((resolve) => {

@@ -3,42 +3,48 @@ import type { Reply } from './reply.ts';
 
 const RETRY_MS = 20;
 const MAX_RETRY_MS = 500;
-/** An owner that is away for long is asked at times that are this part of it apart, but for the last. */
-const PATIENT = 1 / 10;
-const MOST_PATIENT_MS = 5000;
-/** Of one request, beside a command that is larger. */
-const MOST_BYTES = 1024 * 1024;
-const MOST = 100;
+/**
+ * While the owner is unavailable, the retry delay grows to this fraction of the time waited so far, up to the limit
+ * below.
+ */
+const RETRY_DELAY_FRACTION = 1 / 10;
+const MAX_OUTAGE_RETRY_MS = 5000;
+/** Limits of one request. A single command may be larger. */
+const MAX_REQUEST_BYTES = 1024 * 1024;
+const MAX_REQUEST_COMMANDS = 100;
 
 export interface Asked {
   readonly to: Reply<unknown>;
 }
 
-/** What has become of a command. */
+/** The result of a command. */
 export type Outcome = { readonly answer?: unknown } | { readonly failure: RobustError };
 
 export interface LanePort<Command> {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Nothing more is sent. */
+  /** When set, nothing more is sent. */
   readonly isClosed: boolean;
-  /** Resolves when nothing waits any more. */
+  /** Reports that the lane is busy. `until` resolves when no commands are waiting. */
   running(until: Promise<void>): void;
   bytesOf(command: Command): number;
-  /** With the same number they are the same commands. `none`: they were not run; `unknown`: they may have been. Never rejects. */
+  /**
+   * Requests with the same number carry the same commands. `none`: they were not run; `unknown`: they may have been.
+   * Never rejects.
+   */
   ask(number: number, commands: readonly Command[]): Promise<readonly Outcome[] | 'none' | 'unknown'>;
 }
 
 /**
- * Commands about one id from one place. They take effect in their order, and each is answered once, however often its shard goes to another node meanwhile: one
- * request is on its way at a time, and is sent until it is answered.
+ * An ordered stream of commands for one id from one sender. They take effect in order and each gets one reply, however
+ * often the shard moves between nodes: one request is in flight at a time, and is retried until it gets a response.
  */
 export class Lane<Command extends Asked> {
   readonly #port: LanePort<Command>;
   #waiting: Command[] = [];
   #number = 0;
   #isRunning = false;
-  /** Something may have been run that has no answer yet. */
+  /** A command without a reply may already have run. */
   #isUncertain = false;
   #isWithdrawn = false;
 
@@ -50,11 +56,14 @@ export class Lane<Command extends Asked> {
     this.#waiting.push(command);
     if (this.#isRunning) return;
     this.#isRunning = true;
-    // a microtask later: what one socket event brought in shares the request
+    // wait a microtask, so that commands from one socket event share a request
     this.#port.running(Promise.resolve().then(() => this.#run()));
   }
 
-  /** Takes back all that is not answered, whose senders hear nothing more. @returns false when some of it may have been run: then it stays */
+  /**
+   * Cancels all unanswered commands, without replying to their senders.
+   * @returns false, and cancels nothing, if some of them may have run
+   */
   withdraw(): boolean {
     if (this.#isUncertain) return false;
     this.#isWithdrawn = true;
@@ -72,7 +81,7 @@ export class Lane<Command extends Asked> {
     let sum = 0;
     for (const command of this.#waiting) {
       sum += this.#port.bytesOf(command);
-      if (count === MOST || (count > 0 && sum > MOST_BYTES)) break;
+      if (count === MAX_REQUEST_COMMANDS || (count > 0 && sum > MAX_REQUEST_BYTES)) break;
       count++;
     }
     return this.#waiting.splice(0, count);
@@ -97,27 +106,30 @@ export class Lane<Command extends Asked> {
       if (this.#isWithdrawn) return;
       await sleep({ clock }, delay);
       if (this.#isWithdrawn) return;
-      const longest = Math.min(Math.max((clock.monotonic() - since) * PATIENT, MAX_RETRY_MS), MOST_PATIENT_MS);
+      const longest = Math.min(
+        Math.max((clock.monotonic() - since) * RETRY_DELAY_FRACTION, MAX_RETRY_MS),
+        MAX_OUTAGE_RETRY_MS,
+      );
       delay = Math.min(2 * delay, longest);
     }
     const closed = new StorageError('CLOSED', 'the node is stopping');
     for (const { to } of left) to.failed(closed);
   }
 
-  /** @returns false for what another try, or another owner, may take */
+  /** @returns false if the command should be retried, possibly on another owner */
   #isDone({ to }: Command, outcome: Outcome): boolean {
     try {
       if (!('failure' in outcome)) to.answered(outcome.answer);
       else if (outcome.failure.retryable) return false;
       else to.failed(outcome.failure);
     } catch (err) {
-      this.#port.logger.error({ err }, 'an answer could not be delivered');
+      this.#port.logger.error({ err }, 'could not deliver a reply');
     }
     return true;
   }
 }
 
-/** Runs commands in their order, each with a reply of its own. */
+/** Runs commands in order, each with its own reply. */
 export function runAll<Command extends Asked>(
   commands: readonly Omit<Command, 'to'>[],
   run: (command: Command) => void,
@@ -130,10 +142,10 @@ export function runAll<Command extends Asked>(
           answered: (answer) => resolve({ answer }),
           failed: (failure) => resolve({ failure }),
         };
-        // none overtakes one that has to be tried again
+        // no command may overtake one that has to be retried
         if (refusal !== undefined) return resolve({ failure: refusal });
         try {
-          run({ ...command, to } as Command); // it is whole again
+          run({ ...command, to } as Command); // adding `to` completes the command
         } catch (error) {
           const failure = error instanceof RobustError ? error : new RobustError('IO_ERROR', String(error));
           if (failure.retryable) refusal = failure;

@@ -1,8 +1,10 @@
 /**
- * The way to a coordinator's machines on any node of a cluster: a command runs here where this node answers for the shard of its id, and on the one that does else.
- * While the shard has no owner, or a node does not answer, it waits; nobody hears of that.
+ * Routes commands to a coordinator's machines on any node of a cluster. A command runs locally if this node owns the
+ * shard of its id, and on the owner otherwise. While the shard has no owner or the owner does not respond, the command
+ * waits and its sender sees no error.
  *
- * An owner runs a request once, however often it comes. The next owner may run again what the last one has stored, so a command that is repeated must lead to the same state.
+ * An owner runs a request once, however often it is resent. A new owner may rerun what the previous one stored, so
+ * commands must be idempotent.
  */
 import { type Clock, isStorageError, type Logger, type Nodes, type Random, StorageError } from '@robustmq/core';
 import { askOwner } from './ask-owner.ts';
@@ -11,26 +13,26 @@ import { inTime } from './in-time.ts';
 import { type Asked, Lane, type Outcome, runAll } from './lane.ts';
 import { decodeValue, encodeValue } from './values.ts';
 
-/** How long commands wait for a state that is being read, before they are sent again. */
-const LOAD_PATIENCE_MS = 10_000;
-/** How long the answer to a lane's last request is remembered. */
-const REMEMBERED_MS = 60_000;
-const CLOSE_PATIENCE_MS = 5000;
+/** How long commands wait for state to load before they are resent. */
+const LOAD_TIMEOUT_MS = 10_000;
+/** How long the response to a lane's last request is cached. */
+const RESPONSE_CACHE_MS = 60_000;
+const CLOSE_TIMEOUT_MS = 5000;
 
 export interface LanesOptions<Command extends Asked> {
   readonly coordinator: Pick<Coordinator<unknown, Command, unknown>, 'loading' | 'owner' | 'run' | 'shardOf'>;
   readonly nodes: Nodes;
-  /** This one. */
+  /** This node's id. */
   readonly node: number;
-  /** Under this name the nodes ask each other. */
+  /** The service name for calls between nodes. */
   readonly service: string;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
   bytesOf(command: Command): number;
-  /** As plain values and bytes, without `to`. */
+  /** Serializes a command to plain values and bytes, without `to`. */
   pack(command: Command): unknown;
-  /** The way back. @throws what its sender is to hear */
+  /** The inverse of `pack`. @throws the error to return to the sender */
   unpack(packed: unknown): Promise<Omit<Command, 'to'>>;
 }
 
@@ -41,7 +43,7 @@ interface Request {
   readonly commands: readonly unknown[];
 }
 
-interface Answered {
+interface CachedResponse {
   readonly number: number;
   readonly answer: Promise<Uint8Array>;
   /** Monotonic ms. */
@@ -53,15 +55,15 @@ export class Lanes<Command extends Asked> {
   readonly #process: string;
   #count = 0;
   readonly #running = new Set<Promise<void>>();
-  /** The last request of each lane of other nodes, longest ago first. */
-  readonly #answered = new Map<string, Answered>();
+  /** The last request of each remote lane, oldest first. */
+  readonly #responses = new Map<string, CachedResponse>();
   readonly #unserve: () => void;
   #isClosed = false;
 
   constructor(options: LanesOptions<Command>) {
     this.#options = options;
     this.#process = options.random.uuid();
-    this.#unserve = options.nodes.serve(options.service, (request) => this.#answer(request));
+    this.#unserve = options.nodes.serve(options.service, (request) => this.#handleRequest(request));
   }
 
   open(id: string): Lane<Command> {
@@ -77,18 +79,18 @@ export class Lanes<Command extends Asked> {
         this.#running.add(until);
         void until.then(() => this.#running.delete(until));
       },
-      ask: (number, commands) => this.#ask({ lane: name, number, id }, commands),
+      ask: (number, commands) => this.#call({ lane: name, number, id }, commands),
     });
   }
 
-  /** Waits for what is on its way, but not for long. */
+  /** Waits a limited time for requests in flight. */
   async close(): Promise<void> {
-    await inTime(this.#options.clock, CLOSE_PATIENCE_MS, Promise.all(this.#running));
+    await inTime(this.#options.clock, CLOSE_TIMEOUT_MS, Promise.all(this.#running));
     this.#isClosed = true;
     this.#unserve();
   }
 
-  async #ask(
+  async #call(
     request: Omit<Request, 'commands'>,
     commands: readonly Command[],
   ): Promise<readonly Outcome[] | 'none' | 'unknown'> {
@@ -97,35 +99,35 @@ export class Lanes<Command extends Asked> {
     if (owner === node) return this.#run(request.id, commands);
     try {
       const encoded = encodeValue({ ...request, commands: commands.map(pack) });
-      const question = { nodes, clock, service, owner: () => coordinator.owner(request.id) };
-      const answer = await askOwner(question, encoded);
+      const ownerCall = { nodes, clock, service, owner: () => coordinator.owner(request.id) };
+      const answer = await askOwner(ownerCall, encoded);
       return answer === undefined ? 'unknown' : (decodeValue(answer) as readonly Outcome[]); // encoded below
     } catch (err) {
-      logger.debug({ err, owner, service }, 'a node has not answered, it is asked again');
+      logger.debug({ err, owner, service }, 'no response from a node; retrying');
       return isStorageError(err) && err.outcome === 'none' ? 'none' : 'unknown';
     }
   }
 
   async #run(id: string, commands: readonly Omit<Command, 'to'>[]): Promise<readonly Outcome[]> {
     const { coordinator } = this.#options;
-    await coordinator.loading(coordinator.shardOf(id), LOAD_PATIENCE_MS);
+    await coordinator.loading(coordinator.shardOf(id), LOAD_TIMEOUT_MS);
     return runAll<Command>(commands, (command) => coordinator.run(id, command));
   }
 
-  async #answer(encoded: Uint8Array): Promise<Uint8Array> {
+  async #handleRequest(encoded: Uint8Array): Promise<Uint8Array> {
     const { lane, number, id, commands } = decodeValue(encoded) as Request; // encoded above
-    const last = this.#answered.get(lane);
+    const last = this.#responses.get(lane);
     if (last?.number === number) return last.answer;
     if (last !== undefined && number < last.number)
-      throw new StorageError('ABORTED', 'the sender has gone on', { where: lane });
+      throw new StorageError('ABORTED', 'the sender has already sent a newer request', { where: lane });
     const now = this.#options.clock.monotonic();
-    for (const [name, { until }] of this.#answered) {
+    for (const [name, { until }] of this.#responses) {
       if (until > now) break;
-      this.#answered.delete(name);
+      this.#responses.delete(name);
     }
     const answer = this.#runPacked(id, commands).then(encodeValue);
-    this.#answered.delete(lane);
-    this.#answered.set(lane, { number, answer, until: now + REMEMBERED_MS });
+    this.#responses.delete(lane);
+    this.#responses.set(lane, { number, answer, until: now + RESPONSE_CACHE_MS });
     return answer;
   }
 

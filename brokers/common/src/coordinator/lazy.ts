@@ -1,4 +1,4 @@
-/** Something that is opened when it is first needed. After a failure the next one who needs it tries again. */
+/** A resource that is opened on first use. After a failure, the next use tries again. */
 export class Lazy<T> {
   readonly #open: () => Promise<T>;
   #value: T | undefined;
@@ -28,7 +28,7 @@ export class Lazy<T> {
     return this.#opening;
   }
 
-  /** For who closes it: waits until it is open, if it is being opened, and gives nothing where it was never needed. */
+  /** For closing the resource: waits for an open in progress, and returns undefined if it was never opened. */
   async opened(): Promise<T | undefined> {
     return await this.#opening?.catch(() => undefined);
   }

@@ -1,4 +1,4 @@
-/** The state of a shard, read from its log. The shard is this node's, and its machine appends nothing. */
+/** Loads a shard's state from its log. This node owns the shard, and its machine appends nothing meanwhile. */
 import {
   type Clock,
   forEachBatch,
@@ -15,15 +15,15 @@ import { whereOf } from './errors.ts';
 import type { Machine, StateRecord } from './machine.ts';
 
 const READ_BYTES = 1_048_576;
-/** Records between two looks at the clock. */
-const RECORDS_A_LOOK = 256;
+/** Records between checks of the clock. */
+const RECORDS_PER_CLOCK_CHECK = 256;
 
 export interface LoadOptions {
   readonly clock: Clock;
   readonly signal: AbortSignal;
-  /** Told of each record that was read. */
+  /** Called for each record read. */
   counted(): void;
-  /** Told the last stable offset that the state goes by. */
+  /** Called with the last stable offset that the state is based on. */
   reached?(end: number): void;
 }
 
@@ -42,8 +42,9 @@ export async function load<State>(
       machine.apply(state, record);
       counted();
     });
-    // Compaction may remove a deletion that is still to be read, when the record it deletes was read already: once a tombstone's time is over, and with
-    // segments written again. Nothing is deleted meanwhile, so the next round finds them at rest.
+    // Compaction may remove a tombstone that is still to be read after the record it deletes was read. That requires
+    // the tombstone's retention to expire and segments to be rewritten. Nothing is deleted during the load, so the next
+    // attempt finds the segments stable.
     const isQuick = clock.monotonic() - since < shard.topic.settings.deleteRetentionMs;
     if (isQuick) return state;
     const now = new Set(await segmentsOf(shard));
@@ -56,13 +57,13 @@ async function segmentsOf(shard: Shard): Promise<string[]> {
   return segments.flatMap(({ id, state }) => (state === 'DELETING' ? [] : [id]));
 }
 
-/** Hands out every record in order, and gives way to the event loop in between. */
+/** Applies every record in order, yielding to the event loop periodically. */
 async function replay(shard: Shard, options: LoadOptions, apply: (record: StateRecord) => void): Promise<void> {
   const { clock, signal } = options;
   const pace = new Pace(clock);
   const { logStart, committed, lastStable } = await shard.offsets();
   options.reached?.(lastStable);
-  let untilLook = RECORDS_A_LOOK;
+  let untilClockCheck = RECORDS_PER_CLOCK_CHECK;
   for (let at = logStart; at < committed; ) {
     const isolation = at < lastStable ? 'stable' : 'committed';
     const read = await shard.read(at, { maxBytes: READ_BYTES, isolation, signal });
@@ -70,18 +71,18 @@ async function replay(shard: Shard, options: LoadOptions, apply: (record: StateR
     for (const cursor of cursorsOf(read, lastStable)) {
       while (cursor.next()) {
         if (cursor.offset >= at) applyTo(apply, cursor);
-        if (--untilLook > 0) continue;
-        untilLook = RECORDS_A_LOOK;
+        if (--untilClockCheck > 0) continue;
+        untilClockCheck = RECORDS_PER_CLOCK_CHECK;
         await pace.turn();
         signal.throwIfAborted();
       }
     }
-    if (next <= at) throw new StorageError('CORRUPT', `nothing can be read at offset ${at}`, { where: whereOf(shard) });
+    if (next <= at) throw new StorageError('CORRUPT', `cannot read at offset ${at}`, { where: whereOf(shard) });
     at = next;
   }
 }
 
-/** The machine's own records are in no transaction: they count behind an open one, too. */
+/** The machine's own records are not transactional, so they also apply after the start of an open transaction. */
 function* cursorsOf(read: ShardRead, lastStable: number): Generator<RecordCursor> {
   for (const chunk of read.chunks) {
     const batches: number[] = [];
@@ -93,7 +94,7 @@ function* cursorsOf(read: ShardRead, lastStable: number): Generator<RecordCursor
   }
 }
 
-/** A value is a copy: a machine may keep it, and would keep all that was read with it. */
+/** Copies the value: a machine may keep it, and a view would retain the whole read buffer. */
 function applyTo(apply: (record: StateRecord) => void, cursor: RecordCursor): void {
   const { key, value, offset } = cursor;
   if (key === null) return;

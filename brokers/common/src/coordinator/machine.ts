@@ -1,41 +1,55 @@
 /**
- * State that a broker has promised to remember, as rules: a machine turns a command into records, and the records are the state. One machine works on one shard of
- * an internal topic; the coordinator does the I/O for all of them. Nothing here knows a clock, chance or a socket, so every rule runs in a test without them.
+ * A state machine for a broker's durable state: it turns commands into records, and the records are the state. Each
+ * machine works on one shard of an internal topic, and the coordinator does the I/O for all of them. Machines use no
+ * clock, randomness or sockets, so they can be tested without them.
  */
 
 import type { RecordHeader, RecordToWrite, RobustError, Shard } from '@robustmq/core';
 
-/** One record of the shard: the newest of each key is the state. */
+/** One record of the shard. The latest record of each key is the state. */
 export interface StateRecord {
-  /** A letter and the parts, joined by U+0000. Not `p`, which the coordinator keeps for its notes. */
+  /** A type letter and the key parts, joined by U+0000. The letter `p` is reserved for the coordinator's notes. */
   readonly key: string;
   /** `null` deletes. */
   readonly value: Uint8Array | null;
   readonly headers?: readonly RecordHeader[];
-  /** Known in a replay only. */
+  /** Set only during replay. */
   readonly offset?: number;
 }
 
 export interface Step<Out> {
-  /** Applied at once, and appended as one atomic batch: 1 MiB at most, keys and some 24 bytes a record included. */
+  /**
+   * Applied immediately, and appended as one atomic batch of at most 1 MiB, including keys and about 24 bytes per
+   * record.
+   */
   readonly records: readonly StateRecord[];
-  /** The records may exceed that limit. They are then appended in several batches, and a crash may keep only the first ones. */
+  /**
+   * The records may exceed that limit. They are then appended in several batches, and a crash may keep only the first
+   * ones.
+   */
   readonly isDivisible?: boolean;
-  /** Answers, and to whom they go: delivered when the records, and all before them, are durable. */
+  /** Replies with their recipients. Delivered when these records and all earlier ones are durable. */
   readonly out: readonly Out[];
-  /** Messages for users' topics, and a change of state that is stored with them. `records` and `out` beside it do not wait for it. */
+  /**
+   * Messages for user topics, and a state change that is stored with them. This step's `records` and `out` do not wait
+   * for it.
+   */
   readonly publish?: Publication<Out>;
 }
 
 /**
- * Messages and a change of state: both are stored or neither, whatever fails. Of several, the one that was asked for first is stored first. One of the two methods is
- * called later on, when other commands may have changed the state; `refused` also when the state is given up, and then its answers tell their receivers that.
+ * Messages and a state change that are stored atomically. Publications are stored in the order they were requested. One
+ * of the two methods is called later, when other commands may have changed the state. `refused` is also called when the
+ * state is discarded, and its replies are then delivered as failures.
  */
 export interface Publication<Out> {
   readonly messages: readonly Publish[];
-  /** The messages are in their shards, where readers see them as soon as the records of this step are durable: 16 KiB of them at most. */
+  /**
+   * The messages are in their shards, and become visible when the returned step's records are durable. Those records
+   * are limited to 16 KiB.
+   */
   published(nowMs: number): Step<Out>;
-  /** None of the messages is stored: a topic is gone or takes no such message, or there was no room for 10 s. */
+  /** None of the messages was stored: a topic was deleted, rejected a message, or had no capacity for 10 s. */
   refused(error: RobustError, nowMs: number): Step<Out>;
 }
 
@@ -45,19 +59,28 @@ export interface Publish {
 }
 
 export interface Machine<State, Command, Out> {
-  /** Others append to its log, too, also in transactions: of those a replay gives what is committed and stable, and the machine hears of the rest by commands. */
+  /**
+   * Other writers also append to the log, possibly in transactions. A replay includes their committed, stable records;
+   * the machine receives the rest as commands.
+   */
   readonly isShared?: boolean;
   create(): State;
-  /** The only code that changes what is stored; a replay runs the same. */
+  /** The only method that changes stored state. Replay uses it too. */
   apply(state: State, record: StateRecord): void;
-  /** May change what is not stored (who waits, when a heartbeat is due): that is lost with the owner, and must be harmless to lose. */
+  /**
+   * May change transient state, such as waiters and heartbeat deadlines. That state is lost when the owner changes,
+   * which must be harmless.
+   */
   handle(state: State, command: Command, nowMs: number): Step<Out>;
-  /** When `tick` is wanted next; Infinity: not before another command. */
+  /** When to call `tick` next. Infinity: not before the next command. */
   due(state: State): number;
-  /** What does not fit into one step stays due: this is called again in a moment. */
+  /** Work that does not fit in one step stays due, and this is called again shortly. */
   tick(state: State, nowMs: number): Step<Out>;
-  /** The shard has been read to its end, and this node answers for it from now on: time-outs begin anew. `end`: its last stable offset, as replayed. */
+  /**
+   * Called when the shard is fully loaded and this node starts to serve it. Timeouts restart here. `end` is the last
+   * stable offset of the replay.
+   */
   loaded?(state: State, nowMs: number, log: { readonly shard: number; readonly end: number }): void;
-  /** Answers that are still owed when the state is given up: whoever waits for them is told that the coordinator is gone. */
+  /** Replies still pending when the state is discarded. Their recipients get an error that the coordinator is gone. */
   owed(state: State): readonly Out[];
 }

@@ -1,24 +1,24 @@
 import type { RobustError } from '@robustmq/core';
 
-/** Whoever asked a machine, for its answer; the machine only hands it back. */
+/** The callbacks of a command's sender. The machine only passes this object back with the reply. */
 export interface Reply<A> {
   answered(answer: A): void;
-  /** The coordinator could not keep what the answer rests on, or is another node now. */
+  /** The coordinator could not store the state that the reply depends on, or has moved to another node. */
   failed(failure: RobustError): void;
 }
 
-/** What such a machine has to say. */
+/** A machine's output: a reply and its recipient. */
 export interface Answer {
   readonly to: Reply<unknown>;
   readonly answer: unknown;
 }
 
 export function answerTo<A>(to: Reply<A>, answer: A): Answer {
-  // the pair belongs together, and nobody looks into it but the one who asked
+  // the types match, and only the recipient inspects the reply
   return { to: to as Reply<unknown>, answer };
 }
 
-/** What a coordinator calls when the answer's ground is durable, or is lost. */
+/** Called by a coordinator when the state that the reply depends on is durable or lost. */
 export function deliverAnswer({ to, answer }: Answer, failure?: RobustError): void {
   if (failure === undefined) to.answered(answer);
   else to.failed(failure);

@@ -2,38 +2,41 @@ import { type Clock, isStorageError, RobustError, sleep } from '@robustmq/core';
 
 export const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 5000;
-/** A shard that goes to another node is there in a moment. */
+/** The maximum delay for a shard that is moving to another node, which is usually quick. */
 const MOVING_RETRY_MS = 250;
 
-/** The node that has a shard does not answer, or has it no more: another one may have it in a moment. */
-export function isAway(error: unknown): boolean {
+/** Whether the shard's owner is not responding or no longer owns it. Another node may take over shortly. */
+export function isOwnerUnavailable(error: unknown): boolean {
   return isStorageError(error, 'NODE_DOWN', 'NOT_OWNER', 'TIMEOUT', 'CLOSED');
 }
 
-/** How long to wait after `error`, when it was `delay` the last time. */
-export function nextRetry(delay: number, error: unknown): number {
-  return Math.min(2 * delay, isAway(error) ? MOVING_RETRY_MS : MAX_RETRY_MS);
+/** The next retry delay after `error`, given the previous `delay`. */
+export function nextRetryDelay(delay: number, error: unknown): number {
+  return Math.min(2 * delay, isOwnerUnavailable(error) ? MOVING_RETRY_MS : MAX_RETRY_MS);
 }
 
-/** @throws what cannot pass, or has not by `giveUpAt` */
+/** @throws an error that is not retryable, or the last error once `giveUpAt` is reached */
 export async function retried<Result>(clock: Clock, giveUpAt: number, call: () => Promise<Result>): Promise<Result> {
   for (let delay = FIRST_RETRY_MS; ; ) {
     try {
       return await call();
     } catch (error) {
-      const mayPass = error instanceof RobustError && error.retryable && !isStorageError(error, 'CLOSED');
-      if (!mayPass || clock.monotonic() + delay >= giveUpAt) throw error;
+      const isRetryable = error instanceof RobustError && error.retryable && !isStorageError(error, 'CLOSED');
+      if (!isRetryable || clock.monotonic() + delay >= giveUpAt) throw error;
       await sleep({ clock }, delay);
-      delay = nextRetry(delay, error);
+      delay = nextRetryDelay(delay, error);
     }
   }
 }
 
-/** How long a shard that another node takes over may be away before nobody waits for it: its data may lie on the disk of a node that is down. */
-const MOVE_MS = 10_000;
+/**
+ * How long to wait for a shard that another node is taking over. Limited because its data may be on the disk of a node
+ * that is down.
+ */
+const MOVE_TIMEOUT_MS = 10_000;
 
-/** Since when a shard is between two nodes. */
-export class Absence {
+/** Tracks how long a shard has been unavailable while it moves between nodes. */
+export class ShardOutage {
   readonly #clock: Clock;
   #since: number | undefined;
 
@@ -41,14 +44,14 @@ export class Absence {
     this.#clock = clock;
   }
 
-  /** It will be there in a moment. */
+  /** Whether the shard is unavailable but still expected back shortly. */
   get isShort(): boolean {
-    return this.#since !== undefined && this.#clock.monotonic() - this.#since < MOVE_MS;
+    return this.#since !== undefined && this.#clock.monotonic() - this.#since < MOVE_TIMEOUT_MS;
   }
 
-  /** `undefined`: it can be used. */
+  /** Pass `undefined` when the shard is available. */
   note(error: unknown): void {
-    if (isAway(error)) this.#since ??= this.#clock.monotonic();
+    if (isOwnerUnavailable(error)) this.#since ??= this.#clock.monotonic();
     else this.#since = undefined;
   }
 }

@@ -1,10 +1,10 @@
 /**
- * One shard's state, on the node that answers for it:
+ * One shard's state, on the node that owns it:
  *
- *     loading -> serving -> (something could not be appended) -> loading ...
+ *     loading -> serving -> (an append failed) -> loading ...
  *         any -> stopped
  *
- * A state that holds what its log does not is dropped and read again: there is no undo.
+ * There is no undo: state with changes that did not reach the log is discarded and reloaded.
  */
 import {
   type Clock,
@@ -16,21 +16,21 @@ import {
   type StorageAdapter,
   StorageError,
 } from '@robustmq/core';
-import { AcrossShards } from './across-shards.ts';
 import { stillLoading, whereOf } from './errors.ts';
 import { inTime } from './in-time.ts';
 import { load } from './load.ts';
 import type { Machine, Publication, StateRecord, Step } from './machine.ts';
 import { bytesOf, StepQueue } from './step-queue.ts';
 import { type TargetNote, withNotes } from './target-notes.ts';
+import { TransactionalPublisher } from './transactional-publisher.ts';
 
 const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 10_000;
-/** After what another try will hardly change, such as a damaged log. */
-const RARE_RETRY_MS = 60_000;
+/** Retry delay after an error that is unlikely to go away, such as a corrupt log. */
+const PERMANENT_ERROR_RETRY_MS = 60_000;
 /** How long the first commands of an unused shard wait for Meta. */
-const OWN_PATIENCE_MS = 10_000;
-/** Records of a step that was published with others; so many of them, and the notes, go into one batch. */
+const OWN_TIMEOUT_MS = 10_000;
+/** Limit on the records of a step that shares a transaction. All such steps and the notes must fit in one batch. */
 const MAX_SHARED_BYTES = 16 * 1024;
 
 export interface ShardMachineOptions<State, Command, Out> {
@@ -39,7 +39,7 @@ export interface ShardMachineOptions<State, Command, Out> {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly counters: { readonly steps: Counter; readonly appends: Counter; readonly loadedRecords: Counter };
-  /** What machines are told the time is. */
+  /** The time that is passed to machines. */
   now(): number;
   /** Does not throw. */
   deliver(out: Out, failure?: RobustError): void;
@@ -50,7 +50,7 @@ export interface ShardMachineOptions<State, Command, Out> {
 interface Serving<State, Out> {
   readonly state: State;
   readonly steps: StepQueue<Out>;
-  readonly across: AcrossShards<Out>;
+  readonly across: TransactionalPublisher<Out>;
 }
 
 export class ShardMachine<State, Command, Out> {
@@ -60,10 +60,10 @@ export class ShardMachine<State, Command, Out> {
   #serving: Serving<State, Out> | undefined;
   #dueAt = Number.POSITIVE_INFINITY;
   #retryMs = FIRST_RETRY_MS;
-  /** Who waits for the end of the load. */
+  /** Callers waiting for the load to finish. */
   #waiting: (() => void)[] = [];
-  /** That the state can't be read has been logged. */
-  #told = false;
+  /** Whether the load failure has been logged. */
+  #isFailureLogged = false;
 
   constructor(shard: Shard, options: ShardMachineOptions<State, Command, Out>) {
     this.shard = shard;
@@ -75,7 +75,7 @@ export class ShardMachine<State, Command, Out> {
     return this.#serving === undefined;
   }
 
-  /** Resolves when commands are taken, or never will be; in the order of the calls. */
+  /** Resolves, in call order, when the machine accepts commands or has stopped. */
   get loaded(): Promise<void> {
     return new Promise((resolve) => {
       if (this.isLoading && !this.#stop.signal.aborted) this.#waiting.push(resolve);
@@ -83,12 +83,15 @@ export class ShardMachine<State, Command, Out> {
     });
   }
 
-  /** When {@link tick} is wanted. */
+  /** When to call {@link tick} next. */
   get dueAt(): number {
     return this.#dueAt;
   }
 
-  /** Resolves when the steps taken so far have been appended and delivered, or have failed. No more are taken meanwhile. */
+  /**
+   * Resolves when the steps accepted so far have been appended and delivered, or have failed. No more may be added
+   * meanwhile.
+   */
   async settle(): Promise<void> {
     const serving = this.#serving;
     await serving?.across.settle();
@@ -100,11 +103,11 @@ export class ShardMachine<State, Command, Out> {
     const serving = this.#serving;
     if (serving === undefined) throw stillLoading(this.shard);
     if (isFull(serving))
-      throw new StorageError('BACKPRESSURE', 'more commands wait for the log than the shard takes', {
+      throw new StorageError('BACKPRESSURE', 'too many commands are waiting to be appended to the shard', {
         where: whereOf(this.shard),
       });
     const now = this.#options.now();
-    this.#take(serving, this.#options.machine.handle(serving.state, command, now), now);
+    this.#applyStep(serving, this.#options.machine.handle(serving.state, command, now), now);
   }
 
   tick(): void {
@@ -112,20 +115,20 @@ export class ShardMachine<State, Command, Out> {
     if (serving === undefined || isFull(serving)) return;
     const now = this.#options.now();
     try {
-      this.#take(serving, this.#options.machine.tick(serving.state, now), now);
+      this.#applyStep(serving, this.#options.machine.tick(serving.state, now), now);
     } catch (error) {
       this.#drop(serving, error);
     }
   }
 
-  /** This node answers for the shard no more: whoever waits hears `failure`. */
+  /** Called when this node no longer owns the shard. All waiters receive `failure`. */
   stop(failure: RobustError): void {
     this.#stop.abort();
     this.#fail(failure);
     this.#endWait();
   }
 
-  #take(serving: Serving<State, Out>, step: Step<Out>, now: number): void {
+  #applyStep(serving: Serving<State, Out>, step: Step<Out>, now: number): void {
     const { machine, counters, rescheduled } = this.#options;
     counters.steps.value++;
     try {
@@ -140,7 +143,10 @@ export class ShardMachine<State, Command, Out> {
     rescheduled(this.#dueAt);
   }
 
-  /** Takes the steps of what was published together as one, with what the host has to store in it. @throws what the machine throws, BATCH_TOO_LARGE */
+  /**
+   * Commits the steps of one transaction's publications as a single step, together with the notes.
+   * @throws what the machine throws, BATCH_TOO_LARGE
+   */
   #decide(
     serving: Serving<State, Out>,
     publications: readonly Publication<Out>[],
@@ -167,17 +173,20 @@ export class ShardMachine<State, Command, Out> {
 
   #refuse(serving: Serving<State, Out>, publication: Publication<Out>, error: RobustError): void {
     const now = this.#options.now();
-    this.#take(serving, publication.refused(error, now), now);
+    this.#applyStep(serving, publication.refused(error, now), now);
   }
 
   #drop(serving: Serving<State, Out>, error: unknown): void {
     if (this.#serving !== serving) return;
     // a shard that moves or a node that stops needs no attention
     const level = isStorageError(error, 'NOT_OWNER', 'CLOSED') ? 'debug' : 'warn';
-    this.#options.logger[level]({ shard: whereOf(this.shard), err: error }, 'state is dropped and read again');
+    this.#options.logger[level](
+      { shard: whereOf(this.shard), err: error },
+      'discarding and reloading coordinator state',
+    );
     this.#fail(stillLoading(this.shard, error));
-    // an append that is on its way may still land, and what it holds is to be read
-    void serving.steps.settled.then(() => this.#loadIn(this.#retryMs));
+    // an append in flight may still succeed, and the reload must include it
+    void serving.steps.settled.then(() => this.#scheduleLoad(this.#retryMs));
   }
 
   #fail(failure: RobustError): void {
@@ -192,7 +201,7 @@ export class ShardMachine<State, Command, Out> {
     for (const out of machine.owed(serving.state)) deliver(out, failure);
   }
 
-  #loadIn(delayMs: number): void {
+  #scheduleLoad(delayMs: number): void {
     this.#retryMs = Math.min(2 * this.#retryMs, MAX_RETRY_MS);
     this.#options.clock.timer(delayMs, () => void this.#load());
   }
@@ -222,11 +231,11 @@ export class ShardMachine<State, Command, Out> {
   }
 
   #loadFailed(error: unknown): void {
-    if (!this.#told && !isStorageError(error, 'CLOSED'))
-      this.#options.logger.error({ shard: whereOf(this.shard), err: error }, 'state cannot be read, it is tried again');
-    this.#told = true;
-    const mayPass = error instanceof RobustError && error.retryable;
-    this.#loadIn(mayPass ? this.#retryMs : RARE_RETRY_MS);
+    if (!this.#isFailureLogged && !isStorageError(error, 'CLOSED'))
+      this.#options.logger.error({ shard: whereOf(this.shard), err: error }, 'cannot load coordinator state; retrying');
+    this.#isFailureLogged = true;
+    const isRetryable = error instanceof RobustError && error.retryable;
+    this.#scheduleLoad(isRetryable ? this.#retryMs : PERMANENT_ERROR_RETRY_MS);
   }
 
   #serve(state: State, notes: Iterable<TargetNote>, isOwned: boolean): void {
@@ -244,7 +253,7 @@ export class ShardMachine<State, Command, Out> {
       },
       failed: (error) => this.#drop(serving, error),
     });
-    const across: AcrossShards<Out> = new AcrossShards(
+    const across: TransactionalPublisher<Out> = new TransactionalPublisher(
       {
         ...this.#options,
         store: (records) => store(serving, { records, out: [] }, now()),
@@ -257,7 +266,7 @@ export class ShardMachine<State, Command, Out> {
     const serving: Serving<State, Out> = { state, steps, across };
     this.#dueAt = machine.due(state);
     this.#serving = serving;
-    this.#told = false;
+    this.#isFailureLogged = false;
     rescheduled(this.#dueAt);
     this.#endWait();
   }
@@ -266,9 +275,9 @@ export class ShardMachine<State, Command, Out> {
     for (const resolve of this.#waiting.splice(0)) resolve();
   }
 
-  /** A shard without records is made this node's when it is first used: at each start that would be a commit for each. */
+  /** An empty shard is acquired on first use. Acquiring it at startup would cost one Meta commit per shard. */
   async #ownUnused(): Promise<void> {
-    const isOurs = await inTime(this.#options.clock, OWN_PATIENCE_MS, this.shard.own());
+    const isOurs = await inTime(this.#options.clock, OWN_TIMEOUT_MS, this.shard.own());
     if (!isOurs || (await this.shard.offsets()).committed > 0) throw stillLoading(this.shard);
   }
 }
@@ -277,12 +286,12 @@ function isFull({ steps, across }: Serving<unknown, unknown>): boolean {
   return steps.isFull || across.isFull;
 }
 
-/** Resolves when the step is durable; never when the state is given up before. */
+/** Resolves when the step is durable. Never resolves if the state is discarded first. */
 function store<Out>({ steps }: Serving<unknown, Out>, step: Step<Out>, timestamp: number): Promise<void> {
   return new Promise((resolve) => steps.add(step, timestamp, resolve));
 }
 
-/** @throws BATCH_TOO_LARGE for a step whose records might find no room beside those of others */
+/** @throws BATCH_TOO_LARGE if the step's records might not fit in a batch shared with other steps */
 function checkShared(records: readonly StateRecord[], shard: Shard): void {
   const bytes = records.reduce((sum, record) => sum + bytesOf(record), 0);
   if (bytes > MAX_SHARED_BYTES)

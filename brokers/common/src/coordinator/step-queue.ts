@@ -1,6 +1,7 @@
 /**
- * The way of a shard's steps into its log, in order. What a step has to say goes out when its records, and all before them, are durable: so a step without
- * records waits for the writes it has seen. One append is in flight at a time, and steps that come meanwhile share the next one.
+ * Appends a shard's steps to its log in order. A step's replies are sent when its records and all earlier ones are
+ * durable, so a step without records waits for the writes it has seen. One append is in flight at a time, and steps
+ * that arrive meanwhile share the next one.
  */
 import {
   BATCH_HEADER_BYTES,
@@ -17,23 +18,26 @@ import {
 import { whereOf } from './errors.ts';
 import type { Step } from './machine.ts';
 
-/** Small steps go together in batches of this size, since a batch is read whole for one of its records. */
+/** Small steps are combined into batches of only this size, because reading one record reads its whole batch. */
 const BATCH_BYTES = 16 * 1024;
-/** Of all batches of one append. */
+/** Total for all batches of one append. */
 const APPEND_BYTES = 1024 * 1024;
-/** Lengths, deltas and the count of headers of a record, at most. */
+/** Upper bound for a record's lengths, deltas and header count. */
 const RECORD_OVERHEAD = 24;
 const HEADER_OVERHEAD = 10;
 const NO_HEADERS: readonly RecordHeader[] = [];
 /** Steps that may wait for a shard's next append, and the bytes of their records. */
 const MAX_WAITING = 10_000;
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;
-/** How long an append that was refused for now is tried again. */
+/** How long to retry an append that was temporarily refused. */
 const RETRY_FOR_MS = 10_000;
 const RETRY_MS = 50;
-/** How long the event loop is kept at a time to tell who asked, and with what that leads to; longer when others keep it for long. */
-const TURN_MS = 0.5;
-const MAX_TURN_MS = 5;
+/**
+ * How long delivering replies, and the work they trigger, may block the event loop. The slice grows when other tasks
+ * block it for long.
+ */
+const TIME_SLICE_MS = 0.5;
+const MAX_TIME_SLICE_MS = 5;
 
 export interface StepQueueOptions<Out> {
   readonly shard: Shard;
@@ -42,7 +46,7 @@ export interface StepQueueOptions<Out> {
   own(): Promise<void>;
   deliver(out: Out): void;
   appended(): void;
-  /** Nothing goes on from here: {@link StepQueue.end} gives what was not delivered. */
+  /** The queue has stopped for good. {@link StepQueue.end} returns the undelivered replies. */
   failed(error: unknown): void;
 }
 
@@ -60,7 +64,7 @@ export class StepQueue<Out> {
   #waiting: QueuedStep<Out>[] = [];
   #waitingBytes = 0;
   #inFlight: readonly QueuedStep<Out>[] = [];
-  /** Of those in flight. */
+  /** How many replies of the steps in flight have been delivered. */
   #delivered = 0;
   #owned = false;
   #running = false;
@@ -75,12 +79,15 @@ export class StepQueue<Out> {
     return this.#waiting.length >= MAX_WAITING || this.#waitingBytes >= MAX_WAITING_BYTES;
   }
 
-  /** Resolves when nothing is on its way any more. */
+  /** Resolves when nothing is in flight. */
   get settled(): Promise<void> {
     return this.#settled;
   }
 
-  /** `stored` is called when the step is durable and its answers are out. @throws BATCH_TOO_LARGE, and takes nothing */
+  /**
+   * `stored` is called when the step is durable and its replies are sent.
+   * @throws BATCH_TOO_LARGE, without queueing anything
+   */
   add({ records, out, isDivisible }: Step<Out>, timestamp: number, stored?: () => void): void {
     if (records.length === 0 && out.length === 0 && stored === undefined) return;
     const toWrite = records.map(({ key, value, headers = NO_HEADERS }) => ({
@@ -109,11 +116,12 @@ export class StepQueue<Out> {
     }
     if (this.#running) return;
     this.#running = true;
-    // a microtask later: no answer comes before its call has returned, and what one socket event brought in shares the append
+    // wait a microtask, so that no reply precedes the return of its call, and steps from one socket event share an
+    // append
     this.#settled = Promise.resolve().then(() => this.#run());
   }
 
-  /** Appends and delivers nothing more, but for an append that is on its way. @returns what was not delivered */
+  /** Stops appending and delivering. An append in flight may still complete. @returns the undelivered replies */
   end(): Out[] {
     this.#ended = true;
     const inFlight = this.#inFlight.flatMap(({ out }) => out).slice(this.#delivered);
@@ -133,9 +141,9 @@ export class StepQueue<Out> {
         this.#inFlight = this.#takeNext();
         this.#delivered = 0;
         const batches = batchesOf(this.#inFlight);
-        // what was appended was the owner's; an answer without that needs another proof
-        const sure = batches.length > 0 ? this.#append(batches) : this.#options.shard.confirm?.();
-        if (sure !== undefined) await sure;
+        // a successful append proves ownership; without an append it has to be confirmed
+        const confirmed = batches.length > 0 ? this.#append(batches) : this.#options.shard.confirm?.();
+        if (confirmed !== undefined) await confirmed;
         await this.#deliver();
       }
       this.#running = false;
@@ -144,7 +152,10 @@ export class StepQueue<Out> {
     }
   }
 
-  /** What goes next as one append. What is first and has no records waits for none. */
+  /**
+   * Takes the steps for the next append. Leading steps without records are taken alone, so that they wait for no
+   * append.
+   */
   #takeNext(): readonly QueuedStep<Out>[] {
     const isRead = this.#waiting[0]?.bytes === 0;
     let count = 0;
@@ -169,14 +180,14 @@ export class StepQueue<Out> {
         appended();
         return;
       } catch (error) {
-        if (!isRefusedForNow(error) || clock.monotonic() >= giveUpAt) throw error;
+        if (!isRetryableRefusal(error) || clock.monotonic() >= giveUpAt) throw error;
       }
       await sleep({ clock }, RETRY_MS);
     }
   }
 
   async #deliver(): Promise<void> {
-    const pace = new Pace(this.#options.clock, TURN_MS, MAX_TURN_MS);
+    const pace = new Pace(this.#options.clock, TIME_SLICE_MS, MAX_TIME_SLICE_MS);
     for (const { out, stored } of this.#inFlight) {
       for (const one of out) {
         if (this.#ended) return;
@@ -191,7 +202,7 @@ export class StepQueue<Out> {
   }
 }
 
-/** What a record takes in a batch, at most. */
+/** Upper bound for a record's size in a batch. */
 export function bytesOf({
   key,
   value,
@@ -222,8 +233,8 @@ function partsOf(records: readonly KeyedRecord[], maxBytes: number): Pick<Queued
   return parts;
 }
 
-/** It was not applied, and may be if it is sent again. */
-function isRefusedForNow(error: unknown): boolean {
+/** Whether the append was not applied and may succeed on retry. */
+function isRetryableRefusal(error: unknown): boolean {
   return (
     isStorageError(error) &&
     error.outcome === 'none' &&
@@ -232,7 +243,7 @@ function isRefusedForNow(error: unknown): boolean {
   );
 }
 
-/** Small steps together, none of them in two. */
+/** Combines small steps into batches, never splitting a step. */
 function batchesOf(steps: readonly QueuedStep<unknown>[]): Uint8Array[] {
   const batches: Uint8Array[] = [];
   let records: RecordToWrite[] = [];

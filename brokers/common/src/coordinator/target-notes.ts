@@ -1,9 +1,11 @@
 /**
- * What a coordinator keeps beside its machine's records: one note for each shard that its steps have published to, written before its first batch goes there.
+ * A coordinator stores one note beside its machine's records for each shard that its steps publish to. The note is
+ * written before the first batch goes to that shard.
  *
- *     p topic id, shard    the producer of those batches, and where its newest committed transaction began
+ *     p topic id, shard    the batches' producer, and the first offset of its latest committed transaction
  *
- * The note of a transaction's shard is renewed in the step that commits it. So whoever reads the notes knows how each transaction ends that was left open.
+ * The step that commits a transaction also updates the notes of its shards, so the notes determine the outcome of every
+ * transaction left open.
  */
 import { type RowCodec, rowCodec } from '@robustmq/core';
 import type { Machine, StateRecord } from './machine.ts';
@@ -12,7 +14,7 @@ export interface TargetNote {
   readonly topicId: string;
   readonly shard: number;
   readonly producerId: number;
-  /** Absent when it has committed none. */
+  /** Absent if the producer has committed no transaction. */
   readonly committedFrom?: number;
 }
 
@@ -21,9 +23,10 @@ const PREFIX = `p${SEPARATOR}`;
 
 const codec: RowCodec<TargetNote> = rowCodec('p', 1, (json) => {
   const { topicId, shard, producerId, committedFrom = 0 } = json;
-  if (typeof topicId !== 'string') throw new Error('topicId is no text');
-  if (![shard, producerId, committedFrom].every(Number.isSafeInteger)) throw new Error('a number is none');
-  return json as unknown as TargetNote; // each field was looked at
+  if (typeof topicId !== 'string') throw new Error('topicId is not a string');
+  if (![shard, producerId, committedFrom].every(Number.isSafeInteger))
+    throw new Error('a numeric field is not an integer');
+  return json as unknown as TargetNote; // every field was checked
 });
 
 export function noteRecord(note: TargetNote): StateRecord {
@@ -43,7 +46,7 @@ export interface NotedState<State> {
   readonly notes: Map<string, TargetNote>;
 }
 
-/** The machine as a log is read with it: it sees no notes. */
+/** Wraps a machine for loading, so that notes are collected separately and the machine never sees them. */
 export function withNotes<State>(
   machine: Pick<Machine<State, never, unknown>, 'create' | 'apply'>,
 ): Pick<Machine<NotedState<State>, never, unknown>, 'create' | 'apply'> {

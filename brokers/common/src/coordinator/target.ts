@@ -12,20 +12,22 @@ import type { Publish } from './machine.ts';
 import { retried } from './retried.ts';
 import type { TargetNote } from './target-notes.ts';
 
-/** Length, timestamp, deltas and counts of a record, and what each of its headers takes beside key and value, at most. */
+/**
+ * Upper bounds for a record's length, timestamp, deltas and counts, and for a header's size beyond its key and value.
+ */
 const RECORD_OVERHEAD = 32;
 const HEADER_OVERHEAD = 10;
-/** Of the batches, and of the marker that refuses whatever of them may still be on its way. */
+/** Producer epochs: one for the batches, and one for the marker that fences any batches still in flight. */
 const EPOCH = 0;
 const FENCING_EPOCH = 1;
 
-/** A shard of a user's topic as one transactional producer writes into it: one transaction at a time. */
+/** A transactional producer for one shard of a user topic. It runs one transaction at a time. */
 export class Target {
   readonly shard: Shard;
   readonly producerId: number;
   readonly #clock: Clock;
   #sequence = 0;
-  /** Where the transaction began that is open, or was. */
+  /** First offset of the open or most recent transaction. */
   #from = 0;
   #isOpen = false;
 
@@ -40,12 +42,15 @@ export class Target {
     return { topicId: this.shard.topic.id, shard: this.shard.index, producerId: this.producerId };
   }
 
-  /** To be stored with what the transaction is about. */
+  /** To be stored atomically with the transaction's state change. */
   get commitNote(): TargetNote {
     return { ...this.note, committedFrom: this.#from };
   }
 
-  /** Appends to the open transaction, or begins one. What may pass is tried again until `giveUpAt`. @throws why they are not, or not certainly, in the shard */
+  /**
+   * Appends to the open transaction, or begins one. Retryable errors are retried until `giveUpAt`.
+   * @throws if the records were not appended, or the outcome is unknown
+   */
   async write(records: readonly RecordToWrite[], giveUpAt: number): Promise<void> {
     for (const batch of inBatches(records, this.shard.topic.settings.maxMessageBytes)) {
       const { base } = await retried(this.#clock, giveUpAt, () => this.#append(batch));
@@ -55,7 +60,7 @@ export class Target {
     }
   }
 
-  /** One that was appended without our hearing of it is not appended again: it has the same sequence. */
+  /** A retry has the same sequence number, so a batch whose acknowledgement was lost is not duplicated. */
   async #append(records: readonly RecordToWrite[]): Promise<{ readonly base: number }> {
     const producer = { id: this.producerId, epoch: EPOCH, sequence: this.#sequence };
     const batch = encodeBatch(records, { producer, transactional: true });
@@ -70,19 +75,25 @@ export class Target {
     this.#isOpen = false;
   }
 
-  /** The producer can write no more. @throws as {@link Shard.endTransaction} */
+  /** Aborts the transaction and fences the producer. @throws as {@link Shard.endTransaction} */
   async abort(): Promise<void> {
     await this.shard.endTransaction({ producerId: this.producerId, producerEpoch: FENCING_EPOCH, outcome: 'abort' });
   }
 }
 
-/** Ends what the producer of a note may have left open, as the note says. @throws as {@link Shard.endTransaction} */
+/**
+ * Commits or aborts, according to the note, any transaction that its producer left open.
+ * @throws as {@link Shard.endTransaction}
+ */
 export function endNoted(shard: Shard, { producerId, committedFrom }: TargetNote): Promise<void> {
   const outcome = committedFrom === undefined ? 'abort' : { commitFrom: committedFrom };
   return shard.endTransaction({ producerId, producerEpoch: FENCING_EPOCH, outcome });
 }
 
-/** Why the topic takes no such message. One that its shard refused would take others with it. */
+/**
+ * Returns the error with which the topic would reject the message. Checked up front, because a rejection by the shard
+ * would fail the other messages too.
+ */
 export function mistakeIn({ shard, record }: Publish): StorageError | undefined {
   const { internal, settings } = shard.topic;
   const closed = intakeRefusal(shard.topic);
@@ -100,7 +111,7 @@ export function mistakeIn({ shard, record }: Publish): StorageError | undefined 
   });
 }
 
-/** At most: what a record takes in a batch. */
+/** Upper bound for a record's size in a batch. */
 export function sizeOf({ key, value, headers = [] }: RecordToWrite): number {
   let bytes = RECORD_OVERHEAD + (key?.length ?? 0) + (value?.length ?? 0);
   for (const header of headers) bytes += HEADER_OVERHEAD + Buffer.byteLength(header.key) + (header.value?.length ?? 0);

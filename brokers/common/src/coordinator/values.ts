@@ -1,9 +1,10 @@
 /**
- * What brokers of several nodes tell each other: plain values, bytes and errors.
+ * Encodes messages between the brokers of different nodes: plain values, bytes and errors.
  *
  *     version u8 | a `NodeMessage`
  *
- * Bytes stand in the JSON as `{"$bytes":[from,length]}`, an error as `{"$error":{...}}`. Fields may be added at any time; whoever does not know them passes over them.
+ * In the JSON, bytes appear as `{"$bytes":[from,length]}` and an error as `{"$error":{...}}`. Fields may be added at
+ * any time; receivers ignore unknown fields.
  */
 import {
   decodeNodeMessage,
@@ -34,7 +35,7 @@ export function encodeValue(value: unknown): Uint8Array {
   return Buffer.concat([Uint8Array.of(VERSION), ...encodeNodeMessage(plain(value), bytes)]);
 }
 
-/** Bytes in it are views. @throws FORMAT_TOO_NEW, CORRUPT */
+/** Byte fields in the result are views of `encoded`. @throws FORMAT_TOO_NEW, CORRUPT */
 export function decodeValue(encoded: Uint8Array): unknown {
   const version = encoded[0] ?? 0;
   if (version > VERSION)
@@ -44,7 +45,7 @@ export function decodeValue(encoded: Uint8Array): unknown {
   try {
     return decodeNodeMessage(encoded.subarray(1), revive).json;
   } catch (cause) {
-    throw new StorageError('CORRUPT', 'a message of another node cannot be read', { cause });
+    throw new StorageError('CORRUPT', 'cannot decode a message from another node', { cause });
   }
 }
 

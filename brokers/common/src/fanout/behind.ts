@@ -1,27 +1,27 @@
 import type { Subscription } from './subscription.ts';
 
-/** What a subscriber that comes to read behind the tail brings along. */
+/** The initial state of a subscriber that starts to read behind the tail. */
 export interface BehindStart {
   readonly cursor: number;
   /** As {@link Behind.ahead}. */
   readonly ahead?: boolean;
   /** As {@link Behind.full}. */
   readonly full?: boolean;
-  /** From where on a subscription counts; those that are not here: from the beginning. */
+  /** The first offset for each subscription. Unlisted subscriptions start at the beginning. */
   readonly since?: Map<Subscription, number>;
-  /** What lies below came while the subscriber was away: QoS 0 does not wait for it. */
+  /** Messages below this offset arrived while the subscriber was offline, and are not delivered at QoS 0. */
   readonly awayUntil?: number;
 }
 
-/** Where a subscriber stands in a shard that it reads behind the tail. */
+/** A subscriber's catch-up cursor in a shard that it reads behind the tail. */
 export class Behind {
   readonly since: Map<Subscription, number>;
   readonly awayUntil: number;
-  /** Its queue had no room when it was last offered something. */
+  /** The subscriber's queue was full at the last offer. */
   full: boolean;
-  /** The cursor has met or passed the tail, which skips what lies below the cursor. */
+  /** The cursor has reached or passed the tail. Messages from the tail below the cursor are skipped. */
   ahead: boolean;
-  /** The reader that takes it along: one number for all that it carries. */
+  /** The shared reader that serves this subscriber. Its position is the cursor of all its subscribers. */
   #reader: { readonly position: number } | undefined;
   #cursor: number;
 
@@ -33,7 +33,7 @@ export class Behind {
     this.awayUntil = awayUntil;
   }
 
-  /** What lies below was offered to it. */
+  /** Everything below this offset was offered to the subscriber. */
   get cursor(): number {
     return this.#reader?.position ?? this.#cursor;
   }
@@ -42,7 +42,7 @@ export class Behind {
     return this.#reader;
   }
 
-  /** It was live when it fell behind, or has had all that came while it was away. */
+  /** The subscriber was connected when it fell behind, or has received everything that arrived while it was offline. */
   get isLive(): boolean {
     return this.awayUntil <= this.cursor;
   }

@@ -1,6 +1,7 @@
 /**
- * Shared subscriptions of a cluster. Each group is served by one node, which reads for all of its members; a member asks that node for messages, whichever node it is
- * connected to. When another node serves the group, its members go on there, from where the last one had come.
+ * Shared subscriptions in a cluster. Each group is hosted by one node, which reads for all members. A member polls that
+ * node for messages, whichever node it is connected to. When the group moves to another node, its members continue
+ * there from the group's last known positions.
  */
 import {
   type Clock,
@@ -13,8 +14,6 @@ import {
 } from '@robustmq/core';
 import { askOwner } from '../coordinator/ask-owner.ts';
 import { decodeValue, encodeValue } from '../coordinator/values.ts';
-import { ChosenNodes } from './chosen-nodes.ts';
-import { GroupHomes } from './group-homes.ts';
 import {
   type GroupRequest,
   type LeaveRequest,
@@ -25,22 +24,24 @@ import {
   type TakeRequest,
   unpackPlaces,
 } from './group-requests.ts';
+import { HostedGroups } from './hosted-groups.ts';
+import { RendezvousHash } from './rendezvous-hash.ts';
 import { type GroupMember, type GroupSeat, groupId, type Place, type SharedGroups } from './shared-groups.ts';
 import type { Subscription } from './subscription.ts';
 
-/** Messages that a member gets at a time. */
-const ROOM = 32;
-/** Between two questions of a member that takes nothing now: it is still there. */
-const FULL_MS = 500;
+/** Messages that a member requests at a time. */
+const POLL_MAX_MESSAGES = 32;
+/** Poll interval of a member without capacity. These polls act as heartbeats. */
+const FULL_POLL_INTERVAL_MS = 500;
 const RETRY_MS = 50;
-const TELL_TRIES = 10;
+const NOTIFY_ATTEMPTS = 10;
 
 export interface ClusterGroupsOptions {
-  /** Of this node. */
+  /** The groups hosted on this node. */
   readonly groups: SharedGroups;
   readonly nodes: Nodes;
   readonly node: number;
-  /** Under this name the nodes ask each other. */
+  /** The service name for calls between nodes. */
   readonly service: string;
   readonly storage: StorageAdapter;
   readonly clock: Clock;
@@ -50,34 +51,37 @@ export interface ClusterGroupsOptions {
 
 export class ClusterGroups {
   readonly #options: ClusterGroupsOptions;
-  readonly #chosen: ChosenNodes;
-  readonly #homes: GroupHomes;
+  readonly #hosts: RendezvousHash;
+  readonly #hosted: HostedGroups;
   readonly #process: string;
   #count = 0;
   /** By group and member. */
-  readonly #seats = new Map<string, Map<GroupMember, Seat>>();
+  readonly #memberships = new Map<string, Map<GroupMember, Membership>>();
   readonly #unserve: () => void;
 
   constructor(options: ClusterGroupsOptions) {
     const { nodes, node, service, random } = options;
     this.#options = options;
-    this.#chosen = new ChosenNodes(options);
+    this.#hosts = new RendezvousHash(options);
     this.#process = random.uuid();
-    this.#homes = new GroupHomes({
+    this.#hosted = new HostedGroups({
       ...options,
-      isHome: (name, filter) => this.#chosen.of(groupId(name, filter)) === node,
-      isUp: (other) => this.#chosen.isUp(other),
+      isHome: (name, filter) => this.#hosts.of(groupId(name, filter)) === node,
+      isUp: (other) => this.#hosts.isUp(other),
     });
     this.#unserve = nodes.serve(service, async (request, from) => {
       const asked = decodeValue(request) as GroupRequest; // encoded below
       if (asked.forget !== undefined)
         options.groups.forget(asked.forget.name, asked.forget.filter, asked.forget.clientId);
-      if (asked.leave !== undefined) this.#homes.leave(asked.leave);
-      return encodeValue(asked.take === undefined ? {} : await this.#homes.take(asked.take, from));
+      if (asked.leave !== undefined) this.#hosted.leave(asked.leave);
+      return encodeValue(asked.take === undefined ? {} : await this.#hosted.take(asked.take, from));
     });
   }
 
-  /** Resolves when the subscription is in force. `positions`: where the group stood, for a member that comes back and may find none. */
+  /**
+   * Resolves when the subscription is active. `positions`: the group's last known positions, for a returning member
+   * whose group may no longer exist.
+   */
   async join(
     name: string,
     member: GroupMember,
@@ -85,15 +89,15 @@ export class ClusterGroups {
     positions?: ReadonlyMap<Shard, number>,
   ): Promise<GroupSeat> {
     const id = groupId(name, subscription.filter);
-    const seats = this.#seats.get(id) ?? new Map<GroupMember, Seat>();
-    this.#seats.set(id, seats);
-    let seat = seats.get(member);
+    const memberships = this.#memberships.get(id) ?? new Map<GroupMember, Membership>();
+    this.#memberships.set(id, memberships);
+    let seat = memberships.get(member);
     if (seat === undefined) {
-      seat = new Seat(`${this.#process}.${++this.#count}`, name, member, subscription, positions, {
+      seat = new Membership(`${this.#process}.${++this.#count}`, name, member, subscription, positions, {
         ...this.#options,
-        home: () => this.#chosen.of(id),
+        home: () => this.#hosts.of(id),
       });
-      seats.set(member, seat);
+      memberships.set(member, seat);
     } else seat.subscription = subscription;
     await seat.started;
     return seat;
@@ -101,39 +105,39 @@ export class ClusterGroups {
 
   leave(name: string, filter: string, member: GroupMember, unacknowledged: readonly Place[], awayMs = 0): void {
     const id = groupId(name, filter);
-    const seats = this.#seats.get(id);
-    void seats?.get(member)?.leave(unacknowledged, awayMs);
-    seats?.delete(member);
-    if (seats?.size === 0) this.#seats.delete(id);
+    const memberships = this.#memberships.get(id);
+    void memberships?.get(member)?.leave(unacknowledged, awayMs);
+    memberships?.delete(member);
+    if (memberships?.size === 0) this.#memberships.delete(id);
   }
 
   /** See {@link SharedGroups.forget}. Never rejects. */
   forget(name: string, filter: string, clientId: string): Promise<void> {
-    const home = (): number => this.#chosen.of(groupId(name, filter));
-    return tell({ ...this.#options, home }, { forget: { name, filter, clientId } });
+    const home = (): number => this.#hosts.of(groupId(name, filter));
+    return notifyHost({ ...this.#options, home }, { forget: { name, filter, clientId } });
   }
 
   close(): void {
-    for (const seats of this.#seats.values()) for (const seat of seats.values()) seat.stop();
-    this.#homes.close();
+    for (const memberships of this.#memberships.values()) for (const seat of memberships.values()) seat.stop();
+    this.#hosted.close();
     this.#unserve();
   }
 }
 
-interface SeatOptions extends ClusterGroupsOptions {
-  /** The node that serves the group. */
+interface MembershipOptions extends ClusterGroupsOptions {
+  /** The node that hosts the group. */
   home(): number;
 }
 
-/** A member's side of its group. */
-class Seat implements GroupSeat {
+/** A member's side of its group membership. */
+class Membership implements GroupSeat {
   subscription: Subscription;
-  /** Resolves when the node that serves the group knows of the member. */
+  /** Resolves when the group's host knows the member. */
   readonly started: Promise<void>;
   readonly #id: string;
   readonly #name: string;
   readonly #member: GroupMember;
-  readonly #options: SeatOptions;
+  readonly #options: MembershipOptions;
   #positions: ReadonlyMap<Shard, number> | undefined;
   #since: number | undefined;
   #number = 0;
@@ -146,7 +150,7 @@ class Seat implements GroupSeat {
     member: GroupMember,
     subscription: Subscription,
     positions: ReadonlyMap<Shard, number> | undefined,
-    options: SeatOptions,
+    options: MembershipOptions,
   ) {
     this.#id = id;
     this.#name = name;
@@ -184,8 +188,8 @@ class Seat implements GroupSeat {
       ...{ name: this.#name, filter: this.subscription.filter, seat: this.#id, number: this.#number, awayMs },
       held: held.map(packPlace),
     };
-    // whoever is silent is taken for gone anyway
-    await tell(this.#options, { leave });
+    // best effort: a silent member is removed anyway
+    await notifyHost(this.#options, { leave });
   }
 
   /** Never rejects. */
@@ -193,7 +197,7 @@ class Seat implements GroupSeat {
     while (!this.#hasLeft) {
       this.#wake = new AbortController();
       const hasRoom = this.#member.hasRoom();
-      const answer = await ask(this.#options, { take: this.#question(hasRoom ? ROOM : 0) });
+      const answer = await callHost(this.#options, { take: this.#takeRequest(hasRoom ? POLL_MAX_MESSAGES : 0) });
       if (this.#hasLeft) break;
       if (answer === undefined) {
         await sleep(this.#options, RETRY_MS);
@@ -202,12 +206,12 @@ class Seat implements GroupSeat {
       this.#number++;
       this.#take(answer as TakeAnswer);
       started();
-      if (!hasRoom) await sleep({ clock: this.#options.clock, signal: this.#wake.signal }, FULL_MS);
+      if (!hasRoom) await sleep({ clock: this.#options.clock, signal: this.#wake.signal }, FULL_POLL_INTERVAL_MS);
     }
     started();
   }
 
-  #question(room: number): TakeRequest {
+  #takeRequest(room: number): TakeRequest {
     return {
       ...{ name: this.#name, subscription: this.subscription, seat: this.#id, number: this.#number + 1, room },
       clientId: this.#member.clientId,
@@ -224,28 +228,28 @@ class Seat implements GroupSeat {
     }
     for (const { place, ...message } of messages) {
       const [at] = unpackPlaces(storage, [place]);
-      if (at === undefined) continue; // its topic is gone
+      if (at === undefined) continue; // the topic was deleted
       try {
         this.#member.takeShared({ ...message, offset: at.offset, tail: { shard: at.shard } }, this);
       } catch (err) {
-        logger.error({ err }, 'a member of a group could not take a message');
+        logger.error({ err }, 'could not deliver a message to a group member');
       }
     }
   }
 }
 
 /** Gives up after a few tries. */
-async function tell(options: SeatOptions, request: GroupRequest): Promise<void> {
-  for (let tries = 0; tries < TELL_TRIES && (await ask(options, request)) === undefined; tries++)
+async function notifyHost(options: MembershipOptions, request: GroupRequest): Promise<void> {
+  for (let tries = 0; tries < NOTIFY_ATTEMPTS && (await callHost(options, request)) === undefined; tries++)
     await sleep(options, RETRY_MS);
 }
 
-/** `undefined`: there is no answer now. */
-async function ask({ nodes, clock, service, home }: SeatOptions, request: GroupRequest): Promise<unknown> {
+/** Resolves to `undefined` if the call failed. */
+async function callHost({ nodes, clock, service, home }: MembershipOptions, request: GroupRequest): Promise<unknown> {
   try {
     const answer = await askOwner({ nodes, clock, service, owner: home }, encodeValue(request));
     return answer && decodeValue(answer);
   } catch {
-    return undefined; // another node serves the group in a moment
+    return undefined; // another node will host the group shortly
   }
 }

@@ -1,48 +1,48 @@
-/** What members of a shared subscription and the node that serves their group tell each other. */
+/** Messages between the members of a shared subscription and the node that hosts their group. */
 import type { Shard, StorageAdapter } from '@robustmq/core';
 import type { Place, SharedDelivery } from './shared-groups.ts';
 import type { Subscription } from './subscription.ts';
 
 export type PackedPlace = readonly [topicId: string, shard: number, offset: number, hasFailed?: true];
 
-/** A member wants messages. The answer comes when there are some, or after a while without. */
+/** A member's long poll. It returns when there are messages, or empty after a timeout. */
 export interface TakeRequest {
-  /** Of its group. */
+  /** The group's name. */
   readonly name: string;
   readonly subscription: Subscription;
-  /** The member's, unique in the cluster. */
+  /** The membership id, unique in the cluster. */
   readonly seat: string;
-  /** The member's. A node of an earlier release does not send it. */
+  /** The member's client id. A node of an earlier release does not send it. */
   readonly clientId?: string | undefined;
-  /** The same until the answer is there: then it holds the same messages. */
+  /** Sequence number. Retries use the same number and get the same messages. */
   readonly number: number;
-  /** Messages that it takes now. */
+  /** How many messages the member can accept now. */
   readonly room: number;
-  /** What it has and others are to get if it goes. */
+  /** The member's unacknowledged messages, which go to others if it leaves. */
   readonly held: readonly PackedPlace[];
-  /** Where the group stood when the member last heard of it, or was there last: for one that begins anew. */
+  /** The group's positions as last known to the member, for a group that has to be recreated. */
   readonly positions?: readonly PackedPlace[];
-  /** Of the answer that had them. */
+  /** The `since` of the response that carried `positions`. */
   readonly since?: number | undefined;
 }
 
 export interface TakeAnswer {
   readonly messages: readonly (Omit<SharedDelivery, 'tail' | 'offset'> & { readonly place: PackedPlace })[];
-  /** Where the group would go on if all of its members went now; not in every answer. */
+  /** Where the group would resume if all members left now. Not in every response. */
   readonly positions?: readonly PackedPlace[];
-  /** With them: since when the group has missed nothing, wall time in ms. */
+  /** Sent with `positions`: the wall time in ms since which the group has missed no messages. */
   readonly since?: number;
 }
 
 export interface LeaveRequest extends Pick<TakeRequest, 'name' | 'seat' | 'held'> {
   readonly filter: string;
-  /** Of the last answer that the member had. */
+  /** Sequence number of the last response that the member received. */
   readonly number: number;
-  /** How long the group is to wait for it. */
+  /** How long the group waits for the member to return. */
   readonly awayMs: number;
 }
 
-/** The session of a member that was away has ended. A node of an earlier release ignores this. */
+/** The session of an offline member has ended. A node of an earlier release ignores this. */
 export interface ForgetRequest {
   readonly name: string;
   readonly filter: string;
@@ -63,7 +63,7 @@ export function packPositions(positions: ReadonlyMap<Shard, number>): PackedPlac
   return [...positions].map(([shard, offset]) => packPlace({ shard, offset }));
 }
 
-/** Without those whose topic is gone. */
+/** Omits entries whose topic was deleted. */
 export function unpackPlaces(
   storage: Pick<StorageAdapter, 'topicById' | 'shard'>,
   places: readonly PackedPlace[],

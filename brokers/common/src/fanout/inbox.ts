@@ -7,19 +7,19 @@ import type { LiveFeed } from './live-feed.ts';
 import { type Delivery, Match, type Subscription, wants } from './subscription.ts';
 import type { TailReader } from './tail-reader.ts';
 
-/** The far end of an inbox: a protocol's session with a bounded queue. */
+/** The consumer of an inbox: a protocol's session with a bounded queue. */
 export interface DeliverySink {
   /** The client id, for no-local. */
   readonly clientId: string;
-  /** Is there room in the queue? Called before each {@link take}. */
+  /** Whether the queue has capacity. Called before each {@link take}. */
   hasRoom(): boolean;
   take(delivery: Delivery): void;
 }
 
 /**
- * One subscriber's side of the live feed. As long as its queue has room it is fed from the shared tail. When the queue is full it falls back to a
- * cursor in that shard, and gets the rest from the log when there is room ({@link pump}), until it has reached the tail again. So nothing piles up,
- * and nobody else waits.
+ * One subscriber's side of the live feed. While its queue has capacity it is fed from the shared tail. When the queue
+ * is full it falls back to a cursor in that shard, and reads from the log as capacity returns ({@link pump}) until it
+ * reaches the tail again. So a slow subscriber neither buffers messages nor delays others.
  */
 export class Inbox {
   readonly sink: DeliverySink;
@@ -37,12 +37,12 @@ export class Inbox {
     return this.#closed;
   }
 
-  /** Shards in which this subscriber reads behind the tail. */
+  /** The number of shards in which this subscriber reads behind the tail. */
   get behind(): number {
     return this.#behind.size;
   }
 
-  /** By the live feed. */
+  /** Called by the live feed. */
   close(): void {
     this.#closed = true;
     for (const tail of [...this.#behind.keys()]) this.caughtUp(tail);
@@ -53,12 +53,14 @@ export class Inbox {
     return this.#behind.get(tail)?.cursor ?? tail.position;
   }
 
-  /** Where a subscription that was made just now begins. Infinity while the shard has not answered. */
+  /** The start offset of a new subscription. Infinity until the shard's end is known. */
   startOf(tail: TailReader, subscription: Subscription): number {
     return this.#behind.get(tail)?.since.get(subscription) ?? liveFrom(tail);
   }
 
-  /** A subscription that was made just now does not see what is still to be read behind the tail, unless it replaces one that does [MQTT-3.8.4-3]. */
+  /**
+   * A new subscription does not receive the backlog behind the tail, unless it replaces one that does [MQTT-3.8.4-3].
+   */
   joined(subscription: Subscription): void {
     const before = this.subscriptions.get(subscription.filter);
     this.subscriptions.set(subscription.filter, subscription);
@@ -77,13 +79,13 @@ export class Inbox {
     this.#forgetStopped();
   }
 
-  /** The subscriber comes back to where it stood. */
+  /** Resumes the subscriber at its previous position. */
   resume(tail: TailReader, cursor: number): void {
     const position = liveFrom(tail);
     if (cursor !== position) this.#fallBehind(tail, { cursor, ahead: cursor >= position, awayUntil: position });
   }
 
-  /** By the shared scan: now it shows what the subscriber has missed. */
+  /** Called by the shared scan once the tail's first offset is known, which shows what the subscriber has missed. */
   tailBegan(tail: TailReader): void {
     const behind = this.#behind.get(tail);
     if (behind === undefined) return;
@@ -94,12 +96,12 @@ export class Inbox {
     if (cursor !== tail.first) this.#fallBehind(tail, { cursor, since, awayUntil, ahead: cursor > tail.first });
   }
 
-  /** Would it get this offset only by {@link rewind}? */
+  /** Whether the subscriber is past this offset, and would get it only through {@link rewind}. */
   isPast(tail: TailReader, offset: number): boolean {
     return offset < (this.#behind.get(tail)?.cursor ?? liveFrom(tail));
   }
 
-  /** One subscription also wants what is there from `from` on. */
+  /** Makes one subscription also receive the existing messages starting at `from`. */
   rewind(tail: TailReader, from: number, subscription: Subscription): void {
     const behind = this.#behind.get(tail);
     const cursor = behind?.cursor ?? liveFrom(tail);
@@ -114,12 +116,12 @@ export class Inbox {
     this.#fallBehind(tail, { cursor: from, since, awayUntil });
   }
 
-  /** By the live feed, in offset order of the tail. */
+  /** Called by the live feed, in offset order. */
   offer(delivery: Delivery): void {
     const { tail, offset } = delivery;
     const behind = this.#behind.get(tail);
     if (behind !== undefined) {
-      if (!behind.ahead || offset < behind.cursor) return; // it is, or was, read from the log
+      if (!behind.ahead || offset < behind.cursor) return; // delivered from the log instead
       this.caughtUp(tail);
     }
     if (this.sink.hasRoom()) {
@@ -130,24 +132,28 @@ export class Inbox {
     this.#fallBehind(tail, { cursor: offset, full: true });
   }
 
-  /** There is room again. */
+  /** Called when the queue has capacity again. */
   pump(): void {
     for (const [tail, behind] of this.#behind) if (behind.full && !tail.stopped) this.#feed.scan(tail).hasRoom(this);
   }
 
-  /** By the shared scan: the tail brings the rest. */
+  /** Called by the shared scan when the tail can deliver the rest. */
   caughtUp(tail: TailReader): void {
     this.#behind.delete(tail);
     if (!tail.stopped) this.#feed.scan(tail).leave(this);
   }
 
-  /** A message that the subscriber got before, with what its subscriptions say of it now. `undefined`: retention has removed it. @throws as {@link LiveFeed.recordAt} */
+  /**
+   * Rereads a message for redelivery, matched against the current subscriptions. Resolves to `undefined` if retention
+   * has removed it.
+   * @throws as {@link LiveFeed.recordAt}
+   */
   async again(shard: Shard, offset: number): Promise<Omit<Delivery, 'tail' | 'offset'> | undefined> {
     const record = await this.#feed.recordAt(shard, offset);
     return record && { ...this.matching(record.message, record.stored), message: record.message };
   }
 
-  /** What the subscriptions that match the message come to. */
+  /** The combined delivery options of the subscriptions that match the message. */
   matching(message: Message, stored?: Filterable): Pick<Delivery, 'qos' | 'retain' | 'identifiers'> {
     const match = new Match();
     for (const each of this.subscriptions.values())
@@ -156,19 +162,19 @@ export class Inbox {
   }
 
   #fallBehind(tail: TailReader, start: BehindStart): void {
-    // nothing is read for it before the tail has begun
+    // nothing is read for the subscriber until the tail has started
     const behind = new Behind(tail.hasBegun ? start : { ...start, ahead: true });
     this.#behind.set(tail, behind);
     this.#feed.scan(tail).join(this, behind);
   }
 
-  /** A tail is stopped when its last subscription is gone: then none of ours reads that shard. */
+  /** A tail stops when its last subscription is removed, so no subscription of this inbox reads that shard. */
   #forgetStopped(): void {
     for (const tail of this.#behind.keys()) if (tail.stopped) this.#behind.delete(tail);
   }
 }
 
-/** Stands for the first offset of a tail whose shard has not answered yet. */
+/** Placeholder for a tail's first offset until its shard has responded. */
 const UNKNOWN = Number.POSITIVE_INFINITY;
 
 function liveFrom(tail: TailReader): number {

@@ -35,17 +35,17 @@ export interface LiveFeedOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** Of one read of a tail, and of one of a subscriber's own cursor. */
+  /** Size of one read, at the tail or at a subscriber's own cursor. */
   readonly readBytes: number;
   readonly maxDecompressedBytes: number;
-  /** A subscriber that is behind by more loses messages of QoS 0; a minute unless it is said. */
+  /** A subscriber that lags by more than this loses QoS 0 messages. Defaults to one minute. */
   readonly maxLagMs?: number;
 }
 
-/** From where on a subscription wants what is there already: an offset of each shard, or wall time in ms. */
+/** Where a subscription starts to read existing messages: an offset in each shard, or a wall time in ms. */
 export type HistoryStart = { readonly offset: number } | { readonly timestamp: number };
 
-/** A record on its way to MQTT. */
+/** A record converted for delivery over MQTT. */
 export interface FeedRecord {
   readonly offset: number;
   readonly message: Message;
@@ -55,8 +55,8 @@ export interface FeedRecord {
 }
 
 /**
- * Feeds the live subscribers of this node: one tail reader a shard, started with the first subscription that may find something in it,
- * stopped with the last, fanned out through the trie.
+ * Feeds this node's live subscribers. Each shard has one tail reader, which starts with the first subscription that may
+ * match it and stops with the last. Messages fan out through the subscription trie.
  */
 export class LiveFeed {
   readonly droppedSlow: Counter;
@@ -69,10 +69,10 @@ export class LiveFeed {
   readonly #filters = new Map<string, FilterUse>();
   readonly #tails = new Map<string, TailUse>();
   readonly #indexes = new NameIndexes();
-  /** Topics that were not there when somebody left who would read them, and until when that matters. */
+  /** Topics that did not exist when a subscriber to them disconnected, with the time until which it may return. */
   readonly #awaited = new Map<string, number>();
   readonly #scans = new Map<TailReader, SharedScan>();
-  /** How many shards each topic had when it was last heard of, by topic id. */
+  /** The last known shard count of each topic, by topic id. */
   readonly #shardsOf = new Map<string, number>();
   readonly #recent: RecentReads;
   readonly #stop = new AbortController();
@@ -90,7 +90,7 @@ export class LiveFeed {
     );
     this.fellBehind = metrics.counter(
       'robust_subscriber_fell_behind_total',
-      'Times that a subscriber left the shared tail of a shard for a cursor of its own',
+      'Times a subscriber fell behind the shared tail of a shard and switched to its own cursor',
       labels,
     );
     this.skipped = metrics.counter(
@@ -100,7 +100,7 @@ export class LiveFeed {
     );
     this.#unnamed = metrics.counter(
       'robust_records_without_mqtt_name_total',
-      'Records not delivered to MQTT because their key gives no valid topic name, or a header no valid property',
+      'Records not delivered to MQTT because the key is not a valid topic name or a header is not a valid property',
       labels,
     );
     this.expired = metrics.counter(
@@ -121,14 +121,15 @@ export class LiveFeed {
     return this.#trie.size;
   }
 
-  /** Is anybody on this node subscribed to the name? */
+  /** Whether any subscription on this node matches the name. */
   hasSubscriber(name: string): boolean {
     return this.#trie.has(name);
   }
 
   /**
-   * Resolves when the subscription is in force: the subscriber then gets every message that is committed from now on, and none that
-   * was committed before the call, but for what lies behind `from`. @returns false when the subscriber had the filter already, and this replaced it.
+   * Resolves when the subscription is active. The subscriber then gets every message committed from now on, and none
+   * committed before the call unless `from` asks for it.
+   * @returns false if this replaced a subscription with the same filter
    */
   async subscribe(inbox: Inbox, subscription: Subscription, from?: HistoryStart): Promise<boolean> {
     const { filter } = subscription;
@@ -148,8 +149,8 @@ export class LiveFeed {
   }
 
   /**
-   * A subscriber comes back, with the subscriptions it had and where it stood; a shard that it did not know yet it reads from the beginning. Resolves when they
-   * are in force. `startOf`: where a subscription begins, if that may be later.
+   * Restores a returning subscriber's subscriptions and positions, and resolves when they are active. A shard without a
+   * position is read from the beginning. `startOf` gives a subscription's own start offsets, where those may be later.
    */
   async resume(
     inbox: Inbox,
@@ -175,7 +176,7 @@ export class LiveFeed {
       }
   }
 
-  /** Where a subscription that was made just now begins in each shard that it reads. */
+  /** The start offset of a new subscription in each shard that it reads. */
   starts(inbox: Inbox, subscription: Subscription): Map<Shard, number> {
     const found = new Map<Shard, number>();
     for (const { reader } of this.#filters.get(subscription.filter)?.tails ?? []) {
@@ -185,7 +186,7 @@ export class LiveFeed {
     return found;
   }
 
-  /** The subscriber gets what lies behind these positions, too, or again. */
+  /** Delivers, or redelivers, the messages from these positions on. */
   rewind(inbox: Inbox, positions: ReadonlyMap<Shard, number>): void {
     for (const [filter, subscription] of inbox.subscriptions)
       for (const { reader } of this.#filters.get(filter)?.tails ?? []) {
@@ -194,7 +195,7 @@ export class LiveFeed {
       }
   }
 
-  /** Where the subscriber stands in each shard that it reads: what lies below was offered to it. */
+  /** The subscriber's position in each shard that it reads. Everything below was offered to it. */
   positions(inbox: Inbox): Map<Shard, number> {
     const found = new Map<Shard, number>();
     for (const filter of inbox.subscriptions.keys())
@@ -210,7 +211,7 @@ export class LiveFeed {
     return true;
   }
 
-  /** The subscriber is gone. */
+  /** Removes the subscriber. */
   leave(inbox: Inbox): void {
     for (const filter of [...inbox.subscriptions.keys()]) this.unsubscribe(inbox, filter);
     inbox.close();
@@ -233,7 +234,7 @@ export class LiveFeed {
     const next = rest.reader.next ?? rest.end;
     const records: FeedRecord[] = [];
     for (let at = 0, end = 0; at < stored.length; at = end) {
-      end = sliceEnd(stored, at, PIECE);
+      end = sliceEnd(stored, at, RECORDS_PER_CLOCK_CHECK);
       records.push(...this.#toMessages(tail.shard, stored.slice(at, end)));
       await pace.turn();
     }
@@ -242,8 +243,8 @@ export class LiveFeed {
   }
 
   /**
-   * The subscriber leaves, and will come back within `forMs`: until then it is noted where messages for it may lie, so that it needs to read no others. To be called
-   * before {@link leave}.
+   * For a subscriber that disconnects and may return within `forMs`: until then, the offsets of its messages are
+   * indexed so that it can skip the others. Call this before {@link leave}.
    */
   hold(inbox: Inbox, forMs: number): void {
     const until = this.#options.clock.monotonic() + forMs;
@@ -257,8 +258,8 @@ export class LiveFeed {
   }
 
   /**
-   * One record, for a subscriber that got it before, even if it has expired since. `undefined` when it is no more there.
-   * @throws when it can't be read for now
+   * Reads one record for redelivery, even if it has expired since. Resolves to `undefined` if it no longer exists.
+   * @throws if it is temporarily unreadable
    */
   async recordAt(shard: Shard, offset: number): Promise<FeedRecord | undefined> {
     const { logger } = this.#options;
@@ -269,14 +270,17 @@ export class LiveFeed {
       const message = withExpiry(known.message, record, shard.topic.settings);
       return { offset, message, client: known.client, stored: record };
     } catch (err) {
-      // nothing is gone because a store does not answer, or because this node stops
+      // an unavailable store or a stopping node does not mean that the record is gone
       if (isStorageError(err) && (err.retryable || this.#stop.signal.aborted)) throw err;
-      logger.debug({ err, topic: shard.topic.name, shard: shard.index, offset }, 'a message cannot be read again');
+      logger.debug(
+        { err, topic: shard.topic.name, shard: shard.index, offset },
+        'cannot reread a message for redelivery',
+      );
       return undefined;
     }
   }
 
-  /** For those behind the tail. */
+  /** The shared scan for subscribers behind this tail. */
   scan(tail: TailReader): SharedScan {
     let scan = this.#scans.get(tail);
     if (scan === undefined) {
@@ -298,11 +302,11 @@ export class LiveFeed {
     return scan;
   }
 
-  /** A session threw, which it never should: it gets nothing any more. */
+  /** Removes a subscriber whose session threw, which is a bug. */
   failed(inbox: Inbox, err: unknown): void {
     this.#options.logger.error(
       { err, client: inbox.sink.clientId },
-      'a subscriber is cut off because of an error in the broker',
+      'dropping a subscriber because of an internal broker error',
     );
     this.leave(inbox);
   }
@@ -325,7 +329,7 @@ export class LiveFeed {
     const { signal } = this.#stop;
     const maxBytes = this.#recent.isContinuedBy(shard, offset) ? READ_AHEAD_BYTES : 1;
     const options = { maxBytes, isolation: 'stable' as const, signal };
-    const read = await retried(clock, clock.monotonic() + RECORD_PATIENCE_MS, () => shard.read(offset, options));
+    const read = await retried(clock, clock.monotonic() + RECORD_TIMEOUT_MS, () => shard.read(offset, options));
     const reader = new RecordReader(read, offset, this.#options);
     const stored = await reader.take(new Pace(clock));
     if (!signal.aborted) this.#recent.keep(shard, stored, reader.next ?? read.next);
@@ -342,7 +346,8 @@ export class LiveFeed {
       return await this.readBehind(tail, from, maxBytes, pace);
     } catch (error) {
       if (!isStorageError(error, 'OFFSET_TRIMMED') || error.offsets === undefined) return undefined;
-      this.skipped.value += error.offsets.start - from; // retention was faster than these subscribers
+      // retention removed the records before these subscribers read them
+      this.skipped.value += error.offsets.start - from;
       return { records: [], next: error.offsets.start };
     }
   }
@@ -357,7 +362,7 @@ export class LiveFeed {
     tail.held.until = Math.max(tail.held.until, until);
   }
 
-  /** Whoever was away from this shard has come back by now, or never will. */
+  /** The shard's offline subscribers have either returned or expired by now. */
   #release(tail: TailUse): void {
     if (tail.held === undefined) return;
     this.#indexes.forget(tail.held.index);
@@ -367,7 +372,7 @@ export class LiveFeed {
 
   #began(tail: TailReader): void {
     const held = this.#useOf(tail)?.held;
-    // or the index would say of all below that it holds nothing for anybody
+    // otherwise the index would claim that all earlier offsets hold no matches
     if (held !== undefined) held.to = tail.first;
     this.#scans.get(tail)?.tailBegan();
   }
@@ -409,11 +414,13 @@ export class LiveFeed {
     try {
       inbox.offer(match.delivery(tail, offset, message));
     } catch (error) {
-      this.failed(inbox, error); // one subscriber's trouble is not the others'
+      this.failed(inbox, error); // one subscriber's error must not affect the others
     }
   }
 
-  /** Whose subscriptions match. Many messages in a row have the same name: they are looked up once. */
+  /**
+   * Finds the matching subscribers. The last result is cached, because consecutive messages often have the same name.
+   */
   #matching(name: string, client: string | undefined): LastMatch {
     const { changes } = this.#trie;
     const last = this.#last;
@@ -471,7 +478,7 @@ export class LiveFeed {
     return use;
   }
 
-  /** Topics that the filter may read. Names of topics have one level, so most filters can mean one of them at most. */
+  /** Topics that the filter may read. A topic's name is a single level, so most filters match at most one. */
   #candidates(filter: string): Iterable<Topic> {
     const { storage, mapping } = this.#options;
     const [first = ''] = filter.split('/', 1);
@@ -514,7 +521,7 @@ export class LiveFeed {
     this.#scans.delete(tail.reader);
   }
 
-  /** Topics that come into being, and shards that a topic gets later, are read from their beginning, by the subscriptions that were there before. */
+  /** Follows topic changes. Existing subscriptions read new topics and added shards from the beginning. */
   async #follow(): Promise<void> {
     const { storage, logger } = this.#options;
     while (!this.#stop.signal.aborted) {
@@ -523,7 +530,7 @@ export class LiveFeed {
         return;
       } catch (err) {
         if (this.#stop.signal.aborted) return;
-        logger.warn({ err }, 'the list of topics cannot be followed; trying again');
+        logger.warn({ err }, 'cannot watch the list of topics; retrying');
         await this.pause();
       }
     }
@@ -547,7 +554,7 @@ export class LiveFeed {
     for (const filter of this.#readersOf(topic)) {
       const use = this.#filters.get(filter);
       if (use === undefined || !this.#options.mapping.mayHold(topic, filter)) continue;
-      // those that it holds go on where they are
+      // shards that are already being read keep their position
       if (type !== 'deleted') this.#addTopic(use, topic, 0);
       else
         for (let index = 0; index < topic.shards; index++) {
@@ -557,7 +564,10 @@ export class LiveFeed {
     }
   }
 
-  /** Filters that may read the topic. Unless the configuration names it, its name is one level, which few filters match. */
+  /**
+   * Filters that may read the topic. Unless the mapping mentions the topic, its name is a single level, which few
+   * filters match.
+   */
   #readersOf({ name }: Topic): Iterable<string> {
     const { rules, catchAll } = this.#options.mapping;
     if (name === catchAll || rules.some(({ topic }) => topic === name)) return this.#filters.keys();
@@ -565,18 +575,18 @@ export class LiveFeed {
   }
 }
 
-/** What was looked up last, as long as the subscriptions have not changed. */
+/** The last lookup, valid until the subscriptions change. */
 interface LastMatch {
   readonly name: string;
   readonly client: string | undefined;
   readonly changes: number;
   readonly found: ReadonlyMap<Inbox, Match>;
-  /** Those for whom it depends on the record; they are not in `found`. */
+  /** Subscribers whose match depends on the record. They are not in `found`. */
   readonly filtered: ReadonlyMap<Inbox, FilteredMatch>;
 }
 
 interface FilteredMatch {
-  /** What the subscriptions without a filter come to. */
+  /** The combined match of the subscriptions without a record filter. */
   plain: Match | undefined;
   readonly subscriptions: Subscription[];
 }
@@ -591,7 +601,7 @@ interface TailUse {
   readonly topicId: string;
   readonly reader: TailReader;
   uses: number;
-  /** Set while subscribers are away that read this shard; what comes is noted from when they left. */
+  /** Set while subscribers of this shard are offline. Indexes the messages since they left. */
   held?: { readonly index: NameIndex; to: number; until: number } | undefined;
 }
 
@@ -603,12 +613,15 @@ async function startIn(shard: Shard, from: HistoryStart): Promise<number> {
 }
 
 const RETRY_MS = 100;
-/** An open transaction, such as that of a will, hides acknowledged messages behind it. A new subscription begins after them. */
+/**
+ * An open transaction, such as that of a will, hides the acknowledged messages after it. A new subscription waits this
+ * long so that it starts after them.
+ */
 const TRANSACTION_WAIT_MS = 500;
-/** How long a shard is waited for that another node takes over. */
-const RECORD_PATIENCE_MS = 15_000;
-/** Records between two looks at the clock. */
-const PIECE = 64;
-/** For messages that are sent again. */
+/** How long to wait for a shard that another node is taking over. */
+const RECORD_TIMEOUT_MS = 15_000;
+/** Records between checks of the clock. */
+const RECORDS_PER_CLOCK_CHECK = 64;
+/** For redelivered messages. */
 const READ_AHEAD_BYTES = 32 * 1024;
 const MAX_LAG_MS = 60_000;

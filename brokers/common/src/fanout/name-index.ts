@@ -1,32 +1,35 @@
 import { hasWildcard } from '../topics/names.ts';
 
-/** Offsets of a block: an entry holds the lower half of an offset beside 32 bits of a hash, 48 bits of a number. */
+/** Offsets per block. An entry packs the low 16 bits of an offset and a 32-bit hash into a 48-bit number. */
 const BLOCK = 65_536;
-/** Of all blocks of a node; what is oldest goes first, and is read instead. */
+/** Limit for all blocks of a node. The oldest are evicted first, and their ranges are then read from the log. */
 const MAX_BYTES = 67_108_864;
-/** Filters that are asked for at once: with more of them it is quicker to read. */
+/** Maximum filters per lookup. With more, reading the log is faster. */
 const MAX_FILTERS = 256;
-/** Records that share a batch, about, and so are read together: where messages lie closer than this there is nothing to be skipped. */
-const NEIGHBOURS = 256;
+/**
+ * Approximate number of records per batch, which are read together. Nothing can be skipped where matches are denser
+ * than this.
+ */
+const RECORDS_PER_BATCH = 256;
 
 interface Block {
-  /** What it knows of: `from` to below `to`. */
+  /** The indexed range: `from` inclusive, `to` exclusive. */
   readonly from: number;
   to: number;
-  /** By depth: the names of its records, each cut to so many levels. */
+  /** By depth: the records' names, each truncated to that many levels. */
   readonly entries: Map<number, Entries>;
 }
 
 interface Entries {
-  /** What came before was not looked at, since nobody had asked for this depth. */
+  /** Earlier offsets are not indexed, because this depth had not been requested yet. */
   readonly from: number;
   /** `hash * BLOCK + offset % BLOCK`. */
   readonly list: number[];
   isSorted: boolean;
 }
 
-/** A block in the order of making, with the index it belongs to. */
-interface Owned {
+/** A block and the index it belongs to. These are kept in creation order. */
+interface OwnedBlock {
   readonly index: NameIndex;
   readonly at: number;
   readonly block: Block;
@@ -34,17 +37,20 @@ interface Owned {
 
 /** The memory that the indexes of a node share. */
 export class NameIndexes {
-  /** Depths that somebody has asked for. */
+  /** The depths to index. */
   readonly depths: Set<number> = new Set();
   readonly #maxBytes: number;
-  readonly #blocks: Owned[] = [];
+  readonly #blocks: OwnedBlock[] = [];
   #bytes = 0;
 
   constructor(maxBytes: number = MAX_BYTES) {
     this.#maxBytes = maxBytes;
   }
 
-  /** Filters such as this one will be looked for. @returns false for one that begins with a wildcard: it has to read everything */
+  /**
+   * Starts indexing at this filter's depth.
+   * @returns false if the filter begins with a wildcard, and so has to read everything
+   */
   expect(filter: string): boolean {
     const depth = literalLevels(filter).length;
     if (depth > 0) this.depths.add(depth);
@@ -66,14 +72,14 @@ export class NameIndexes {
       else this.#blocks.push(owned);
   }
 
-  #drop(owned: Owned | undefined): void {
+  #drop(owned: OwnedBlock | undefined): void {
     if (owned === undefined) return;
     owned.index.drop(owned.at);
     for (const { list } of owned.block.entries.values()) this.#bytes -= list.length * 8;
   }
 }
 
-/** Where in a shard the messages of a name lie, so that a subscriber that was away reads its own, and not those of everybody. */
+/** Indexes a shard's offsets by MQTT name, so that a returning subscriber reads only its own messages. */
 export class NameIndex {
   readonly #shared: NameIndexes;
   readonly #blocks = new Map<number, Block>();
@@ -82,7 +88,7 @@ export class NameIndex {
     this.#shared = shared;
   }
 
-  /** Notes what was read from `from` to below `next`. */
+  /** Indexes the records read from `from` up to, but excluding, `next`. */
   add(from: number, next: number, records: Iterable<{ readonly offset: number; readonly name: string }>): void {
     const { depths } = this.#shared;
     for (let at = Math.floor(from / BLOCK); at * BLOCK < next; at++) this.#cover(at, Math.max(from, at * BLOCK), next);
@@ -100,7 +106,7 @@ export class NameIndex {
     this.#shared.grown(added);
   }
 
-  /** Where from `from` to `end` there may be something that one of the filters matches. */
+  /** The first offset between `from` and `end` that may match one of the filters. */
   next(from: number, end: number, filters: readonly string[]): NextMatch {
     const keys = filters.length > MAX_FILTERS ? [undefined] : filters.map(keyOf);
     for (let at = from; at < end; ) {
@@ -114,7 +120,7 @@ export class NameIndex {
         nearest = Math.min(nearest, found.first);
         count += found.count;
       }
-      if (count * NEIGHBOURS > block.to - at) return { at, isAlone: false };
+      if (count * RECORDS_PER_BATCH > block.to - at) return { at, isAlone: false };
       if (count > 0) return { at: nearest, isAlone: true };
       at = block.to;
     }
@@ -128,7 +134,7 @@ export class NameIndex {
   #cover(at: number, from: number, next: number): void {
     const to = Math.min(next, (at + 1) * BLOCK);
     const known = this.#blocks.get(at);
-    if (known !== undefined && known.to !== from) return; // there is a gap: what it knows is still right
+    if (known !== undefined && known.to !== from) return; // there is a gap, but the range indexed so far is still valid
     const block: Block = known ?? { from, to, entries: new Map() };
     block.to = to;
     for (const depth of this.#shared.depths)
@@ -141,7 +147,7 @@ export class NameIndex {
 
 export interface NextMatch {
   readonly at: number;
-  /** What lies around it is for others. */
+  /** The neighbouring records do not match. */
   readonly isAlone: boolean;
 }
 
@@ -167,7 +173,10 @@ function literalLevels(filter: string): string[] {
   return at < 0 ? levels : levels.slice(0, at);
 }
 
-/** How often the block may have such a name at or above `from`, and where first. `undefined`: nobody had asked for this depth then. */
+/**
+ * The number of possible matches in the block at or above `from`, and the first one. `undefined` if this depth was not
+ * indexed there.
+ */
 function matchesIn(
   block: Block,
   { depth, hash }: Key,
@@ -178,14 +187,14 @@ function matchesIn(
   const { list } = entries;
   if (!entries.isSorted) list.sort((a, b) => a - b);
   entries.isSorted = true;
-  const begin = indexOf(list, hash * BLOCK + (from % BLOCK));
-  const count = indexOf(list, (hash + 1) * BLOCK) - begin;
+  const begin = lowerBound(list, hash * BLOCK + (from % BLOCK));
+  const count = lowerBound(list, (hash + 1) * BLOCK) - begin;
   if (count === 0) return { first: block.to, count };
   return { first: Math.floor(from / BLOCK) * BLOCK + ((list[begin] ?? 0) % BLOCK), count };
 }
 
-/** Of the first that is not below `least`. */
-function indexOf(list: readonly number[], least: number): number {
+/** The index of the first element that is not below `least`. */
+function lowerBound(list: readonly number[], least: number): number {
   let low = 0;
   let high = list.length;
   while (low < high) {
@@ -196,7 +205,7 @@ function indexOf(list: readonly number[], least: number): number {
   return low;
 }
 
-/** Calls `found` for the name cut to each of the depths that it has, with a hash of 32 bits (FNV-1a). */
+/** Calls `found` with the 32-bit FNV-1a hash of the name's prefix at each of the depths that the name reaches. */
 function eachPrefix(name: string, depths: ReadonlySet<number>, found: (depth: number, hash: number) => void): void {
   let hash = 0x811c9dc5;
   let depth = 1;

@@ -3,21 +3,24 @@ import type { RecordReader } from './records-in.ts';
 
 const KEEP_MS = 1000;
 const MAX_SHARDS = 16;
-/** An offset at most so far behind a read goes on with it. */
-const NEAR = 16;
+/** An offset within this distance after a read counts as sequential. */
+const MAX_SEQUENTIAL_GAP = 16;
 
 interface Read {
   readonly records: ReadonlyMap<number, StoredRecord>;
   readonly next: number;
 }
 
-/** What is left of a read that holds more than one piece. */
+/** The unprocessed remainder of a large read. */
 interface Rest {
   readonly reader: RecordReader;
   readonly end: number;
 }
 
-/** The last read of each shard, for a moment: messages that are sent again mostly lie side by side, and each would read and decode the whole batch again. */
+/**
+ * Briefly caches the last read of each shard. Redelivered messages are usually adjacent, and each would otherwise read
+ * and decode the whole batch again.
+ */
 export class RecentReads {
   readonly #clock: Clock;
   readonly #reads = new Map<Shard, Read>();
@@ -32,10 +35,10 @@ export class RecentReads {
     return this.#reads.get(shard)?.records.get(offset);
   }
 
-  /** Then it pays to read ahead. */
+  /** Whether the offset continues the last read, which makes reading ahead worthwhile. */
   isContinuedBy(shard: Shard, offset: number): boolean {
     const next = this.#reads.get(shard)?.next;
-    return next !== undefined && offset >= next && offset < next + NEAR;
+    return next !== undefined && offset >= next && offset < next + MAX_SEQUENTIAL_GAP;
   }
 
   keep(shard: Shard, records: readonly StoredRecord[], next: number): void {
@@ -50,7 +53,7 @@ export class RecentReads {
     this.#timer ??= this.#clock.timer(KEEP_MS, () => this.clear());
   }
 
-  /** If it goes on at this offset. */
+  /** Takes the remainder of the last read if it continues at this offset. */
   takeRest(shard: Shard, offset: number): Rest | undefined {
     const rest = this.#rests.get(shard);
     if (rest?.reader.next !== offset) return undefined;

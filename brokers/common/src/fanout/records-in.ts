@@ -11,17 +11,17 @@ import {
   type StoredRecord,
 } from '@robustmq/core';
 
-/** A batch up to this size is first decompressed on the spot, */
-const SMALL_BYTES = 16_384;
-/** as far as this. A few kilobytes of zstd can hold 64 MiB. */
-const AT_ONCE_BYTES = 1024 * 1024;
-/** A piece of a read ends after so many steps (see `RecordCursor.steps`), or so many bytes of records. */
+/** For a batch up to this size, synchronous decompression is tried first. */
+const MAX_SYNC_BATCH_BYTES = 16_384;
+/** Output limit of synchronous decompression. A few kilobytes of zstd can expand to 64 MiB. */
+const MAX_SYNC_DECOMPRESSED_BYTES = 1024 * 1024;
+/** A piece of a read ends after this many steps (see `RecordCursor.steps`) or bytes of records. */
 const PIECE_STEPS = 8192;
 const PIECE_BYTES = 8 * 1024 * 1024;
-/** These cost as much as one more record. */
+/** This many headers cost as much as one more record. */
 const HEADERS_PER_RECORD = 16;
 
-/** The batches with something at or above `from`, without the markers of transactions and what was aborted. */
+/** The batches with records at or above `from`, excluding transaction markers and aborted batches. */
 export function* batchesIn(
   read: Pick<ShardRead, 'chunks' | 'aborted'>,
   from: number,
@@ -34,7 +34,7 @@ export function* batchesIn(
     }
 }
 
-/** A slow codec does not hold up the event loop. @throws BATCH_INVALID */
+/** Opens a batch without letting a slow codec block the event loop. @throws BATCH_INVALID */
 export function openBatch(
   chunk: Uint8Array,
   at: number,
@@ -42,9 +42,10 @@ export function openBatch(
   maxDecompressedBytes: number = MAX_DECOMPRESSED_BYTES,
 ): RecordCursor | Promise<RecordCursor> {
   try {
-    if (bytes <= SMALL_BYTES) return new RecordCursor(chunk, at, Math.min(AT_ONCE_BYTES, maxDecompressedBytes));
+    if (bytes <= MAX_SYNC_BATCH_BYTES)
+      return new RecordCursor(chunk, at, Math.min(MAX_SYNC_DECOMPRESSED_BYTES, maxDecompressedBytes));
   } catch {
-    // damaged or only large: the other way tells
+    // corrupt or just large: the asynchronous path finds out which
   }
   return RecordCursor.open(chunk, at, maxDecompressedBytes);
 }
@@ -56,13 +57,16 @@ export function recordOf(cursor: RecordCursor): StoredRecord {
 
 export interface RecordReaderOptions {
   readonly maxDecompressedBytes?: number;
-  /** With it, a batch that cannot be decoded is logged and skipped. */
+  /** If set, a batch that cannot be decoded is logged and skipped. */
   readonly logger?: Logger;
 }
 
-/** The records of {@link batchesIn} as objects, in pieces of bounded size: a small read of compressed batches can hold millions. */
+/**
+ * The records of {@link batchesIn} as objects, in pieces of bounded size: a small read of compressed batches can hold
+ * millions.
+ */
 export class RecordReader {
-  /** The offset at which the next piece begins; `undefined` when the read is used up. */
+  /** The offset at which the next piece begins, or `undefined` when the read is exhausted. */
   next: number | undefined;
   readonly #from: number;
   readonly #batches: ReturnType<typeof batchesIn>;
@@ -103,7 +107,7 @@ export class RecordReader {
       } catch (err) {
         if (logger === undefined) throw err;
         const baseOffset = (batch ?? this.#cursor)?.header.baseOffset;
-        logger.warn({ err, baseOffset }, 'a batch whose records cannot be decoded is not delivered');
+        logger.warn({ err, baseOffset }, 'skipping a batch whose records cannot be decoded');
         records.length = before;
         await pace.turn();
       }
@@ -113,7 +117,7 @@ export class RecordReader {
     return records;
   }
 
-  /** All that is left, for a caller that knows it to be bounded. @throws as {@link take} */
+  /** All remaining records, for a caller that knows their number is bounded. @throws as {@link take} */
   async takeAll(pace: Pace): Promise<StoredRecord[]> {
     const pieces: StoredRecord[][] = [];
     while (this.next !== undefined) pieces.push(await this.take(pace));

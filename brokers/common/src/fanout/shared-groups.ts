@@ -4,26 +4,26 @@ import { type DeliverySink, Inbox } from './inbox.ts';
 import type { LiveFeed } from './live-feed.ts';
 import { type Delivery, Match, type Subscription } from './subscription.ts';
 
-/** A message for a member: `tail` is no reader where another one had it before. */
+/** A message for a group member. For a redelivered message, `tail` only identifies the shard. */
 export type SharedDelivery = Omit<Delivery, 'tail'> & { readonly tail: { readonly shard: Shard } };
 
-/** One of those who share a subscription. */
+/** A member of a shared subscription. */
 export interface GroupMember {
   /** Identifies a member that leaves and comes back. */
   readonly clientId?: string | undefined;
   hasRoom(): boolean;
   takeShared(delivery: SharedDelivery, group: GroupSeat): void;
-  /** What it has of the group's messages, and others are to get if it goes. */
+  /** The member's unacknowledged messages, which go to others if it leaves. */
   held?(group: GroupSeat): readonly Place[];
 }
 
-/** What a member has of its group. */
+/** A member's handle on its group. */
 export interface GroupSeat {
   /** `name/filter` */
   readonly id: string;
-  /** The member has room again. */
+  /** Called when the member has capacity again. */
   pump(): void;
-  /** Where the group stands in each shard that it reads. */
+  /** The group's position in each shard that it reads. */
   positions(): Map<Shard, number>;
   /** The same, but not beyond what any member holds, where {@link positions} does not see to that. */
   floor?(): Map<Shard, number>;
@@ -32,30 +32,33 @@ export interface GroupSeat {
 export interface Place {
   readonly shard: Shard;
   readonly offset: number;
-  /** A member went while it had this one to answer next. */
+  /** A member disconnected while this was the next message it had to acknowledge. */
   readonly hasFailed?: boolean;
 }
 
 type GiveBack = Pick<Queues, 'giveBack'>;
 
-/** One subscription of several subscribers, each message of which goes to one of them: to the next that has room. */
+/**
+ * A subscription shared by several subscribers. Each message goes to the next member with capacity, in round-robin
+ * order.
+ */
 export class SharedGroup implements DeliverySink, GroupSeat {
-  /** Nobody's own messages are left out. */
+  /** Empty, because no-local does not apply to a group. */
   readonly clientId = '';
   readonly id: string;
   readonly inbox: Inbox;
-  /** Resolves when its subscription is in force. */
+  /** Resolves when the group's subscription is active. */
   started: Promise<unknown> | undefined;
-  /** Since when it has missed nothing, wall time in ms; also on nodes that served it before. */
+  /** The wall time in ms since which the group has missed no messages, including on previous hosts. */
   since: number = Number.POSITIVE_INFINITY;
-  /** Monotonic ms until which it waits for members that are away. */
+  /** Monotonic ms until which the group waits for offline members. */
   until = 0;
-  /** The same for each of these members, by client id; '' stands for all that have none. */
+  /** The same deadline for each offline member, by client id. '' stands for all members without one. */
   readonly #away = new Map<string, number>();
   readonly #feed: LiveFeed;
   readonly #queues: GiveBack | undefined;
   readonly #members: { readonly member: GroupMember; subscription: Subscription }[] = [];
-  /** What members had and did not acknowledge before they went. */
+  /** Messages left unacknowledged by members that left. */
   readonly #returned: Place[] = [];
   /** Where it began, if it began at the end of the log: after a restart, an absent member may know of a backlog. */
   #began: Map<Shard, number> | undefined;
@@ -101,14 +104,20 @@ export class SharedGroup implements DeliverySink, GroupSeat {
     return lowered(this.#feed.positions(this.inbox), this.#returned);
   }
 
-  /** A member knows it from another node, where it stood there. If that was longer ago than this one knows, it goes on from there. */
+  /**
+   * Applies positions that a member learned from a previous host. The group rewinds to them if their `since` is earlier
+   * than its own.
+   */
   continueFrom(positions: ReadonlyMap<Shard, number>, since: number): void {
     if (since >= this.since) return;
     this.since = since;
     this.#feed.rewind(this.inbox, positions);
   }
 
-  /** As {@link positions}, but what members have not acknowledged is not counted: where others would go on if all of them went. */
+  /**
+   * Like {@link positions}, lowered to the members' unacknowledged messages: where the group would resume if all
+   * members left.
+   */
   floor(): Map<Shard, number> {
     const held = this.#members.flatMap(({ member }) => member.held?.(this) ?? []);
     return lowered(this.positions(), held);
@@ -127,7 +136,7 @@ export class SharedGroup implements DeliverySink, GroupSeat {
     this.pump();
   }
 
-  /** `unacknowledged`: what the others get in its place. */
+  /** `unacknowledged` is redelivered to the other members. */
   leave(member: GroupMember, unacknowledged: readonly Place[]): void {
     const at = this.#members.findIndex((each) => each.member === member);
     if (at >= 0) this.#members.splice(at, 1);
@@ -135,7 +144,7 @@ export class SharedGroup implements DeliverySink, GroupSeat {
     void this.#redeliver();
   }
 
-  /** Waits for a member that is away, until this time on the monotonic clock. */
+  /** Waits for an offline member until this time on the monotonic clock. */
   expect(clientId: string, until: number): void {
     this.#away.set(clientId, Math.max(until, this.#away.get(clientId) ?? 0));
     this.until = Math.max(this.until, until);
@@ -173,7 +182,7 @@ export class SharedGroup implements DeliverySink, GroupSeat {
     try {
       await this.#giveReturned();
     } catch {
-      // its shard is on no node now: it is tried again when a member asks for more
+      // the shard is unavailable; retried when a member asks for more
     }
     this.#isRedelivering = false;
   }
@@ -182,7 +191,7 @@ export class SharedGroup implements DeliverySink, GroupSeat {
     for (let place = this.#returned[0]; place !== undefined; place = this.#returned[0]) {
       const { shard, offset, hasFailed } = place;
       if (hasFailed === true) {
-        // a failure that cannot be counted now costs one more delivery
+        // if the failure cannot be recorded now, the message just gets one extra delivery
         const isDead = await this.#queues
           ?.giveBack('subscription', this.id, shard, offset, 'consumer-gone')
           .catch(() => false);
@@ -204,7 +213,7 @@ export class SharedGroups {
   readonly #clock: Clock;
   readonly #queues: GiveBack | undefined;
   readonly #groups = new Map<string, SharedGroup>();
-  /** Those whose members are all away. */
+  /** Groups whose members are all offline. */
   readonly #empty = new Set<string>();
 
   /** `queues` counts failed deliveries, and writes dead letters. */
@@ -215,7 +224,8 @@ export class SharedGroups {
   }
 
   /**
-   * Resolves when the subscription is in force. `name`: of the group. `positions`: where it stood, for a member that comes back and may find no group.
+   * Resolves when the subscription is active. `name` is the group's name. `positions` are its last known positions, for
+   * a returning member whose group may no longer exist.
    * @throws as {@link LiveFeed.subscribe}
    */
   async join(
@@ -227,7 +237,8 @@ export class SharedGroups {
     const { filter } = subscription;
     const id = groupId(name, filter);
     const { clientId } = member;
-    // without positions it is a new subscription, which must not inherit what waited for an earlier session of its client
+    // without positions it is a new subscription, which must not inherit what waited for an earlier session of its
+    // client
     if (clientId !== undefined && positions === undefined) this.#groups.get(id)?.forget(clientId);
     this.#endEmpty();
     this.#empty.delete(id);
@@ -238,7 +249,7 @@ export class SharedGroups {
     }
     if (clientId !== undefined) group.forget(clientId);
     group.join(member, subscription);
-    // all that a member may want: each gets its own part of it
+    // subscribe with the widest options; each member's own options are applied on delivery
     const all: Subscription = { ...subscription, qos: 2, retainAsPublished: true, noLocal: false };
     group.started ??=
       positions === undefined
@@ -253,7 +264,10 @@ export class SharedGroups {
     return group;
   }
 
-  /** A group ends with its last member, or when it has waited for `awayMs` for one that wants to come back: it goes on where it stood then. */
+  /**
+   * A group ends when its last member leaves, or `awayMs` later if that member may return. A member that returns in
+   * time resumes at the group's position.
+   */
   leave(name: string, filter: string, member: GroupMember, unacknowledged: readonly Place[], awayMs = 0): void {
     const id = groupId(name, filter);
     const group = this.#groups.get(id);
@@ -264,7 +278,9 @@ export class SharedGroups {
     this.#endEmpty();
   }
 
-  /** The session of a member that was away has ended. If it was the last member, the group ends and its backlog is dropped. */
+  /**
+   * The session of an offline member has ended. If it was the last member, the group ends and its backlog is dropped.
+   */
   forget(name: string, filter: string, clientId: string): void {
     this.#groups.get(groupId(name, filter))?.forget(clientId);
     this.#endEmpty();

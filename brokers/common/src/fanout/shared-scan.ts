@@ -10,11 +10,11 @@ import type { TailReader } from './tail-reader.ts';
 
 export interface SharedScanOptions {
   readonly clock: Clock;
-  /** QoS 0 that is older than this is not worth having any more. */
+  /** QoS 0 messages older than this are dropped. */
   readonly maxLagMs: number;
-  /** Where from `from` on there may be something for one of the filters. */
+  /** The first offset at or after `from` that may match one of the filters. */
   skip(from: number, filters: readonly string[]): NextMatch;
-  /** `undefined`: nothing can be read now. Never rejects. */
+  /** Resolves to `undefined` if the shard cannot be read now. Never rejects. */
   read(
     from: number,
     amount: 'batch' | 'piece' | 'much',
@@ -24,63 +24,76 @@ export interface SharedScanOptions {
   failed(inbox: Inbox, error: unknown): void;
 }
 
-/** One that goes through the log, and whom it carries along. */
+/** One pass through the log, and the subscribers attached to it. */
 interface Reader {
   position: number;
-  readonly riders: Set<Inbox>;
-  /** Who got off in the piece that is being handed out. */
-  readonly off: Set<Inbox>;
-  /** Made for somebody who was live a moment ago. */
+  readonly attached: Set<Inbox>;
+  /** Subscribers that detached during the piece being delivered. */
+  readonly detached: Set<Inbox>;
+  /** Started for a connected subscriber that just fell behind. */
   readonly isForLive: boolean;
-  /** What lies below was there when it began. */
+  /** Offsets below this existed when the reader started. */
   readonly newFrom: number;
 }
 
-/** Two at a time, so that who has just been passed by does not wait for the whole of a long log; one more for who was live a moment ago. */
+/**
+ * Two readers, so that a subscriber that was just passed does not wait for a scan of the whole log. One more is allowed
+ * for connected subscribers that just fell behind.
+ */
 const MAX_READERS = 2;
-/** Often many come back at once: a second reader, and one with a long way to go, waits until nobody has come for so long, */
-const CALM_MS = 1000;
-/** but not for longer than this. */
+/**
+ * Subscribers often reconnect in bursts. A second reader, or one with a long backlog, waits until none has joined for
+ * this long.
+ */
+const QUIET_PERIOD_MS = 1000;
+/** The longest wait for such a burst to end. */
 const MAX_GATHER_MS = 30_000;
-/** A reader that was done within this was not worth sharing: who waited for it goes next, */
+/** A reader that finished within this time was not worth sharing, so the waiting subscribers start early. */
 const QUICK_MS = 50;
-/** after so many times as long, in which a crowd would show. */
-const REST_FACTOR = 5;
-/** Records that are handed out in one go, */
-const PIECE = 8;
-/** and how long the event loop is kept for as many pieces as fit; to write them out, and to hear that they came, takes several times as long. */
-const TURN_MS = 0.25;
-const MAX_TURN_MS = 2;
-/** Where it reads what comes while it reads, it has to be faster than that comes. */
-const LIVE_TURN_MS = 5;
-/** Records that are a long way. */
-const FAR = 16_384;
-/** With more of them all of the log is read, in larger pieces: to look at each of them costs more than to read. */
-const MANY = 256;
-/** How long what was read is kept for those whose queues are full, while others wait for what comes next, */
+/** They start after this multiple of that reader's duration, which is enough to notice a burst. */
+const PAUSE_FACTOR = 5;
+/** Records delivered without yielding. */
+const RECORDS_PER_PIECE = 8;
+/**
+ * How long delivery may block the event loop. Writing the messages and handling their acknowledgements takes several
+ * times as long.
+ */
+const TIME_SLICE_MS = 0.25;
+const MAX_TIME_SLICE_MS = 2;
+/** The time slice for records that arrived after the reader started, where it has to outpace the producers. */
+const LIVE_TIME_SLICE_MS = 5;
+/** A backlog of this many records counts as long. */
+const LONG_BACKLOG = 16_384;
+/**
+ * With more subscribers than this, the whole log is read in larger pieces, because index lookups would cost more than
+ * reading.
+ */
+const MANY_SUBSCRIBERS = 256;
+/** How long records are kept for subscribers with full queues while others wait for the next records. */
 const GRACE_MS = 10;
-/** and while nobody does. */
+/** The same when no other subscriber is waiting. */
 const LONE_GRACE_MS = 5000;
 
 /**
- * Reads a shard's log for all subscribers that are behind its tail, once for as many of them as possible: a reader goes from the lowest cursor up to the
- * tail, and takes along whoever it comes by. One whose queue is full gets off, and is picked up again when it has room.
+ * Reads a shard's log for the subscribers behind its tail, sharing each read among as many as possible. A reader runs
+ * from the lowest cursor to the tail, and attaches each subscriber whose cursor it reaches. A subscriber with a full
+ * queue detaches, and is attached again when it has capacity.
  */
 export class SharedScan {
   readonly #tail: TailReader;
   readonly #options: SharedScanOptions;
   readonly #behind = new Map<Inbox, Behind>();
-  /** Those with room that no reader carries. */
+  /** Subscribers that have capacity and are not attached to a reader. */
   readonly #waiting = new Map<Inbox, Behind>();
   readonly #trie = new SubscriptionTrie<Inbox, Subscription>();
   readonly #readers = new Set<Reader>();
   /** Reused from message to message. */
   readonly #matches = new Map<Inbox, Match>();
-  /** Of readers that wait until somebody has room. */
+  /** Wakes the readers that are waiting for a subscriber to have capacity. */
   readonly #wake = new Set<() => void>();
-  /** When somebody came back last. */
+  /** When a subscriber last reconnected. */
   #joinedAt = 0;
-  /** Since when somebody who came back waits for a reader. */
+  /** Since when a reconnected subscriber has been waiting for a reader. */
   #waitingSince: number | undefined;
   #timer: Timer | undefined;
 
@@ -99,7 +112,7 @@ export class SharedScan {
   leave(inbox: Inbox): void {
     if (!this.#behind.delete(inbox)) return;
     this.#waiting.delete(inbox);
-    for (const { riders, off } of this.#readers) {
+    for (const { attached: riders, detached: off } of this.#readers) {
       riders.delete(inbox);
       off.delete(inbox);
     }
@@ -114,7 +127,7 @@ export class SharedScan {
     this.#trie.delete(filter, inbox);
   }
 
-  /** One whose queue was full takes more. */
+  /** Called when a subscriber whose queue was full has capacity again. */
   hasRoom(inbox: Inbox): void {
     const behind = this.#behind.get(inbox);
     if (behind === undefined) return;
@@ -127,7 +140,7 @@ export class SharedScan {
     for (const inbox of [...this.#behind.keys()]) inbox.tailBegan(this.#tail);
   }
 
-  /** The tail is stopped. */
+  /** Called when the tail stops. */
   close(): void {
     this.#timer?.cancel();
     for (const wake of this.#wake) wake();
@@ -136,37 +149,39 @@ export class SharedScan {
   #wait(inbox: Inbox, behind: Behind): void {
     this.#waiting.set(inbox, behind);
     if (behind.isLive) this.#readForLive();
-    else this.#readForAway();
+    else this.#readForReconnected();
   }
 
-  /** Begins at once for those who were live a moment ago, if no reader will come by. */
+  /**
+   * Starts a reader immediately for connected subscribers that fell behind, unless an existing reader will reach them.
+   */
   #readForLive(): void {
     if (this.#readers.size >= MAX_READERS && this.#count(true) > 0) return;
-    const from = this.#passedBy(true);
+    const from = this.#lowestUnserved(true);
     if (from !== undefined) void this.#run(from, 'live');
   }
 
-  /** Begins for those who came back, once all who are on their way are there. */
-  #readForAway(): void {
+  /** Starts a reader for reconnected subscribers, once a burst of reconnections has ended. */
+  #readForReconnected(): void {
     if (this.#timer !== undefined || this.#count(false) >= MAX_READERS) return;
-    const from = this.#passedBy(false);
+    const from = this.#lowestUnserved(false);
     if (from === undefined) return;
     const { clock } = this.#options;
     const now = clock.monotonic();
     this.#waitingSince ??= now;
-    const calmAt = Math.min(this.#joinedAt + CALM_MS, this.#waitingSince + MAX_GATHER_MS);
+    const calmAt = Math.min(this.#joinedAt + QUIET_PERIOD_MS, this.#waitingSince + MAX_GATHER_MS);
     const isCalm = now >= calmAt;
     if (isCalm || (this.#readers.size === 0 && !this.#isLong(from))) {
       this.#waitingSince = undefined;
       void this.#run(from, isCalm ? 'away' : 'few');
-    } else this.#lookIn(calmAt - now);
+    } else this.#recheckIn(calmAt - now);
   }
 
-  #lookIn(ms: number): void {
+  #recheckIn(ms: number): void {
     this.#timer?.cancel();
     this.#timer = this.#options.clock.timer(ms, () => {
       this.#timer = undefined;
-      this.#readForAway();
+      this.#readForReconnected();
     });
   }
 
@@ -176,8 +191,11 @@ export class SharedScan {
     return count;
   }
 
-  /** The lowest cursor of those who were live a moment ago, or of those who came back, that no reader will come by. */
-  #passedBy(isLive: boolean): number | undefined {
+  /**
+   * The lowest cursor that no reader will reach, among connected subscribers that fell behind (`isLive`) or among
+   * reconnected ones.
+   */
+  #lowestUnserved(isLive: boolean): number | undefined {
     let reached = Number.POSITIVE_INFINITY;
     for (const { position } of this.#readers) reached = Math.min(reached, position);
     let lowest = reached;
@@ -186,58 +204,63 @@ export class SharedScan {
     return lowest < reached ? lowest : undefined;
   }
 
-  /** Will much be read? Then others may be on their way, too. */
+  /** Whether the scan would be long, and so is worth delaying for more subscribers. */
   #isLong(from: number): boolean {
-    if (this.#tail.position - from < FAR) return false;
+    if (this.#tail.position - from < LONG_BACKLOG) return false;
     const { at, isAlone } = this.#nextMatch(from, []);
     return !isAlone && at < this.#tail.position;
   }
 
-  /** `few`: who came back has little to read, and others may be on their way. */
+  /** `few`: the reconnected subscribers have little to read, and more may be about to reconnect. */
   async #run(from: number, who: 'live' | 'away' | 'few'): Promise<void> {
     const { clock } = this.#options;
     const began = clock.monotonic();
     const isForLive = who === 'live';
     const newFrom = isForLive ? 0 : this.#tail.position;
-    const reader: Reader = { position: from, riders: new Set(), off: new Set(), isForLive, newFrom };
+    const reader: Reader = { position: from, attached: new Set(), detached: new Set(), isForLive, newFrom };
     this.#readers.add(reader);
     while (!this.#tail.stopped) {
       const next = this.#skip(reader);
       if (next === undefined) break;
-      // they have come, and would need a reader of their own: one takes all of them
-      if (who === 'few' && this.#behind.size > MANY && this.#tail.position - reader.position >= FAR) break;
+      // many have reconnected and would need another reader, so stop and let one reader serve them all
+      if (
+        who === 'few' &&
+        this.#behind.size > MANY_SUBSCRIBERS &&
+        this.#tail.position - reader.position >= LONG_BACKLOG
+      )
+        break;
       const begin = reader.position;
-      const amount = next.isAlone ? 'batch' : this.#behind.size > MANY ? 'much' : 'piece';
+      const amount = next.isAlone ? 'batch' : this.#behind.size > MANY_SUBSCRIBERS ? 'much' : 'piece';
       const pace = this.#paceOf(reader);
       const read = await this.#options.read(begin, amount, pace);
       if (this.#tail.stopped) break;
       if (read === undefined || (read.next <= begin && begin < this.#tail.position)) {
-        // the tail reader meets the same trouble
+        // the tail reader gets the same error
         await this.#tail.caughtUp();
-        await this.#roomWithin(100);
+        await this.#waitForCapacity(100);
       } else await this.#serveInPieces(reader, read.records, Math.max(read.next, begin), pace);
       if (this.#hasMetAnother(reader, begin)) break;
     }
     this.#readers.delete(reader);
-    for (const inbox of reader.riders) this.#getOff(reader, inbox, reader.position);
+    for (const inbox of reader.attached) this.#detach(reader, inbox, reader.position);
     if (this.#tail.stopped) return;
     this.#readForLive();
     const tookMs = clock.monotonic() - began;
-    if (this.#timer !== undefined && tookMs < QUICK_MS) this.#lookIn(REST_FACTOR * tookMs);
-    else this.#readForAway();
+    if (this.#timer !== undefined && tookMs < QUICK_MS) this.#recheckIn(PAUSE_FACTOR * tookMs);
+    else this.#readForReconnected();
   }
 
-  /** One that began further on: it takes over from here. */
+  /** Whether this reader has caught up with another one, which then takes over. */
   #hasMetAnother(reader: Reader, begin: number): boolean {
     for (const other of this.#readers)
       if (other !== reader && other.position > begin && other.position <= reader.position) return true;
     return false;
   }
 
-  /** Goes to where the reader has to read on: past what is for none of those who wait. `undefined`: nobody waits. */
+  /** Advances the reader past records that no waiting subscriber wants. Returns `undefined` if none is waiting. */
   #skip(reader: Reader): NextMatch | undefined {
     for (;;) {
-      if (reader.riders.size === 0) {
+      if (reader.attached.size === 0) {
         let lowest = Number.POSITIVE_INFINITY;
         for (const { cursor } of this.#waiting.values())
           if (cursor >= reader.position && cursor < lowest) lowest = cursor;
@@ -245,16 +268,16 @@ export class SharedScan {
         reader.position = lowest;
       }
       const at = reader.position;
-      const next = this.#nextMatch(at, reader.riders);
-      if (next.at > at) this.#pass(reader, at, next.at);
+      const next = this.#nextMatch(at, reader.attached);
+      if (next.at > at) this.#advance(reader, at, next.at);
       if (next.at <= at || next.isAlone) return next;
     }
   }
 
   #nextMatch(at: number, riders: Iterable<Inbox>): NextMatch {
-    if (this.#behind.size > MANY) return { at, isAlone: false };
+    if (this.#behind.size > MANY_SUBSCRIBERS) return { at, isAlone: false };
     const filters: string[] = [];
-    // one by one: a client may have more than a call takes arguments
+    // no spread: a client may have more filters than a call can take arguments
     const add = ({ subscriptions }: Inbox): void => subscriptions.forEach((_, filter) => void filters.push(filter));
     for (const inbox of riders) add(inbox);
     for (const [inbox, { cursor }] of this.#waiting) if (cursor >= at) add(inbox);
@@ -263,35 +286,42 @@ export class SharedScan {
 
   #paceOf({ position, newFrom }: Reader): Pace {
     const { clock } = this.#options;
-    return position < newFrom ? new Pace(clock, TURN_MS, MAX_TURN_MS) : new Pace(clock, LIVE_TURN_MS);
+    return position < newFrom ? new Pace(clock, TIME_SLICE_MS, MAX_TIME_SLICE_MS) : new Pace(clock, LIVE_TIME_SLICE_MS);
   }
 
-  /** Others have their turn in between. */
+  /** Yields to the event loop between pieces. */
   async #serveInPieces(reader: Reader, records: readonly FeedRecord[], next: number, pace: Pace): Promise<void> {
-    for (let at = 0; at === 0 || at < records.length; at += PIECE) {
-      await this.#serve(reader, records.slice(at, at + PIECE), records[at + PIECE]?.offset ?? next);
+    for (let at = 0; at === 0 || at < records.length; at += RECORDS_PER_PIECE) {
+      await this.#serve(
+        reader,
+        records.slice(at, at + RECORDS_PER_PIECE),
+        records[at + RECORDS_PER_PIECE]?.offset ?? next,
+      );
       await pace.turn();
       if (this.#tail.stopped) return;
     }
   }
 
-  /** Hands out what was read, and again to those whose queues were full for a moment: that is cheaper than to read it once more. */
+  /**
+   * Delivers the records, and retries for subscribers whose queues were briefly full, which is cheaper than reading
+   * again.
+   */
   async #serve(reader: Reader, records: readonly FeedRecord[], next: number): Promise<void> {
     const { clock } = this.#options;
     const from = reader.position;
-    this.#handOut(reader, records, from, next);
-    if (reader.off.size === 0) return;
+    this.#deliver(reader, records, from, next);
+    if (reader.detached.size === 0) return;
     const since = clock.monotonic();
-    while (reader.off.size > 0 && !this.#tail.stopped) {
-      const left = since + (reader.riders.size > 0 ? GRACE_MS : LONE_GRACE_MS) - clock.monotonic();
-      if (left <= 0 || !(await this.#roomWithin(left))) break;
-      if ([...reader.off].some((inbox) => this.#waiting.has(inbox))) this.#handOut(reader, records, from, next);
+    while (reader.detached.size > 0 && !this.#tail.stopped) {
+      const left = since + (reader.attached.size > 0 ? GRACE_MS : LONE_GRACE_MS) - clock.monotonic();
+      if (left <= 0 || !(await this.#waitForCapacity(left))) break;
+      if ([...reader.detached].some((inbox) => this.#waiting.has(inbox))) this.#deliver(reader, records, from, next);
     }
-    reader.off.clear();
+    reader.detached.clear();
   }
 
-  /** @returns false when nobody had room in time. */
-  #roomWithin(ms: number): Promise<boolean> {
+  /** @returns false if no subscriber had capacity in time */
+  #waitForCapacity(ms: number): Promise<boolean> {
     return new Promise((resolve) => {
       const done = (hasRoom: boolean): void => {
         timer.cancel();
@@ -304,8 +334,8 @@ export class SharedScan {
     });
   }
 
-  /** To those whom the reader carries, when it stands at `from`, and to those who wait between there and `next`. */
-  #handOut(reader: Reader, records: readonly FeedRecord[], from: number, next: number): void {
+  /** Delivers to the subscribers attached to the reader at `from`, and to those waiting between there and `next`. */
+  #deliver(reader: Reader, records: readonly FeedRecord[], from: number, next: number): void {
     const takes = ({ cursor, full, ahead, reader: own }: Behind, offset: number): boolean =>
       !full && !ahead && cursor >= from && cursor <= offset && (own === undefined || own === reader);
     for (const { offset, message, client, stored = NO_FIELDS } of records) {
@@ -321,58 +351,61 @@ export class SharedScan {
         }
         match.add(subscription);
       });
-      for (const [inbox, match] of this.#matches) this.#give(reader, inbox, match, offset, message);
+      for (const [inbox, match] of this.#matches) this.#deliverTo(reader, inbox, match, offset, message);
       this.#matches.clear();
     }
-    this.#pass(reader, from, next);
+    this.#advance(reader, from, next);
   }
 
-  /** Whoever stood between the two, and had room, has had everything below `next`. */
-  #pass(reader: Reader, from: number, next: number): void {
+  /**
+   * Advances the reader and attaches the subscribers waiting between `from` and `next`, which have now received
+   * everything below `next`.
+   */
+  #advance(reader: Reader, from: number, next: number): void {
     reader.position = next;
     for (const [inbox, behind] of this.#waiting) {
       if (behind.cursor < from || behind.cursor > next) continue;
       this.#waiting.delete(inbox);
-      reader.off.delete(inbox);
+      reader.detached.delete(inbox);
       behind.getOn(reader);
-      reader.riders.add(inbox);
+      reader.attached.add(inbox);
     }
     if (next < this.#tail.position) return;
-    for (const inbox of reader.riders) {
+    for (const inbox of reader.attached) {
       const behind = this.#behind.get(inbox);
       behind?.getOff(next);
-      if (behind !== undefined) behind.ahead = true; // from here on the tail brings the rest
+      if (behind !== undefined) behind.ahead = true; // the tail delivers the rest
       if (next === this.#tail.position) inbox.caughtUp(this.#tail);
     }
-    reader.riders.clear();
+    reader.attached.clear();
   }
 
-  #give(reader: Reader, inbox: Inbox, match: Match, offset: number, message: Message): void {
+  #deliverTo(reader: Reader, inbox: Inbox, match: Match, offset: number, message: Message): void {
     const behind = this.#behind.get(inbox);
-    if (behind === undefined) return; // it left while it was given what came before
+    if (behind === undefined) return; // the subscriber left during an earlier delivery
     const delivery = match.delivery(this.#tail, offset, message);
-    if (delivery.qos === 0 && this.#isOver(behind, offset, message)) return;
+    if (delivery.qos === 0 && this.#shouldDrop(behind, offset, message)) return;
     try {
       if (inbox.sink.hasRoom()) inbox.sink.take(delivery);
       else {
         behind.full = true;
-        this.#getOff(reader, inbox, offset);
-        reader.off.add(inbox);
+        this.#detach(reader, inbox, offset);
+        reader.detached.add(inbox);
       }
     } catch (error) {
       this.#options.failed(inbox, error);
     }
   }
 
-  #getOff(reader: Reader, inbox: Inbox, cursor: number): void {
+  #detach(reader: Reader, inbox: Inbox, cursor: number): void {
     const behind = this.#behind.get(inbox);
     behind?.getOff(cursor);
-    reader.riders.delete(inbox);
+    reader.attached.delete(inbox);
     if (behind === undefined || behind.full) this.#waiting.delete(inbox);
     else this.#waiting.set(inbox, behind);
   }
 
-  #isOver({ awayUntil }: Behind, offset: number, { timestamp }: Message): boolean {
+  #shouldDrop({ awayUntil }: Behind, offset: number, { timestamp }: Message): boolean {
     if (offset < awayUntil) return true;
     if (this.#options.clock.wall() - timestamp <= this.#options.maxLagMs) return false;
     this.#options.dropped();

@@ -5,12 +5,15 @@ import type { TailReader } from './tail-reader.ts';
 export interface Subscription {
   readonly filter: string;
   readonly qos: QoS;
-  /** Not what the subscriber's own client id published. */
+  /** Skip messages published under the subscriber's own client id. */
   readonly noLocal: boolean;
   readonly retainAsPublished: boolean;
-  /** Goes along with each message that this subscription brings. */
+  /** Sent with each message that matches this subscription. */
   readonly identifier: number | undefined;
-  /** Only records that match this: a valid {@link RecordFilter}, as text, since subscriptions are stored and travel. */
+  /**
+   * Deliver only records that match this valid {@link RecordFilter}. It is a string because subscriptions are stored
+   * and sent between nodes.
+   */
   readonly where?: string;
 }
 
@@ -27,11 +30,11 @@ export function wants(subscription: Subscription, record: Filterable): boolean {
   return filter.matches(record);
 }
 
-/** Stands for a record whose key and headers are not known. */
+/** Placeholder for a record whose key and headers are unknown. */
 export const NO_FIELDS: Filterable = { key: null };
 
 const filters = new WeakMap<Subscription, RecordFilter>();
-/** Many subscriptions have the same. */
+/** Many subscriptions use the same filter. */
 let lastFilter: RecordFilter | undefined;
 
 /** One message for one subscriber, however many of its subscriptions match [MQTT-3.3.4-2]. */
@@ -39,19 +42,19 @@ export interface Delivery {
   readonly tail: TailReader;
   readonly offset: number;
   readonly message: Message;
-  /** The smaller of the publisher's and the subscription's [MQTT-3.8.4-8]. */
+  /** The lower of the publisher's and the subscription's QoS [MQTT-3.8.4-8]. */
   readonly qos: QoS;
   readonly retain: boolean;
   readonly identifiers: readonly number[];
 }
 
-/** What the subscriptions that match one message come to. */
+/** The combined options of the subscriptions that match one message. */
 export class Match {
   #qos: QoS = 0;
   #retain = false;
   #identifiers: number[] | undefined;
 
-  /** What one subscription alone makes of a message. */
+  /** The delivery options of a message for a single subscription. */
   static alone(subscription: Subscription, message: Message): Pick<Delivery, 'qos' | 'retain' | 'identifiers'> {
     const match = new Match();
     match.add(subscription);

@@ -9,7 +9,7 @@ import {
   sleep,
 } from '@robustmq/core';
 import { inTime } from '../coordinator/in-time.ts';
-import { Absence } from '../coordinator/retried.ts';
+import { ShardOutage } from '../coordinator/retried.ts';
 import { RecordReader, sliceEnd } from './records-in.ts';
 
 /** Where to begin: at what is committed now, or at a known offset. */
@@ -18,26 +18,32 @@ export type TailStart = 'end' | number;
 export interface TailReaderOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Of one read: what the tail holds in memory at once, beside what decompression makes of it. */
+  /** Size of one read, which is what the tail holds in memory before decompression. */
   readonly readBytes: number;
-  /** A batch that decompresses to more is passed over, with a log line. */
+  /** A batch that decompresses to more than this is logged and skipped. */
   readonly maxDecompressedBytes: number;
-  /** In offset order; must not wait for anybody. `from` is where the reader stood, `next` where it stands afterwards. */
+  /** Called in offset order, and must not block. `next` is the reader's position after these records. */
   readonly records: (tail: TailReader, records: readonly StoredRecord[], next: number) => void;
-  /** Once, before any record: the shard has said where the tail begins. */
+  /** Called once, before any record, when the tail's first offset is known. */
   readonly began?: (tail: TailReader) => void;
 }
 
 const MAX_WAIT_MS = 60_000;
 const RETRY_MS = 100;
-/** A shard whose node has died has another owner by then, where it can have one. */
-const START_PATIENCE_MS = 5000;
-/** Shorter than a piece of handing out, which gains from putting many messages into one write. */
+/** Within this time a shard whose node has died gets a new owner, if it can fail over. */
+const START_TIMEOUT_MS = 5000;
+/**
+ * The time slice for decoding. Shorter than that for delivery, which benefits from putting many messages into one
+ * write.
+ */
 const DECODING_MS = 2;
-/** Records that are handed out without a look at the clock. */
-const PIECE = 8;
+/** Records delivered between checks of the clock. */
+const RECORDS_PER_PIECE = 8;
 
-/** Reads one shard from its committed end on, for all live subscribers of this node. Waits by long poll: nothing runs while idle. */
+/**
+ * Follows one shard from its committed end, for all live subscribers of this node. Uses long polling, so it costs
+ * nothing while idle.
+ */
 export class TailReader {
   readonly shard: Shard;
   readonly #options: TailReaderOptions;
@@ -46,15 +52,15 @@ export class TailReader {
   #position = 0;
   #first: number | undefined;
   #failing = false;
-  /** The start of a transaction that stayed open for longer than somebody waited. */
+  /** The first offset of a transaction that stayed open longer than a caller waited. */
   #stalledAt = -1;
-  readonly #absence: Absence;
+  readonly #outage: ShardOutage;
   #waiting: { readonly until: number; readonly resolve: () => void }[] = [];
 
   constructor(shard: Shard, start: TailStart, options: TailReaderOptions) {
     this.shard = shard;
     this.#options = options;
-    this.#absence = new Absence(options.clock);
+    this.#outage = new ShardOutage(options.clock);
     let started: () => void = () => {};
     this.#started = new Promise((resolve) => {
       started = resolve;
@@ -62,39 +68,38 @@ export class TailReader {
     void this.#run(start, started);
   }
 
-  /** Everything below this has been handed out. */
+  /** Everything below this offset has been delivered. */
   get position(): number {
     return this.#position;
   }
 
-  /** Nothing below this was or will be handed out. 0 until the shard has answered. */
+  /** Nothing below this offset was or will be delivered. 0 until the shard has responded. */
   get first(): number {
     return this.#first ?? 0;
   }
 
-  /** Until then {@link position} says nothing. */
+  /** {@link position} is meaningless until this is true. */
   get hasBegun(): boolean {
     return this.#first !== undefined;
   }
 
-  /** The shard can't be read, and another node will have it in a moment. */
+  /** The shard is unreadable, and another node is expected to take it over shortly. */
   get isMoving(): boolean {
-    return this.#absence.isShort;
+    return this.#outage.isShort;
   }
 
-  /** The shard can't be read, and nobody knows when it can. */
+  /** The shard is unreadable, and is not expected back shortly. */
   get isLost(): boolean {
-    return this.#failing && !this.#absence.isShort;
+    return this.#failing && !this.#outage.isShort;
   }
 
-  /** Nobody reads this shard by this reader any more. */
   get stopped(): boolean {
     return this.#stop.signal.aborted;
   }
 
   /**
-   * Resolves when everything that is committed now has been handed out; at once while the shard can't be read. Records
-   * behind an open transaction are waited for only for `transactionMs`, and only once for each transaction.
+   * Resolves when everything committed now has been delivered, or immediately if the shard is unreadable. Waits at most
+   * `transactionMs` for records behind an open transaction, and only once per transaction.
    */
   async caughtUp(transactionMs = 0): Promise<void> {
     await this.#started;
@@ -102,10 +107,10 @@ export class TailReader {
     let offsets: ShardOffsets;
     try {
       offsets = await this.shard.offsets();
-      if (!this.#failing) this.#absence.note(undefined);
+      if (!this.#failing) this.#outage.note(undefined);
     } catch (error) {
-      this.#absence.note(error);
-      return; // the reader itself will meet the same error, and say so
+      this.#outage.note(error);
+      return; // the read loop will get the same error and report it
     }
     const { committed, lastStable } = offsets;
     const stable = this.#reached(lastStable);
@@ -115,7 +120,7 @@ export class TailReader {
     if (all !== undefined && !(await inTime(this.#options.clock, transactionMs, all))) this.#stalledAt = this.#position;
   }
 
-  /** `undefined`: there is nothing to wait for. */
+  /** Returns `undefined` if there is nothing to wait for. */
   #reached(until: number): Promise<void> | undefined {
     if (this.#position >= until || this.#failing || this.#stop.signal.aborted) return undefined;
     return new Promise((resolve) => this.#waiting.push({ until, resolve }));
@@ -144,24 +149,24 @@ export class TailReader {
         });
         if (signal.aborted) break;
         this.#failing = false;
-        this.#absence.note(undefined);
+        this.#outage.note(undefined);
         const reader = new RecordReader(read, this.#position, this.#options);
         const [decoding, pace] = [new Pace(clock, DECODING_MS), new Pace(clock)];
         while (reader.next !== undefined && !signal.aborted) {
           const records = await reader.take(decoding);
-          await this.#handOut(records, reader.next ?? read.next, pace);
+          await this.#deliver(records, reader.next ?? read.next, pace);
         }
         this.#wake(false);
       } catch (error) {
         if (signal.aborted) break;
         if (isStorageError(error, 'OFFSET_TRIMMED') && error.offsets !== undefined) {
           this.#position = error.offsets.start;
-          // that may be the end, too, and then the next read waits for a minute
+          // this may also be the end of the log, where the next read would wait for a minute
           this.#wake(false);
         } else await this.#pause(error);
-        // who subscribes gets all that comes from now on, and where that is nobody knows yet
+        // a subscriber must get every message from now on, and that start offset is not known yet
         const mayMove = isStorageError(error, 'NODE_DOWN', 'NOT_OWNER', 'TIMEOUT');
-        if (from !== undefined || !mayMove || clock.monotonic() - began >= START_PATIENCE_MS) started();
+        if (from !== undefined || !mayMove || clock.monotonic() - began >= START_TIMEOUT_MS) started();
       }
     }
     started();
@@ -173,10 +178,10 @@ export class TailReader {
     if (!this.stopped) this.#options.began?.(this);
   }
 
-  /** In pieces: each record may be for hundreds of subscribers, and others have their turn meanwhile. */
-  async #handOut(records: readonly StoredRecord[], next: number, pace: Pace): Promise<void> {
+  /** Delivers in pieces and yields between them, because each record may have hundreds of subscribers. */
+  async #deliver(records: readonly StoredRecord[], next: number, pace: Pace): Promise<void> {
     for (let at = 0, end = 0; at < records.length && !this.stopped; at = end) {
-      end = sliceEnd(records, at, PIECE);
+      end = sliceEnd(records, at, RECORDS_PER_PIECE);
       this.#position = records[end]?.offset ?? next;
       this.#options.records(this, records.slice(at, end), this.#position);
       const turn = pace.turn();
@@ -186,15 +191,15 @@ export class TailReader {
   }
 
   async #pause(error: unknown): Promise<void> {
-    // the node is stopping, the topic was deleted, or another node has died, which is known and said once for all shards
+    // the node is stopping, the topic was deleted, or another node has died; these are logged once for all shards
     const isKnown = isStorageError(error, 'CLOSED', 'TOPIC_UNKNOWN', 'NODE_DOWN', 'NOT_OWNER', 'TIMEOUT');
     if (!this.#failing && !isKnown)
       this.#options.logger.warn(
         { topic: this.shard.topic.name, shard: this.shard.index, err: error },
-        'nothing comes from this shard until it can be read again',
+        'cannot read the shard; delivery is paused until it is readable again',
       );
     this.#failing = true;
-    this.#absence.note(error);
+    this.#outage.note(error);
     this.#wake(true);
     await sleep({ clock: this.#options.clock }, RETRY_MS);
   }

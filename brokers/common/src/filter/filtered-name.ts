@@ -1,6 +1,6 @@
 /**
- * Names that stand for a topic read through a filter: `orders?region=eu`, and for clients that take only letters, digits, `.`, `_` and `-` in a name the same in
- * words: `orders__where__region__is__eu`.
+ * Names that denote a filtered view of a topic: `orders?region=eu`. Clients that allow only letters, digits, `.`, `_`
+ * and `-` in a name can spell it out: `orders__where__region__is__eu`.
  */
 import type { StorageAdapter, Topic } from '@robustmq/core';
 
@@ -9,7 +9,7 @@ export interface FilteredName {
   readonly source: string;
   /** The rest of the name, as it was written. */
   readonly suffix: string;
-  /** In the language of filters; not checked. */
+  /** The filter expression, not validated. */
   readonly filter: string;
 }
 
@@ -22,7 +22,9 @@ const WORDS: ReadonlyMap<string, string> = new Map([
   ['any', '*'],
 ]);
 
-/** `undefined` for an ordinary name. One in words may also be that of a real topic, which comes first. */
+/**
+ * Returns `undefined` for an ordinary name. A spelled-out name may also belong to a real topic, which takes precedence.
+ */
 export function filteredName(name: string): FilteredName | undefined {
   const mark = name.indexOf('?');
   if (mark > 0) return { source: name.slice(0, mark), suffix: name.slice(mark), filter: name.slice(mark + 1) };
@@ -30,7 +32,7 @@ export function filteredName(name: string): FilteredName | undefined {
   if (where <= 0) return undefined;
   const words = name.slice(where + WHERE.length).split('__');
   if (!words.includes('is') && !words.includes('not')) return undefined;
-  return { source: name.slice(0, where), suffix: name.slice(where), filter: words.map(inSigns).join('') };
+  return { source: name.slice(0, where), suffix: name.slice(where), filter: words.map(toFilterSyntax).join('') };
 }
 
 /** The topic whose records and offsets a reader of this name gets. */
@@ -40,7 +42,7 @@ export function topicReadAs(storage: Pick<StorageAdapter, 'topic'>, name: string
   return source === undefined ? topic : storage.topic(source);
 }
 
-function inSigns(word: string): string {
+function toFilterSyntax(word: string): string {
   if (/^0x([\da-fA-F]{2})+$/.test(word)) return word.slice(2).replaceAll(/../g, '%$&');
   return WORDS.get(word) ?? word;
 }

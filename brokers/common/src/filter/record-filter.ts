@@ -1,26 +1,26 @@
 /**
  * Filters by header or key; docs/filters.md is the specification.
  *
- *     filter     condition { "&" condition }        all have to hold
+ *     filter     condition { "&" condition }        all must hold
  *     condition  name ("=" | "!=") value { "," value }
  *     name       "key": the record's key; "header." NAME, or any other NAME: the header of that name
- *     value      text, compared byte by byte; with "*" at its end a prefix
+ *     value      text, compared byte by byte; a trailing "*" makes it a prefix
  *
- * `%HH` is a byte. Nothing in it can take longer than conditions times headers times the filter's own length.
+ * `%HH` is a byte. Matching time is bounded by conditions × headers × the filter's length.
  */
 import { type RecordHeader, RobustError } from '@robustmq/core';
 
 export const MAX_FILTER_BYTES = 1024;
 export const MAX_FILTER_CONDITIONS = 16;
 
-/** What a filter looks at. */
+/** The parts of a record that a filter inspects. */
 export interface Filterable {
   readonly key: Uint8Array | null;
   readonly headers?: readonly RecordHeader[];
 }
 
 interface Condition {
-  /** `undefined`: it is about the key. */
+  /** `undefined` for a condition on the key. */
   readonly header: string | undefined;
   readonly isNegated: boolean;
   readonly values: readonly Value[];
@@ -33,14 +33,14 @@ interface Value {
 
 export class RecordFilter {
   readonly text: string;
-  /** False where the key alone decides: then headers need not be decoded. */
+  /** False if only the key is inspected, so headers need not be decoded. */
   readonly readsHeaders: boolean;
   readonly #conditions: readonly Condition[];
 
   /** @throws FILTER_INVALID */
   constructor(text: string) {
     if (Buffer.byteLength(text) > MAX_FILTER_BYTES) throw invalid(`it has more than ${MAX_FILTER_BYTES} bytes`);
-    if (/\p{Cc}/u.test(text)) throw invalid('it has a control character; write it as %0A and the like');
+    if (/\p{Cc}/u.test(text)) throw invalid('it has a control character; percent-encode it, for example as %0A');
     const parts = text.split('&');
     if (parts.length > MAX_FILTER_CONDITIONS) throw invalid(`it has more than ${MAX_FILTER_CONDITIONS} conditions`);
     this.text = text;
@@ -48,7 +48,10 @@ export class RecordFilter {
     this.readsHeaders = this.#conditions.some(({ header }) => header !== undefined);
   }
 
-  /** For what a client asks for now. Stricter than the constructor, which has to take the filters of stored sessions. @returns why it is refused */
+  /**
+   * Parses a new filter from a client. Stricter than the constructor, which must accept the filters of stored sessions.
+   * @returns the filter, or why it is invalid
+   */
   static parse(text: string): RecordFilter | RobustError {
     try {
       const filter = new RecordFilter(text);
@@ -73,7 +76,7 @@ function isFound({ header, values }: Condition, { key, headers }: Filterable): b
   return false;
 }
 
-/** A header without a value is there, and equals nothing. */
+/** A header without a value exists, but equals no value. */
 function isAmong(values: readonly Value[], found: Uint8Array | null): boolean {
   for (const { bytes, isPrefix } of values) {
     if (isPrefix && bytes.length === 0) return true;
@@ -94,14 +97,14 @@ function conditionOf(text: string): Condition {
   const name = text.slice(0, isNegated ? equals - 1 : equals);
   const values = text.slice(equals + 1);
   if (name === '') throw invalid(`${JSON.stringify(text)} names no header`);
-  // whoever writes these means a language that this is not, and would wait for records in vain
+  // these operators come from another filter language, and would silently match nothing
   if (/[<>~!*,]|^ | $/.test(name) || values.startsWith('='))
     throw invalid(`${JSON.stringify(text)} is neither NAME=VALUE nor NAME!=VALUE`);
   const header = name === 'key' ? undefined : bytesOf(name.startsWith(HEADER) ? name.slice(HEADER.length) : name);
   return { header: header?.toString(), isNegated, values: values.split(',').map(parseValue) };
 }
 
-/** SQL and the like would be taken literally, and match nothing. */
+/** SQL-like syntax would be taken literally, and match nothing. */
 function refuseOtherLanguages(condition: string): void {
   const shown = JSON.stringify(condition);
   const values = condition.slice(condition.indexOf('=') + 1);

@@ -3,35 +3,43 @@ import { TailReader } from '../fanout/tail-reader.ts';
 import { type EntrySlice, endOfName, halvesOf, OrderedNames } from './ordered-names.ts';
 import { MAX_DECOMPRESSED_BYTES, recordsAt } from './records-at.ts';
 
-/** Of one read. What is in it is taken in at once. */
+/** Size of one read, which is indexed without yielding. */
 const READ_BYTES = 32_768;
-/** Names that are looked up together, so that what lies side by side in the log is read once. While many look for something they are far fewer. */
-const TOGETHER = 1_048_576;
-/** Offsets are put in order in parts of a shard: at most so many, none narrower than this. */
-const PARTS = 256;
-const LEAST_PART = 8192;
+/**
+ * Names looked up together, so that records adjacent in the log are read once. Much lower while many searches run
+ * concurrently.
+ */
+const MAX_LOOKUP_NAMES = 1_048_576;
+/** Offsets are sorted in ranges of a shard. These are the maximum number of ranges and their minimum width. */
+const MAX_PARTS = 256;
+const MIN_PART_WIDTH = 8192;
 const NAMES_SLICE = 4096;
 /** Names, and bytes of their values, that are read and sorted together. */
 const SORTED_NAMES = 256;
 const SORTED_BYTES = 1_048_576;
 const NO_KEY = new Uint8Array(0);
-const MOVING_LOOK_MS = 50;
-/** How long a shard is waited for that another node takes over. */
-const MOVE_PATIENCE_MS = 10_000;
+const MOVE_POLL_INTERVAL_MS = 50;
+/** How long to wait for a shard that another node is taking over. */
+const MOVE_TIMEOUT_MS = 10_000;
 
 export interface KeyIndexOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** With more names than this it stops reading: {@link KeyIndex.isFull}. */
+  /** The index stops reading when it has more names than this: {@link KeyIndex.isFull}. */
   readonly most?: number;
-  /** What a record is about. By default its key is the name, and the source its shard. `undefined`: nothing that is looked up. */
+  /**
+   * Extracts a record's name and source, by default its key and its shard. Returns `undefined` for a record that is not
+   * indexed.
+   */
   about?(record: StoredRecord, shard: Shard): About | undefined;
 }
 
 export interface About {
-  /** Its UTF-8 with a character a byte, see {@link nameIn}. */
+  /** The name's UTF-8 bytes, one per character; see {@link nameIn}. */
   readonly name: string;
-  /** Of two records about a name the later one counts: in the order of the log if they are of one source, by timestamp else. */
+  /**
+   * The later of two records with the same name wins: by log order within a source, and by timestamp across sources.
+   */
   readonly source: string;
 }
 
@@ -42,15 +50,15 @@ export interface IndexedRecord extends StoredRecord {
 
 interface Source {
   readonly id: string;
-  /** Where its records lie. */
+  /** The shard that stores the source's records. */
   readonly shard: Shard;
-  /** Ends its entries: characters of one byte, none of them U+0000. */
+  /** The suffix of the source's entries: one-byte characters other than U+0000. */
   readonly tag: string;
 }
 
 /**
- * The newest record of each key of a compacted topic. In memory are keys and offsets only; records are read back from the log. Whoever wants to see what was
- * written just now waits for {@link caughtUp} first.
+ * Indexes the latest record of each key of a compacted topic. Only keys and offsets are in memory; records are read
+ * back from the log. To see recent writes, wait for {@link caughtUp} first.
  */
 export class KeyIndex {
   readonly #options: KeyIndexOptions;
@@ -60,7 +68,7 @@ export class KeyIndex {
   readonly #sourceOf = new Map<string, Source>();
   readonly #stop = new AbortController();
   #loading: Promise<void> = Promise.resolve();
-  /** Calls of {@link match} that are not done. */
+  /** The number of {@link match} calls in progress. */
   #searches = 0;
 
   constructor(shards: readonly Shard[], options: KeyIndexOptions) {
@@ -68,22 +76,28 @@ export class KeyIndex {
     for (const shard of shards) this.add(shard);
   }
 
-  /** One for each name and source. */
+  /** The number of entries: one for each name and source. */
   get size(): number {
     return this.#names.size;
   }
 
-  /** It had to stop, and knows only a part. */
+  /** The index reached its limit and stopped, so it is incomplete. */
   get isFull(): boolean {
     return this.#names.size > (this.#options.most ?? Number.POSITIVE_INFINITY);
   }
 
-  /** Reads this shard, too, from its beginning: one after the other, since what several reads bring at once would hold up the event loop. */
+  /**
+   * Adds a shard and reads it from the beginning. Shards load one at a time, because concurrent loads would block the
+   * event loop.
+   */
   add(shard: Shard): void {
     this.#loading = this.#loading.then(() => this.#follow(shard));
   }
 
-  /** Resolves when everything that is committed now has been taken in; of a shard that can't be read, at once, unless another node takes it over. */
+  /**
+   * Resolves when everything committed now has been indexed. Does not wait for an unreadable shard, unless another node
+   * is taking it over.
+   */
   async caughtUp(): Promise<void> {
     await this.#loading;
     await Promise.all([...this.#tails.values()].map((tail) => this.#settled(tail)));
@@ -92,28 +106,28 @@ export class KeyIndex {
   async #settled(tail: TailReader): Promise<void> {
     await tail.caughtUp();
     while (tail.isMoving && !tail.stopped) {
-      await sleep(this.#options, MOVING_LOOK_MS);
+      await sleep(this.#options, MOVE_POLL_INTERVAL_MS);
       await tail.caughtUp();
     }
   }
 
-  /** Whether everything below an offset of a shard has been taken in. */
+  /** Whether everything below an offset of a shard has been indexed. */
   hasRead(shard: Shard, offset: number): boolean {
     return (this.#tails.get(shard)?.position ?? -1) >= offset;
   }
 
-  /** Where the newest record of this source lies. */
+  /** The offset of the name's latest record from this source. */
   offsetOf({ name, source }: About): number | undefined {
     const known = this.#sourceOf.get(source);
     return known && this.#names.get(`${name}\0${known.tag}`);
   }
 
-  /** All sources that have a record about a name. */
+  /** All sources that have a record for a name. */
   sourcesOf(name: string): string[] {
     return this.#names.entriesOf(name).map((entry) => this.#sourceIn(entry).id);
   }
 
-  /** What a source has records about, in slices. */
+  /** The names that the wanted sources have records for, in slices. */
   async *namesOf(isWanted: (source: string) => boolean): AsyncGenerator<readonly About[]> {
     const wanted = new Set(this.#sources.filter(({ id }) => isWanted(id)));
     if (wanted.size === 0) return;
@@ -132,17 +146,17 @@ export class KeyIndex {
     return this.#newest(() => this.#sources.map(({ tag }) => `${name}\0${tag}`));
   }
 
-  /** As {@link get}, for a name that the index was given. */
+  /** Like {@link get}, for a name as the index stores it. */
   newestOf(name: string): Promise<IndexedRecord | undefined> {
     return this.#newest(() => this.#names.entriesOf(name));
   }
 
-  /** The newest records whose keys a topic filter matches, in pieces and in no order. @throws what reading throws */
+  /** The latest records whose keys match a topic filter, in pieces and unordered. @throws what reading throws */
   async *match(filter: string): AsyncGenerator<readonly StoredRecord[]> {
     const pace = new Pace(this.#options.clock);
     this.#searches++;
     try {
-      const most = Math.max(NAMES_SLICE, TOGETHER / this.#searches ** 2);
+      const most = Math.max(NAMES_SLICE, MAX_LOOKUP_NAMES / this.#searches ** 2);
       let slices: EntrySlice[] = [];
       for await (const slice of this.#names.match(nameIn(Buffer.from(filter)), NAMES_SLICE, pace)) {
         slices.push(slice);
@@ -157,12 +171,12 @@ export class KeyIndex {
   }
 
   /**
-   * As {@link match}, for the names above `after`, in the order of their keys. Slower, because it does not follow the log.
+   * Like {@link match}, for the names after `after`, in key order. Slower, because it does not read in log order.
    * @throws what reading throws
    */
   async *matchSorted(filter: string, after: string): AsyncGenerator<readonly StoredRecord[]> {
     const pace = new Pace(this.#options.clock);
-    // above all entries of that name
+    // sorts after all entries of that name
     const first = `${nameIn(Buffer.from(after))}\u0001`;
     for await (const { entries, values } of this.#names.match(nameIn(Buffer.from(filter)), SORTED_NAMES, pace)) {
       const from = entries.findIndex((entry) => entry >= first);
@@ -188,8 +202,8 @@ export class KeyIndex {
   }
 
   async *#recordsOf(slices: readonly EntrySlice[], pace: Pace): AsyncGenerator<readonly StoredRecord[]> {
-    const alone = new Map<Shard, Parts>();
-    /** Names with several sources, and those whose records have gone meanwhile. */
+    const alone = new Map<Shard, OffsetBuckets>();
+    /** Names with several sources, and names whose records were removed meanwhile. */
     const others = new Set<string>();
     for (const { entries, values } of slices)
       for (const [at, entry] of entries.entries()) {
@@ -197,13 +211,14 @@ export class KeyIndex {
         if (turn !== undefined) await turn;
         const name = entry.slice(0, endOfName(entry) + 1);
         const source = this.#sourceIn(entry);
-        if (entry.length !== name.length + source.tag.length) continue; // U+0000 in a key: no topic name
+        // a key that contains U+0000 is not a topic name
+        if (entry.length !== name.length + source.tag.length) continue;
         if (entries[at - 1]?.startsWith(name) || entries[at + 1]?.startsWith(name)) others.add(name);
         else this.#partsOf(alone, source.shard).add(values[at] ?? 0);
       }
     for (const [shard, parts] of alone) {
       const gone = new Set<number>();
-      for (const offsets of parts.inOrder()) yield* this.#readIfThere(shard, offsets, gone);
+      for (const offsets of parts.inOrder()) yield* this.#readAvailable(shard, offsets, gone);
       if (gone.size === 0) continue;
       for (const { entries, values } of slices) {
         await pace.turn();
@@ -218,10 +233,10 @@ export class KeyIndex {
     }
   }
 
-  #partsOf(alone: Map<Shard, Parts>, shard: Shard): Parts {
+  #partsOf(alone: Map<Shard, OffsetBuckets>, shard: Shard): OffsetBuckets {
     let parts = alone.get(shard);
     if (parts === undefined) {
-      parts = new Parts(this.#tails.get(shard)?.position ?? 0);
+      parts = new OffsetBuckets(this.#tails.get(shard)?.position ?? 0);
       alone.set(shard, parts);
     }
     return parts;
@@ -234,7 +249,7 @@ export class KeyIndex {
 
   async #follow(shard: Shard): Promise<void> {
     if (this.#stop.signal.aborted) return;
-    const records = (_: TailReader, read: readonly StoredRecord[]): void => this.#take(shard, read);
+    const records = (_: TailReader, read: readonly StoredRecord[]): void => this.#index(shard, read);
     const { clock, logger } = this.#options;
     const options = { clock, logger, readBytes: READ_BYTES, maxDecompressedBytes: MAX_DECOMPRESSED_BYTES, records };
     const tail = new TailReader(shard, 0, options);
@@ -242,7 +257,7 @@ export class KeyIndex {
     await tail.caughtUp();
   }
 
-  #take(shard: Shard, records: readonly StoredRecord[]): void {
+  #index(shard: Shard, records: readonly StoredRecord[]): void {
     const { about = byKey } = this.#options;
     for (const record of records) {
       const known = about(record, shard);
@@ -267,7 +282,7 @@ export class KeyIndex {
           if (record !== undefined && record.timestamp >= (newest?.timestamp ?? record.timestamp))
             newest = { ...record, shard: shard.index };
         if (gone.size === 0) continue;
-        // compaction has removed it: there is a newer one, or a deletion that has been removed, too
+        // compaction removed the record: there is a newer one, or a tombstone that was also removed
         isWhole = false;
         await this.#tails.get(shard)?.caughtUp();
         if (this.#names.get(entry) === offset) this.#names.delete(entry);
@@ -276,8 +291,8 @@ export class KeyIndex {
     }
   }
 
-  /** Without what only a node has that is down: the rest of an answer is worth having. */
-  async *#readIfThere(
+  /** Skips records that are stored only on a node that is down, because a partial result is still useful. */
+  async *#readAvailable(
     shard: Shard,
     offsets: ArrayLike<number>,
     gone: Set<number>,
@@ -289,14 +304,14 @@ export class KeyIndex {
       const { topic, index } = shard;
       this.#options.logger.warn(
         { topic: topic.name, shard: index, err },
-        'an answer lacks what a node has that is down',
+        'the result is incomplete because a node is down',
       );
     }
   }
 
   #read(shard: Shard, offsets: ArrayLike<number>, gone: Set<number>): AsyncGenerator<readonly StoredRecord[]> {
     const { clock } = this.#options;
-    const patienceMs = this.#tails.get(shard)?.isLost ? 0 : MOVE_PATIENCE_MS;
+    const patienceMs = this.#tails.get(shard)?.isLost ? 0 : MOVE_TIMEOUT_MS;
     const options = { clock, signal: this.#stop.signal, patienceMs, gone: (offset: number) => void gone.add(offset) };
     return recordsAt(shard, offsets, options);
   }
@@ -313,12 +328,15 @@ export class KeyIndex {
 
   #sourceIn(entry: string): Source {
     const source = this.#sources[numberOf(entry, entry.lastIndexOf('\0') + 1)];
-    if (source === undefined) throw new RangeError('an entry of no source');
+    if (source === undefined) throw new RangeError('the entry has an unknown source');
     return source;
   }
 }
 
-/** Any bytes as text, each a character: half the memory of other strings, and in the order of the bytes. */
+/**
+ * Converts bytes to a string with one character per byte. It needs half the memory of other strings, and sorts in byte
+ * order.
+ */
 export function nameIn(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString('latin1');
 }
@@ -340,13 +358,13 @@ function numberOf(entry: string, from: number): number {
   return number;
 }
 
-/** Offsets that come in any order: sorting a million at once would hold up the event loop. */
-class Parts {
+/** Sorts offsets range by range, because sorting a million at once would block the event loop. */
+class OffsetBuckets {
   readonly #width: number;
   readonly #parts: number[][] = [];
 
   constructor(end: number) {
-    this.#width = Math.max(LEAST_PART, Math.ceil(end / PARTS));
+    this.#width = Math.max(MIN_PART_WIDTH, Math.ceil(end / MAX_PARTS));
   }
 
   add(offset: number): void {

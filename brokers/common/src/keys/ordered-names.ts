@@ -1,28 +1,35 @@
 import type { Pace } from '@robustmq/core';
 
-/** A block that has more is split; one that shares this many with its neighbour is joined to it. */
+/**
+ * A block with more than `MAX_BLOCK` entries is split. Neighbours with at most `JOINED_BLOCK` entries in total are
+ * merged.
+ */
 const MAX_BLOCK = 512;
 const JOINED_BLOCK = 256;
 
 interface Block {
-  /** In order of their UTF-16 units. */
+  /** Sorted by UTF-16 code units. */
   readonly entries: string[];
   readonly values: number[];
 }
 
-/** Entries with their values, side by side. */
+/** Entries and their values, as parallel arrays. */
 export interface EntrySlice {
   readonly entries: readonly string[];
   readonly values: readonly number[];
 }
 
 /**
- * Entries in order, a number each: a million of 30 characters in about 0.08 GB. An entry is a name, or a name, U+0000 and what tells entries of one name
- * apart: no topic name holds U+0000. Strings of one byte a character need half the memory of others.
+ * A sorted map from entries to numbers. A million entries of 30 characters take about 0.08 GB. An entry is a name,
+ * optionally followed by U+0000 and a suffix that distinguishes entries of the same name; topic names never contain
+ * U+0000. Strings of one-byte characters need half the memory of others.
  */
 export class OrderedNames {
   readonly #blocks: Block[] = [{ entries: [], values: [] }];
-  /** What each block begins at, or above. Apart from them: a search among a million goes by what is in the processor's caches. */
+  /**
+   * The lower bound of each block. Kept in a separate array, so that a search among a million entries stays in the CPU
+   * caches.
+   */
   readonly #starts: string[] = [''];
   #size = 0;
 
@@ -32,15 +39,15 @@ export class OrderedNames {
 
   get(entry: string): number | undefined {
     const { entries, values } = this.#block(this.#indexOf(entry));
-    const at = firstFrom(entries, entry);
+    const at = lowerBound(entries, entry);
     return entries[at] === entry ? values[at] : undefined;
   }
 
-  /** @returns what this replaced */
+  /** @returns the previous value */
   set(entry: string, value: number): number | undefined {
     const index = this.#indexOf(entry);
     const { entries, values } = this.#block(index);
-    const at = firstFrom(entries, entry);
+    const at = lowerBound(entries, entry);
     if (entries[at] === entry) {
       const before = values[at];
       values[at] = value;
@@ -56,7 +63,7 @@ export class OrderedNames {
   delete(entry: string): boolean {
     const index = this.#indexOf(entry);
     const { entries, values } = this.#block(index);
-    const at = firstFrom(entries, entry);
+    const at = lowerBound(entries, entry);
     if (entries[at] !== entry) return false;
     this.#size--;
     entries.splice(at, 1);
@@ -74,14 +81,15 @@ export class OrderedNames {
     return found;
   }
 
-  /** All entries, as {@link match} gives them. */
+  /** All entries, in slices like those of {@link match}. */
   all(most: number, pace: Pace): AsyncGenerator<EntrySlice> {
     return this.#slices([{ from: '', isWithin: () => true }], () => true, most, pace);
   }
 
   /**
-   * Entries whose names a topic filter matches, in order, in slices of `most` and a block; those of one name are in one slice. Gives way to the event loop
-   * in between: what changes meanwhile is seen where the search has not been yet.
+   * Entries whose names match a topic filter, in order, in slices of up to `most` entries plus one block. The entries
+   * of a name are never split across slices. Yields to the event loop, so concurrent changes are visible in the part
+   * not yet searched.
    */
   match(filter: string, most: number, pace: Pace): AsyncGenerator<EntrySlice> {
     return this.#slices(rangesOf(filter), matcher(filter), most, pace);
@@ -114,7 +122,10 @@ export class OrderedNames {
     if (entries.length > 0) yield { entries, values };
   }
 
-  /** What lies within a range, from `start` to the end of its block. @returns where the range goes on, if it may */
+  /**
+   * Visits the entries of a range from `start` to the end of its block.
+   * @returns where to continue, if the range may have more
+   */
   #scan(
     start: string,
     isWithin: (entry: string) => boolean,
@@ -122,7 +133,7 @@ export class OrderedNames {
   ): string | undefined {
     const index = this.#indexOf(start);
     const { entries, values } = this.#block(index);
-    for (let at = firstFrom(entries, start); at < entries.length; at++) {
+    for (let at = lowerBound(entries, start); at < entries.length; at++) {
       const entry = entries[at] ?? '';
       if (!isWithin(entry)) return undefined;
       visit(entry, values[at] ?? 0);
@@ -136,17 +147,17 @@ export class OrderedNames {
     return block;
   }
 
-  /** The block that has the entry, or would have it. */
+  /** The block that contains, or would contain, the entry. */
   #indexOf(entry: string): number {
-    const at = firstFrom(this.#starts, entry);
+    const at = lowerBound(this.#starts, entry);
     return this.#starts[at] === entry ? at : Math.max(0, at - 1);
   }
 
-  /** In the middle; entries that come in order leave full blocks behind. */
+  /** Splits in the middle, or at the end after an append, so that sorted inserts leave full blocks. */
   #split(index: number, added: number): void {
     const { entries, values } = this.#block(index);
     const at = added === entries.length - 1 ? added : entries.length >> 1;
-    // copies have no room to spare, as the arrays that grew have
+    // copies have no spare capacity, unlike the arrays that grew
     const parts = [
       { entries: entries.slice(0, at), values: values.slice(0, at) },
       { entries: entries.slice(at), values: values.slice(at) },
@@ -165,14 +176,14 @@ export class OrderedNames {
       this.#starts.splice(index + 1, 1);
     } else if (entries.length === 0 && this.#blocks.length > 1) {
       this.#blocks.splice(index, 1);
-      // a neighbour takes over what it had: the one before it, or the first the beginning
+      // the previous block takes over the range, or the next one if this was the first
       this.#starts.splice(Math.max(1, index), 1);
     }
   }
 }
 
 /** The index of the first entry that is not below `entry`. */
-function firstFrom(entries: readonly string[], entry: string): number {
+function lowerBound(entries: readonly string[], entry: string): number {
   let low = 0;
   let high = entries.length;
   while (low < high) {
@@ -212,13 +223,13 @@ interface Range {
   isWithin(entry: string): boolean;
 }
 
-/** What the filter can match, by its literal beginning; in order. */
+/** The sorted ranges that the filter can match, based on its literal prefix. */
 function rangesOf(filter: string): readonly Range[] {
   const wildcard = filter.search(/[+#]/);
   if (wildcard < 0) return [exactly(filter)];
   const beginning = filter.slice(0, wildcard);
   const below = { from: beginning, isWithin: (entry: string) => entry.startsWith(beginning) };
-  // the parent level, too: `sport/#` matches `sport`, which is not next to `sport/`
+  // include the parent level: `sport/#` matches `sport`, which is not adjacent to `sport/`
   return filter[wildcard] === '#' && wildcard > 0 ? [exactly(beginning.slice(0, -1)), below] : [below];
 }
 
@@ -226,7 +237,7 @@ function exactly(name: string): Range {
   return { from: name, isWithin: (entry) => endOfName(entry) === name.length && entry.startsWith(name) };
 }
 
-/** `filterMatches` for one filter and many names: nothing is allocated for a name. */
+/** `filterMatches` for one filter and many names, without allocating per name. */
 function matcher(filter: string): (entry: string) => boolean {
   const levels = filter.split('/');
   const isOpen = levels[0] === '+' || levels[0] === '#';

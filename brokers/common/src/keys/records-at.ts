@@ -10,24 +10,24 @@ import {
 import { retried } from '../coordinator/retried.ts';
 import { openBatch, recordOf } from '../fanout/records-in.ts';
 
-/** Of one read, where wanted records lie close together: */
+/** Size of one read where the wanted records are dense. */
 const READ_BYTES = 65_536;
-/** so many of them within so many offsets. */
-const TOGETHER = 4;
-const CLOSE = 1000;
-/** What decompresses to more is not read back. */
+/** Records are dense if `DENSE_RECORDS` of them are within `DENSE_SPAN` offsets. */
+const DENSE_RECORDS = 4;
+const DENSE_SPAN = 1000;
+/** A batch that decompresses to more than this is not read back. */
 export const MAX_DECOMPRESSED_BYTES: number = 64 * 1024 * 1024;
 
 export interface ReadBackOptions {
   readonly clock: Clock;
   readonly signal?: AbortSignal;
-  /** How long a shard is waited for that can't be read for now; not at all unless it is said. */
+  /** How long to wait for a temporarily unreadable shard. Defaults to 0. */
   readonly patienceMs?: number;
-  /** Told of each offset at which there is no record any more: compaction or retention has removed it. */
+  /** Called for each offset whose record was removed by compaction or retention. */
   gone(offset: number): void;
 }
 
-/** Single records of a shard, in pieces. The offsets ascend. */
+/** Reads the records at the given ascending offsets of a shard, in pieces. */
 export async function* recordsAt(
   shard: Shard,
   offsets: ArrayLike<number>,
@@ -41,7 +41,7 @@ export async function* recordsAt(
   };
   while (at < offsets.length) {
     const from = wanted(at);
-    const isDense = wanted(at + TOGETHER - 1) - from < CLOSE;
+    const isDense = wanted(at + DENSE_RECORDS - 1) - from < DENSE_SPAN;
     const options = { maxBytes: isDense ? READ_BYTES : 1, ...(signal && { signal }) };
     const read = await retried(clock, clock.monotonic() + patienceMs, () => shard.read(from, options)).catch(
       (error: unknown) => {

@@ -9,40 +9,43 @@ import {
   type StorageAdapter,
   sleep,
 } from '@robustmq/core';
-import { Absence } from '../coordinator/retried.ts';
+import { ShardOutage } from '../coordinator/retried.ts';
 import type { TopicMapping } from '../topics/mapping.ts';
 import { type About, type KeyIndex, nameIn } from './key-index.ts';
 import { type FoundMessage, retainedIn } from './retained-in.ts';
 import { type KeyedRecord, messageRecord, reachedRecord, type SourceId, sourceText } from './retained-records.ts';
-import { mostBytes, smallBatches } from './small-batches.ts';
+import { maxRecordBytes, smallBatches } from './small-batches.ts';
 
-/** Of one read of a source. */
+/** Size of one read from a source. */
 const READ_BYTES = 262_144;
-/** Of one append, but for a message that is larger. */
+/** Limit of one append. A single message may be larger. */
 const APPEND_BYTES = 1024 * 1024;
-/** For what an append has beside a message that is as large as it may be. */
+/** Reserved for the rest of an append that holds a message of the maximum size. */
 const SPARE_BYTES = 65_536;
-/** How far a source is, is noted with its messages; where there are none, after so many records: a restart reads them again. */
-const NOTED_EVERY = 100_000;
-/** Between two rounds when all has been copied and nobody waits: messages of this time share an append. */
-const BREATH_MS = 20;
+/**
+ * A source's position is stored with its messages, or after this many records without any. A restart rereads the
+ * records after the stored position.
+ */
+const CHECKPOINT_EVERY = 100_000;
+/** Pause between rounds when everything is copied and no caller is waiting, so that messages can share an append. */
+const LINGER_MS = 20;
 const MAX_WAIT_MS = 60_000;
-/** How soon a source that can't be read is tried again. */
+/** Retry delay for an unreadable source. */
 const FAILING_WAIT_MS = 1000;
 const RETRY_MS = 200;
-/** Annotation of a topic whose retained messages are copied: since when, in ms since 1970. */
+/** Topic annotation: since when its retained messages are copied, in ms since 1970. */
 export const RETAINED_SINCE = 'mqtt.retained.since';
-/** So much earlier a message may seem to be: its time is that of the node that took it. */
-const CLOCKS_DIFFER_MS = 86_400_000;
+/** Allowance for clock skew: a message's timestamp comes from the node that received it. */
+const MAX_CLOCK_SKEW_MS = 86_400_000;
 
 export interface RetainedCopyOptions {
   readonly storage: StorageAdapter;
   readonly mapping: TopicMapping;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** What the log of this shard says, as far as `index` has read it: how far a source has been copied. */
+  /** How far a source has been copied, according to the part of this shard's log that `index` has read. */
   reached(source: SourceId): number | undefined;
-  /** No names are taken that are not known already. */
+  /** When true, new names are refused. */
   isFull(): boolean;
   readonly refused: Counter;
 }
@@ -50,13 +53,13 @@ export interface RetainedCopyOptions {
 interface Source {
   readonly id: SourceId;
   readonly shard: Shard;
-  /** Everything below is in the log; -1: not known yet. */
+  /** Everything below this offset has been copied. -1 if not known yet. */
   position: number;
-  /** As the log has it. */
+  /** The position stored in the log. */
   noted: number;
-  /** It can't be read. */
+  /** The source is unreadable. */
   isFailing: boolean;
-  readonly absence: Absence;
+  readonly absence: ShardOutage;
 }
 
 interface Found {
@@ -64,21 +67,21 @@ interface Found {
   readonly next: number;
 }
 
-/** Somebody who wants to see what was in these sources when he asked. */
+/** A caller waiting for these sources to be copied up to where they ended at the time of the call. */
 interface Waiting {
   readonly until: readonly { readonly source: Source; readonly offset: number }[];
   readonly resolve: () => void;
 }
 
-/** What goes into the log with the next append. */
+/** The contents of the next append. */
 interface Draft {
-  /** The newest of each key. */
+  /** The latest record of each key. */
   readonly records: Map<string, RecordToWrite>;
   readonly reached: Map<Source, number>;
   bytes: number;
 }
 
-/** Records that should go, each as long as it is the newest of its key. */
+/** Records to delete, each only if it is still the latest of its key. */
 interface Removal {
   readonly keys: readonly RemovedKey[];
   readonly resolve: () => void;
@@ -86,13 +89,13 @@ interface Removal {
 
 export interface RemovedKey {
   readonly key: Uint8Array;
-  /** Where the index has it; of what the index does not have, nothing. */
+  /** The record's location in the index. Absent for a key that is not indexed. */
   readonly place?: { readonly about: About; readonly offset: number };
 }
 
 /**
- * Copies what has the retain flag from users' shards into one shard of `__retained`. Each append holds messages together with the offsets up to which they were
- * copied, so a part that is done twice changes nothing. Nobody else writes to that shard.
+ * Copies messages with the retain flag from user shards into one shard of `__retained`, as its only writer. Each append
+ * holds messages together with the offsets copied up to, so repeating part of the work changes nothing.
  */
 export class RetainedCopy {
   readonly shard: Shard;
@@ -106,25 +109,25 @@ export class RetainedCopy {
   #waiting: Waiting[] = [];
   #removals: Removal[] = [];
   #isFailing = false;
-  readonly #absence: Absence;
-  /** The last round has left something in a source. */
+  readonly #outage: ShardOutage;
+  /** The last round did not reach the end of some source. */
   #isBehind = false;
 
   constructor(shard: Shard, index: KeyIndex, options: RetainedCopyOptions) {
     this.shard = shard;
     this.#index = index;
     this.#options = options;
-    this.#absence = new Absence(options.clock);
+    this.#outage = new ShardOutage(options.clock);
     this.#pace = new Pace(options.clock);
     void this.#run();
   }
 
-  /** Something can't be copied now. */
+  /** Whether some messages cannot be copied now. */
   get isFailing(): boolean {
     return this.#isFailing || [...this.#sources.values()].some((source) => source.isFailing);
   }
 
-  /** Copies from this shard, too. */
+  /** Adds a shard to copy from. */
   add(shard: Shard): void {
     const id = { topicId: shard.topic.id, shard: shard.index };
     if (this.#sources.has(sourceText(id))) return;
@@ -134,22 +137,22 @@ export class RetainedCopy {
       position: -1,
       noted: -1,
       isFailing: false,
-      absence: new Absence(this.#options.clock),
+      absence: new ShardOutage(this.#options.clock),
     });
     this.#wake();
   }
 
-  /** The topic is gone. */
+  /** Stops copying from a deleted topic. */
   drop(topicId: string): void {
     for (const [key, source] of this.#sources) {
       if (source.id.topicId !== topicId) continue;
-      source.isFailing = true; // for those who wait for it
+      source.isFailing = true; // releases callers waiting for this source
       this.#sources.delete(key);
     }
     this.#settle();
   }
 
-  /** Resolves when they are gone, or were not removed: then it can be tried again. */
+  /** Resolves when the keys are removed or the attempt has failed, in which case it can be retried. */
   remove(keys: readonly RemovedKey[]): Promise<void> {
     if (this.#stop.signal.aborted) return Promise.resolve();
     return new Promise((resolve) => {
@@ -158,8 +161,11 @@ export class RetainedCopy {
     });
   }
 
-  /** Resolves when what is stable in the shards of a topic now has been copied; at once where that can't be done now, unless a shard is between two nodes. */
-  async passed(topicId: string): Promise<void> {
+  /**
+   * Resolves when everything now stable in a topic's shards has been copied. Resolves immediately if copying is
+   * failing, unless a shard is moving between nodes.
+   */
+  async waitUntilCopied(topicId: string): Promise<void> {
     const sources = [...this.#sources.values()].filter(
       ({ id, isFailing, absence }) => id.topicId === topicId && (!isFailing || absence.isShort),
     );
@@ -168,31 +174,31 @@ export class RetainedCopy {
       offset: await this.#endOf(source),
     }));
     const until = ends.filter(isAhead);
-    if (until.length === 0 || this.#isOver) return;
+    if (until.length === 0 || this.#isStalled) return;
     await new Promise<void>((resolve) => {
       this.#waiting.push({ until, resolve });
       this.#wake();
     });
   }
 
-  /** 0: it is not known. */
+  /** Returns 0 if the end is unknown. */
   async #endOf(source: Source): Promise<number> {
     for (;;)
       try {
         const { lastStable } = await source.shard.offsets();
-        if (source.absence.isShort) source.isFailing = false; // it is back
+        if (source.absence.isShort) source.isFailing = false; // the shard is available again
         return lastStable;
       } catch (error) {
-        // the copy itself will meet the same error, and say so
+        // the copy loop will get the same error and report it
         source.absence.note(error);
         if (!source.absence.isShort || this.#stop.signal.aborted) return 0;
         await sleep(this.#options, RETRY_MS);
       }
   }
 
-  /** Nothing is copied now, nor in a moment. */
-  get #isOver(): boolean {
-    return this.#stop.signal.aborted || (this.#isFailing && !this.#absence.isShort);
+  /** Copying has stopped, or is failing and not expected to resume shortly. */
+  get #isStalled(): boolean {
+    return this.#stop.signal.aborted || (this.#isFailing && !this.#outage.isShort);
   }
 
   stop(): void {
@@ -206,22 +212,22 @@ export class RetainedCopy {
     const { signal } = this.#stop;
     while (!signal.aborted)
       try {
-        // a shard that nothing is copied to is not touched
+        // leave a shard without sources untouched
         while (this.#sources.size === 0 && !signal.aborted) await this.#pause(MAX_WAIT_MS);
         await this.#takeOver();
         while (!signal.aborted) {
           await this.#round();
           this.#isFailing = false;
-          this.#absence.note(undefined);
+          this.#outage.note(undefined);
           this.#settle();
-          await this.#arrival();
+          await this.#waitForWork();
         }
       } catch (error) {
         if (!signal.aborted) await this.#failed(error);
       }
   }
 
-  /** From now on nobody else appends, and it is known what was. */
+  /** Fences other writers and loads what they wrote. */
   async #takeOver(): Promise<void> {
     await this.shard.own();
     await this.#caughtUp();
@@ -241,18 +247,15 @@ export class RetainedCopy {
   async #failed(err: unknown): Promise<void> {
     const { topic, index } = this.shard;
     if (!this.#isFailing)
-      this.#options.logger.warn(
-        { topic: topic.name, shard: index, err },
-        'retained messages cannot be stored now, it is tried again',
-      );
+      this.#options.logger.warn({ topic: topic.name, shard: index, err }, 'cannot store retained messages; retrying');
     this.#isFailing = true;
-    this.#absence.note(err);
+    this.#outage.note(err);
     this.#settle();
     await this.#pause(RETRY_MS);
   }
 
-  /** Something to copy, or something that changes what is copied. */
-  async #arrival(): Promise<void> {
+  /** Waits for new records, or for a change in what has to be copied. */
+  async #waitForWork(): Promise<void> {
     this.#stop.signal.throwIfAborted();
     const sources = [...this.#sources.values()];
     const able = sources.filter(({ isFailing }) => !isFailing);
@@ -262,7 +265,7 @@ export class RetainedCopy {
       able.map(({ shard, position }) => ({ shard, from: position, isolation: 'stable' })),
       { maxWaitMs: able.length < sources.length ? FAILING_WAIT_MS : MAX_WAIT_MS, signal },
     );
-    if (this.#waiting.length === 0 && !this.#isBehind) await this.#pause(BREATH_MS);
+    if (this.#waiting.length === 0 && !this.#isBehind) await this.#pause(LINGER_MS);
   }
 
   async #round(): Promise<void> {
@@ -291,7 +294,7 @@ export class RetainedCopy {
     }
   }
 
-  /** One read. */
+  /** Copies one read from the source. */
   async #copy(source: Source, draft: Draft): Promise<void> {
     const found = await this.#read(source);
     if (found === undefined) return;
@@ -304,19 +307,19 @@ export class RetainedCopy {
     draft.reached.set(source, found.next);
   }
 
-  /** Appends what is in the draft first, if both together are too much. */
+  /** Adds a record to the draft, appending the draft first if the record does not fit. */
   async #put(draft: Draft, record: KeyedRecord): Promise<void> {
-    const bytes = mostBytes(record);
+    const bytes = maxRecordBytes(record);
     if (draft.bytes > 0 && draft.bytes + bytes > APPEND_BYTES) await this.#append(draft);
     draft.records.set(nameIn(record.key), record);
     draft.bytes += bytes;
   }
 
-  /** `undefined`: nothing new, or it can't be read now. */
+  /** Returns `undefined` if there is nothing new or the source is unreadable. */
   async #read(source: Source): Promise<Found | undefined> {
     const { shard } = source;
     try {
-      const found = await this.#readOn(source);
+      const found = await this.#readNext(source);
       source.isFailing = false;
       source.absence.note(undefined);
       return found;
@@ -327,7 +330,7 @@ export class RetainedCopy {
       if (!source.isFailing && !isStorageError(err, 'TOPIC_UNKNOWN'))
         this.#options.logger.warn(
           { topic: shard.topic.name, shard: shard.index, err },
-          'what is retained of this shard is not up to date until it can be read again',
+          'cannot read the shard; its retained messages are stale until it is readable again',
         );
       source.isFailing = true;
       source.absence.note(err);
@@ -335,14 +338,14 @@ export class RetainedCopy {
     }
   }
 
-  async #readOn(source: Source): Promise<Found | undefined> {
+  async #readNext(source: Source): Promise<Found | undefined> {
     const { shard } = source;
     const { committed, lastStable } = await shard.offsets();
     if (source.position < 0)
       source.position = source.noted = this.#options.reached(source.id) ?? (await firstOffset(shard)) ?? lastStable;
     const { position } = source;
     if (lastStable <= position && shard.unavailable !== undefined) throw shard.unavailable;
-    // an engine that lost its end: what comes now is new
+    // the engine lost its last records, so these offsets will be reused
     if (committed < position) return { messages: [], next: committed };
     if (lastStable <= position) return undefined;
     const read = await shard.read(position, { maxBytes: READ_BYTES, isolation: 'stable', signal: this.#stop.signal });
@@ -358,21 +361,21 @@ export class RetainedCopy {
   #recordOf({ id }: Source, found: FoundMessage): KeyedRecord {
     const record = messageRecord(id, found);
     const limit = this.shard.topic.settings.maxMessageBytes - SPARE_BYTES;
-    if (mostBytes(record) <= limit) return record;
+    if (maxRecordBytes(record) <= limit) return record;
     const { topic } = found.message;
     this.#options.logger.warn(
       { name: topic, limit },
-      'a message is too large to be retained, and so is none of its name',
+      "message too large to retain; cleared the topic's retained message",
     );
     return { ...record, value: new Uint8Array(0), headers: [] };
   }
 
-  /** Takes the draft, and leaves an empty one. */
+  /** Appends the draft and empties it. */
   async #append(draft: Draft): Promise<void> {
     const { records, reached } = draft;
     const moved = [...reached];
     const hasMessages = records.size > 0;
-    const noted = moved.filter(([{ noted }, offset]) => hasMessages || Math.abs(offset - noted) >= NOTED_EVERY);
+    const noted = moved.filter(([{ noted }, offset]) => hasMessages || Math.abs(offset - noted) >= CHECKPOINT_EVERY);
     const now = this.#options.clock.wall();
     const all = [...records.values(), ...noted.map(([{ id }, offset]) => reachedRecord(id, offset, now))];
     if (all.length > 0) {
@@ -386,9 +389,9 @@ export class RetainedCopy {
     draft.bytes = 0;
   }
 
-  /** Tells those whose wait is over. */
+  /** Resolves the callers whose wait is over. */
   #settle(): void {
-    const isOver = this.#isOver;
+    const isOver = this.#isStalled;
     if (isOver) for (const { resolve } of this.#removals.splice(0)) resolve();
     const isDue = ({ until }: Waiting): boolean => isOver || !until.some(isAhead);
     const due = this.#waiting.filter(isDue);
@@ -406,10 +409,12 @@ export class RetainedCopy {
   }
 }
 
-/** Where messages may begin that were published since the topic takes part; `undefined`: none were yet. */
+/**
+ * The earliest offset that may have been published since the topic was enrolled, or `undefined` if there is none yet.
+ */
 async function firstOffset(shard: Shard): Promise<number | undefined> {
   const since = Number(shard.topic.annotations?.[RETAINED_SINCE] ?? 0);
-  return (await shard.offsetForTimestamp(Math.max(0, since - CLOCKS_DIFFER_MS)))?.offset;
+  return (await shard.offsetForTimestamp(Math.max(0, since - MAX_CLOCK_SKEW_MS)))?.offset;
 }
 
 function isAhead({ source, offset }: { readonly source: Source; readonly offset: number }): boolean {

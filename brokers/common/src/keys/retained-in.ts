@@ -5,14 +5,17 @@ import { toHeaders } from '../message/properties-to-headers.ts';
 import { fromRecord, type RecordAsMessage } from '../message/record.ts';
 import type { TopicMapping } from '../topics/mapping.ts';
 
-/** The header that a record with the retain flag has. */
+/** The header key that marks a record with the retain flag. */
 const FLAG = Buffer.from(toHeaders({ qos: 1, retain: true, properties: NO_PROPERTIES })[0]?.key ?? '');
 
 export interface FoundMessage extends RecordAsMessage {
   readonly offset: number;
 }
 
-/** The messages with the retain flag at or above `from`. Batches without any are not taken apart: their bytes are looked through, which is fast. */
+/**
+ * The messages with the retain flag at or above `from`. A fast byte search skips batches without any, so their records
+ * are not parsed.
+ */
 export async function retainedIn(
   read: Pick<ShardRead, 'chunks' | 'aborted'>,
   from: number,
@@ -37,7 +40,7 @@ export async function retainedIn(
       const { baseOffset } = header;
       logger.warn(
         { topic: topic.name, err, baseOffset },
-        'a batch that cannot be decoded is not looked through for retained messages',
+        'skipping an undecodable batch while searching for retained messages',
       );
     }
   }

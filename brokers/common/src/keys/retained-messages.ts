@@ -20,12 +20,12 @@ import { type Message, secondsLeft, withExpiry } from '../message/message.ts';
 import { toRecord } from '../message/record.ts';
 import type { TopicMapping } from '../topics/mapping.ts';
 import { shardOf } from '../topics/partitioner.ts';
-import { CopiesElsewhere, type WantedCopies } from './copies-elsewhere.ts';
 import { type About, KeyIndex, nameIn } from './key-index.ts';
 import { recordsAt } from './records-at.ts';
+import { RemoteCopies, type WantedCopies } from './remote-copies.ts';
 import { RETAINED_SINCE, RetainedCopy } from './retained-copy.ts';
 import {
-  meaningOf,
+  parseRetainedKey,
   type RetainedMessage,
   reachedIn,
   retainedMessage,
@@ -34,16 +34,16 @@ import {
 } from './retained-records.ts';
 import { sweepRetained } from './retained-sweep.ts';
 
-/** On a topic whose retained messages are copied. All others are never decoded for them. */
+/** Marks a topic whose retained messages are copied. Other topics are never scanned for them. */
 const ANNOTATION = 'mqtt.retained';
 const RETRY_MS = 100;
 const SWEEP_MS = 60_000;
 const MAX_NAMES = 1_000_000;
 const SLACK = 1.1;
 const NO_BYTES = new Uint8Array(0);
-/** A node may hear of it later than others that a topic takes part. */
-const HEARSAY_MS = 2000;
-const LOOK_MS = 10;
+/** How long to wait for this node to learn that a topic is enrolled, since other nodes may learn it first. */
+const METADATA_LAG_MS = 2000;
+const POLL_INTERVAL_MS = 10;
 /** How long a shard is waited for that another node takes over. */
 const FAILOVER_MS = 15_000;
 
@@ -53,38 +53,41 @@ export interface RetainedMessagesOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** Topic names that may have one; a million unless said otherwise, which need 0.1 GB of memory. */
+  /** Maximum topic names with a retained message. Defaults to a million, which needs 0.1 GB of memory. */
   readonly maxNames?: number;
-  /** Told of each message that is left out because it has expired. */
+  /** Called for each message that is omitted because it has expired. */
   readonly expired?: () => void;
-  /** In a cluster: the same broker on the other nodes, and what begins the names of services. */
+  /** In a cluster: the same broker on the other nodes, and the prefix of its service names. */
   readonly cluster?: { readonly nodes: Nodes; readonly broker: string } | undefined;
 }
 
-/** The newest message with the retain flag of each topic name. They are copied from the log into `__retained`: publishing writes nothing beside the message. */
+/**
+ * The latest message with the retain flag for each topic name. These are copied from the log into `__retained` in the
+ * background, so publishing writes only the message itself.
+ */
 export class RetainedMessages {
   readonly #options: RetainedMessagesOptions;
   readonly #index: KeyIndex;
   readonly #topic: Topic;
   readonly #maxNames: number;
   readonly #refused: Counter;
-  /** Those of this node, by the index of their shard. */
+  /** This node's copy jobs, by shard index. */
   readonly #copies = new Map<number, RetainedCopy>();
-  readonly #elsewhere: CopiesElsewhere | undefined;
-  /** Topics that take part, by id. */
+  readonly #remote: RemoteCopies | undefined;
+  /** Enrolled topics, by id. */
   readonly #topics = new Map<string, Topic>();
   readonly #joining = new Map<string, Promise<void>>();
-  /** By topic id: looks at whether all is in the index that was there when they began. */
-  readonly #looks = new Map<string, { readonly now: Promise<void>; next: Promise<void> | undefined }>();
-  /** How far each source has been copied, as the log says. */
+  /** By topic id: the running and the next check that the index has caught up. */
+  readonly #checks = new Map<string, { readonly now: Promise<void>; next: Promise<void> | undefined }>();
+  /** How far each source has been copied, according to the log. */
   readonly #reached = new Map<string, number>();
-  /** Names that were deleted, and sources where: their records have no payload. */
+  /** Keys (name and source) of deleted retained messages. Their records have an empty payload. */
   readonly #deleted = new Set<string>();
   readonly #unfollow: () => void;
   readonly #stop = new AbortController();
   #sweep: Timer | undefined;
 
-  /** What is stored is read behind that. @throws META_UNAVAILABLE */
+  /** Stored messages are loaded in the background. @throws META_UNAVAILABLE */
   static async open(options: RetainedMessagesOptions): Promise<RetainedMessages> {
     return new RetainedMessages(options, await options.storage.internalTopic('__retained'));
   }
@@ -100,12 +103,12 @@ export class RetainedMessages {
     );
     this.#index = new KeyIndex(storage.shards(topic), { ...options, about: (record) => this.#about(record) });
     const { cluster } = options;
-    this.#elsewhere =
+    this.#remote =
       cluster &&
-      new CopiesElsewhere({
+      new RemoteCopies({
         ...{ ...options, ...cluster, topic },
         service: `${cluster.broker}.retained`,
-        passedHere: (wanted) => this.#passedHere(wanted),
+        passedHere: (wanted) => this.#waitForLocalCopies(wanted),
       });
     this.#unfollow = storage.follow(topic, {
       gained: (shard) => this.#gain(shard),
@@ -117,7 +120,7 @@ export class RetainedMessages {
     metrics.gauge('robust_retained_messages', 'Retained messages of MQTT', () => this.count);
     for (const known of storage.topics()) this.#changed(known);
     void this.#follow();
-    this.#sweepLater();
+    this.#scheduleSweep();
   }
 
   get count(): number {
@@ -125,8 +128,10 @@ export class RetainedMessages {
   }
 
   /**
-   * To be called before a message with the retain flag is appended to a topic. `undefined`: it takes part already; else it does when this resolves.
-   * @throws BACKPRESSURE when the message would be one too many; what replaces or deletes one is always taken
+   * Enrols a topic for copying. Call this before appending a message with the retain flag to it. Returns `undefined` if
+   * it is already enrolled.
+   * @throws BACKPRESSURE if the message would exceed the limit on names; replacing or deleting a message is always
+   * allowed
    */
   takePart(topic: Topic, message?: Pick<Message, 'topic' | 'payload'>): Promise<void> | undefined {
     if (
@@ -146,8 +151,9 @@ export class RetainedMessages {
   }
 
   /**
-   * What a topic filter matches, in pieces, with everything that could be read when this was called. Expired messages are
-   * left out, and those whose record `keeps` does not want. With `after`, only names above it come, sorted; '' gives all.
+   * The messages that match a topic filter, in pieces, including everything that was readable at the time of the call.
+   * Omits expired messages and those that `keeps` rejects. With `after`, returns only the names after it, sorted; ''
+   * returns all.
    */
   async *find(
     filter: string,
@@ -175,7 +181,7 @@ export class RetainedMessages {
         const topic = found && storage.topicById(found.topicId);
         if (found === undefined || topic === undefined) continue;
         const message = withExpiry(found.message, record, topic.settings);
-        // the copy has another key than the record had
+        // the copy has a different key from the original record
         const original = () =>
           toRecord(
             message,
@@ -190,7 +196,8 @@ export class RetainedMessages {
   }
 
   /**
-   * A message that {@link find} gave, also when it has been replaced or cleared since. `undefined`: compaction has removed it.
+   * A message that {@link find} gave, also when it has been replaced or cleared since. `undefined`: compaction has
+   * removed it.
    * @throws when it cannot be read for now
    */
   async at([home, offset]: NonNullable<RetainedMessage['copy']>): Promise<RetainedMessage | undefined> {
@@ -204,7 +211,7 @@ export class RetainedMessages {
   async close(): Promise<void> {
     this.#stop.abort();
     this.#sweep?.cancel();
-    this.#elsewhere?.close();
+    this.#remote?.close();
     this.#unfollow();
     for (const copy of this.#copies.values()) copy.stop();
     this.#index.close();
@@ -214,32 +221,34 @@ export class RetainedMessages {
     return this.#index.sourcesOf(nameIn(Buffer.from(name))).length > 0;
   }
 
-  /** Resolves when what is stable in these topics now is in the index. */
+  /** Resolves when everything now stable in these topics is in the index. */
   async #copied(isWanted: (topic: Topic) => boolean): Promise<void> {
     const topics = [...this.#topics.values()].filter(isWanted);
     await Promise.all(topics.map(({ id }) => this.#settled(id)));
   }
 
-  /** A look at ten thousand shards takes a while: whoever comes meanwhile shares the next one. */
+  /** Checking ten thousand shards takes a while, so callers that arrive meanwhile share the next check. */
   #settled(topicId: string): Promise<void> {
-    const look = this.#looks.get(topicId);
-    if (look !== undefined) {
-      look.next ??= look.now.then(() => this.#settled(topicId));
-      return look.next;
+    const check = this.#checks.get(topicId);
+    if (check !== undefined) {
+      check.next ??= check.now.then(() => this.#settled(topicId));
+      return check.next;
     }
-    const now = this.#look(topicId).finally(() => this.#looks.delete(topicId));
-    this.#looks.set(topicId, { now, next: undefined });
+    const now = this.#check(topicId).finally(() => this.#checks.delete(topicId));
+    this.#checks.set(topicId, { now, next: undefined });
     return now;
   }
 
-  async #look(topicId: string): Promise<void> {
+  async #check(topicId: string): Promise<void> {
     const done = new Set<number>();
     for (let left = this.#homesOf(topicId); left.length > 0; left = left.filter((home) => !done.has(home)))
       await Promise.all(
         left.map(async (home) => {
           const copy = this.#copies.get(home);
-          await (copy === undefined ? this.#elsewhere?.passed({ topicId, homes: [home] }) : copy.passed(topicId));
-          // else it has come here meanwhile, or gone
+          await (copy === undefined
+            ? this.#remote?.caughtUp({ topicId, homes: [home] })
+            : copy.waitUntilCopied(topicId));
+          // otherwise the shard has moved to or from this node meanwhile
           if (this.#copies.get(home) === copy) done.add(home);
         }),
       );
@@ -253,13 +262,13 @@ export class RetainedMessages {
   }
 
   /** @throws NOT_OWNER */
-  async #passedHere({ topicId, homes }: WantedCopies): Promise<void> {
+  async #waitForLocalCopies({ topicId, homes }: WantedCopies): Promise<void> {
     const { clock } = this.#options;
-    const until = clock.monotonic() + HEARSAY_MS;
-    while (!this.#topics.has(topicId) && clock.monotonic() < until) await sleep({ clock }, LOOK_MS);
+    const until = clock.monotonic() + METADATA_LAG_MS;
+    while (!this.#topics.has(topicId) && clock.monotonic() < until) await sleep({ clock }, POLL_INTERVAL_MS);
     for (const home of homes) {
       const copy = this.#copies.get(home);
-      await copy?.passed(topicId);
+      await copy?.waitUntilCopied(topicId);
       if (copy === undefined || this.#copies.get(home) !== copy)
         throw new StorageError('NOT_OWNER', `__retained/${home} is not copied here`);
     }
@@ -269,7 +278,7 @@ export class RetainedMessages {
   #about(record: StoredRecord): About | undefined {
     const { value } = record;
     const key = nameIn(record.key ?? NO_BYTES);
-    const meaning = meaningOf(key);
+    const meaning = parseRetainedKey(key);
     if (meaning === undefined) return undefined;
     const { name, source } = meaning;
     if (name === undefined) {
@@ -282,7 +291,7 @@ export class RetainedMessages {
     return { name, source };
   }
 
-  #sweepLater(): void {
+  #scheduleSweep(): void {
     const { clock, logger, storage } = this.#options;
     if (this.#stop.signal.aborted) return;
     this.#sweep = clock.timer(SWEEP_MS, () => {
@@ -298,9 +307,10 @@ export class RetainedMessages {
         },
       })
         .catch((err: unknown) => {
-          if (!this.#stop.signal.aborted) logger.warn({ err }, 'deleted retained messages are cleared away later');
+          if (!this.#stop.signal.aborted)
+            logger.warn({ err }, 'cannot clean up deleted retained messages; retrying later');
         })
-        .finally(() => this.#sweepLater());
+        .finally(() => this.#scheduleSweep());
     });
   }
 
@@ -311,7 +321,7 @@ export class RetainedMessages {
 
   #gain(shard: Shard): void {
     const reached = (source: SourceId): number | undefined => this.#reached.get(sourceText(source));
-    // what was acknowledged just before it was full is kept
+    // the slack keeps messages that were acknowledged just before the limit was reached
     const isFull = (): boolean => this.#index.size >= SLACK * this.#maxNames;
     const refused = this.#refused;
     const copy = new RetainedCopy(shard, this.#index, { ...this.#options, reached, isFull, refused });
@@ -327,13 +337,13 @@ export class RetainedMessages {
         this.#changed(await storage.alterTopic(name, { annotations }));
         return;
       } catch (error) {
-        // somebody else has changed the topic at the same time
+        // the topic was changed concurrently
         if (!isStorageError(error, 'META_GUARD_FAILED')) throw error;
         await sleep({ clock }, RETRY_MS);
       }
   }
 
-  /** The topic may take part now, or have more shards than before. */
+  /** Called when a topic may have been enrolled or gained shards. */
   #changed(topic: Topic): void {
     if (topic.annotations?.[ANNOTATION] === undefined || this.#topics.get(topic.id)?.shards === topic.shards) return;
     this.#topics.set(topic.id, topic);
@@ -358,14 +368,14 @@ export class RetainedMessages {
         return;
       } catch (err) {
         if (signal.aborted) return;
-        logger.warn({ err }, 'the list of topics cannot be followed; trying again');
+        logger.warn({ err }, 'cannot watch the list of topics; retrying');
         await sleep({ clock }, RETRY_MS);
       }
   }
 }
 
 function tooMany(most: number): StorageError {
-  return new StorageError('BACKPRESSURE', `${most} topic names have a retained message, no more can`, {
-    hint: 'Delete some: an empty message with the retain flag does it',
+  return new StorageError('BACKPRESSURE', `${most} topic names have a retained message, which is the limit`, {
+    hint: 'Delete some by publishing an empty message with the retain flag',
   });
 }

@@ -1,7 +1,7 @@
 /**
- * Records of `__retained`. Their keys are a letter and parts, joined by U+0000:
+ * Records of `__retained`. A key is a type letter and parts, joined by U+0000:
  *
- *     n | name | topic id | shard    the newest retained message of this name in this shard; empty payload: it was deleted there
+ *     n | name | topic id | shard    the name's latest retained message in this shard; empty payload if deleted
  *     r | topic id | shard           how far this shard has been copied
  */
 import { type RecordToWrite, rowCodec, type StoredRecord } from '@robustmq/core';
@@ -17,7 +17,7 @@ export interface SourceId {
 }
 
 export interface RetainedMessage extends Message {
-  /** Client id of the publisher, if it was noted. */
+  /** Client id of the publisher, if recorded. */
   readonly client: string | undefined;
   /** Shard and offset of its record in `__retained`. */
   readonly copy?: readonly [shard: number, offset: number];
@@ -26,9 +26,9 @@ export interface RetainedMessage extends Message {
 export type KeyedRecord = RecordToWrite & { readonly key: Uint8Array };
 
 export interface RetainedKey {
-  /** `undefined`: the record says how far the source has been copied. */
+  /** `undefined` for a record that stores how far the source has been copied. */
   readonly name: string | undefined;
-  /** As {@link sourceText} has it. */
+  /** In the format of {@link sourceText}. */
   readonly source: string;
 }
 
@@ -59,8 +59,8 @@ export function reachedRecord(source: SourceId, offset: number, timestamp: numbe
   return { key: reachedKey(source), value: reached.encode({ offset }), timestamp };
 }
 
-/** What a key stands for, given with a character a byte; so is the name in it. */
-export function meaningOf(key: string): RetainedKey | undefined {
+/** Parses a key. The key and the returned name have one character per byte. */
+export function parseRetainedKey(key: string): RetainedKey | undefined {
   if (key.startsWith('r\0')) return { name: undefined, source: key.slice(2) };
   const end = key.indexOf('\0', 2);
   return key.startsWith('n\0') && end > 0 ? { name: key.slice(2, end), source: key.slice(end + 1) } : undefined;
@@ -70,7 +70,7 @@ export function reachedIn({ key, value }: StoredRecord): number {
   return reached.decode(value ?? new Uint8Array(0), Buffer.from(key ?? '').toString()).offset;
 }
 
-/** The message, and the topic it was published to. `undefined` where it was deleted. */
+/** The message and the topic it was published to, or `undefined` if it was deleted. */
 export function retainedMessage(
   { key, value, timestamp, headers, offset }: StoredRecord,
   homeOf: (source: SourceId) => number,

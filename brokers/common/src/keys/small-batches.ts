@@ -1,15 +1,15 @@
 import { encodeBatch, type Pace, type RecordToWrite } from '@robustmq/core';
 
-/** A batch is read whole for one of its records. */
+/** Small, because reading one record reads its whole batch. */
 const BATCH_BYTES = 16 * 1024;
 
-/** Batches from which single records are read back; one that is larger has a batch of its own. */
+/** Encodes records into small batches, for reading back single records. A larger record gets a batch of its own. */
 export async function smallBatches(records: readonly RecordToWrite[], pace: Pace): Promise<Uint8Array[]> {
   const batches: Uint8Array[] = [];
   let batch: RecordToWrite[] = [];
   let bytes = 0;
   for (const record of records) {
-    const own = mostBytes(record);
+    const own = maxRecordBytes(record);
     if (batch.length > 0 && bytes + own > BATCH_BYTES) {
       batches.push(encodeBatch(batch));
       await pace.turn();
@@ -23,8 +23,8 @@ export async function smallBatches(records: readonly RecordToWrite[], pace: Pace
   return batches;
 }
 
-/** What a record takes in a batch, at most. */
-export function mostBytes({ key, value, headers = [] }: RecordToWrite): number {
+/** Upper bound for a record's size in a batch. */
+export function maxRecordBytes({ key, value, headers = [] }: RecordToWrite): number {
   const ofHeaders = headers.reduce((sum, header) => sum + 10 + 3 * header.key.length + (header.value?.length ?? 0), 0);
   return 24 + (key?.length ?? 0) + (value?.length ?? 0) + ofHeaders;
 }

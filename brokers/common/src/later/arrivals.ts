@@ -5,11 +5,11 @@ import type { Arrival } from './later-machine.ts';
 import { isMessageKey, timeOf } from './later-records.ts';
 import type { ShardPort } from './shard-port.ts';
 
-const LOOK_MS = 5;
-/** An open transaction hides what is behind it: that is not waited for to its end. */
-const PATIENCE_MS = 2000;
+const POLL_INTERVAL_MS = 5;
+/** How long to wait for the records hidden behind an open transaction. */
+const TRANSACTION_WAIT_MS = 2000;
 
-/** Tells the machine of the messages that any node appends to its shard. */
+/** Notifies the machine of the messages that any node appends to its shard. */
 export class Arrivals {
   readonly #port: ShardPort;
   #position: number;
@@ -20,14 +20,14 @@ export class Arrivals {
     void followShard(port.shard, from, port, (read, at) => this.#take(read, at));
   }
 
-  /** Resolves when the machine knows all that is in the log now. @throws why the shard can't be read */
+  /** Resolves when the machine has received everything now in the log. @throws if the shard cannot be read */
   async caughtUp(): Promise<void> {
     const { shard, clock, signal } = this.#port;
     const { committed, lastStable } = await shard.offsets();
-    const giveUpAt = clock.monotonic() + PATIENCE_MS;
+    const giveUpAt = clock.monotonic() + TRANSACTION_WAIT_MS;
     const wanted = (): number => (clock.monotonic() < giveUpAt ? committed : lastStable);
-    while (this.#position < wanted() && !signal.aborted && clock.monotonic() < giveUpAt + PATIENCE_MS)
-      await sleep(this.#port, LOOK_MS);
+    while (this.#position < wanted() && !signal.aborted && clock.monotonic() < giveUpAt + TRANSACTION_WAIT_MS)
+      await sleep(this.#port, POLL_INTERVAL_MS);
   }
 
   async #take(read: ShardRead, from: number): Promise<void> {

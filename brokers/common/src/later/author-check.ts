@@ -7,7 +7,10 @@ const RECHECK_MS = 1000;
 const MAX_REFUSALS = 10_000;
 const OVERFLOW_RECHECK_MS = 60_000;
 
-/** Checks the authors of due messages, and releases held messages when a refusal no longer stands. Until then they cost no reads. */
+/**
+ * Checks the authors of due messages, and releases held messages when a refusal no longer applies. Until then they cost
+ * no reads.
+ */
 export class AuthorCheck {
   readonly #port: ShardPort;
   readonly #refused = new Map<string, Address>();

@@ -1,8 +1,13 @@
-/** The dates and times of day that a cron expression names. Local times are given as if they were UTC, in ms since 1970. */
+/**
+ * The dates and times of day that match a cron expression. Local times are given as if they were UTC, in ms since 1970.
+ */
 
-/** What is used of croner's `CronPattern`. Each list has a non-zero entry for a value that is named; days and months count from 0. */
+/**
+ * The used fields of croner's `CronPattern`. Each list has a non-zero entry for a matching value; days and months count
+ * from 0.
+ */
 export interface CronFields {
-  /** With a nickname such as `@daily` written out. */
+  /** With a nickname such as `@daily` expanded. */
   readonly pattern: string;
   readonly second: readonly number[];
   readonly minute: readonly number[];
@@ -29,7 +34,10 @@ export const DAY_MS = 86_400_000;
 const [SUNDAY, MONDAY, FRIDAY, SATURDAY] = [0, 1, 5, 6];
 const LAST_OF_MONTH = 1 << 5;
 
-/** The first local time from `fromMs`, a whole second, on a day before `untilMs`. It takes one step a day. */
+/**
+ * The first matching local time at or after `fromMs`, which must be a whole second. The search takes one step per day
+ * and ends at `untilMs`.
+ */
 export function nextLocalTime(fields: CronFields, fromMs: number, untilMs: number): number | undefined {
   const from = new Date(fromMs);
   for (let months = from.getUTCMonth(); ; months++) {
@@ -39,7 +47,7 @@ export function nextLocalTime(fields: CronFields, fromMs: number, untilMs: numbe
     const days = (Date.UTC(from.getUTCFullYear(), months + 1) - start) / DAY_MS;
     const firstWeekday = new Date(start).getUTCDay();
     for (let day = Math.max(0, Math.floor((fromMs - start) / DAY_MS)); day < days; day++) {
-      if (!namesDay(fields, day, (firstWeekday + day) % 7, days)) continue;
+      if (!matchesDay(fields, day, (firstWeekday + day) % 7, days)) continue;
       const midnight = start + day * DAY_MS;
       const second = nextSecondOfDay(fields, (fromMs - midnight) / 1000);
       if (second !== undefined) return midnight + second * 1000;
@@ -48,7 +56,7 @@ export function nextLocalTime(fields: CronFields, fromMs: number, untilMs: numbe
 }
 
 /** `day` counts from 0, in a month of `days`. */
-function namesDay(fields: CronFields, day: number, weekday: number, days: number): boolean {
+function matchesDay(fields: CronFields, day: number, weekday: number, days: number): boolean {
   const isDate =
     Boolean(fields.day[day]) ||
     (fields.lastDayOfMonth && day === days - 1) ||

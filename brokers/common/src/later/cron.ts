@@ -14,13 +14,16 @@ const CACHED_EXPRESSIONS = 1000;
 const FIELDS = /^[\w@*/,?#+ \t-]+$/;
 /** The rarest date, 29 February on a given weekday, comes at least every 40 years. */
 const MAX_SEARCH_DAYS = 15_000;
-/** cron(8) takes a larger change for a correction of the clock, and makes up for nothing. */
+/** cron(8) treats a larger change as a clock correction, and does not run skipped jobs. */
 const MAX_SHIFT_MS = 3 * 3_600_000;
 
 const parsed = new Map<string, CronFields>();
 let croner: Croner | undefined;
 
-/** Returns a function that gives the expression's first time after `afterMs`, or `undefined` when there is none. @throws INVALID_ARGUMENT */
+/**
+ * Returns a function that gives the expression's first time after `afterMs`, or `undefined` when there is none.
+ * @throws INVALID_ARGUMENT
+ */
 export function cronTimes(cron: string, timeZone?: string): (afterMs: number) => number | undefined {
   const fields = parsed.get(cron) ?? parse(cron);
   setNewest(parsed, cron, fields, CACHED_EXPRESSIONS);
@@ -33,7 +36,7 @@ export function cronTimes(cron: string, timeZone?: string): (afterMs: number) =>
 }
 
 function parse(cron: string): CronFields {
-  // loaded by the first expression, and at once: a packet is answered without waiting
+  // loaded on first use, and synchronously, because packet handlers do not await this
   croner ??= createRequire(import.meta.url)('croner') as Croner;
   if (cron.length > MAX_LENGTH || !FIELDS.test(cron)) throw invalid(cron, `up to ${MAX_LENGTH} characters of fields`);
   try {
@@ -48,8 +51,8 @@ function parse(cron: string): CronFields {
 }
 
 /**
- * As in cron(8): fixed times that the clocks skip come right after the change, and those that they repeat come only the first time. Other
- * expressions follow the clock.
+ * As in cron(8): a fixed time that a clock change skips fires right after the change, and one that it repeats fires
+ * only the first time. Other expressions follow the clock.
  */
 function nextInZone(fields: CronFields, zone: TimeZone, fromMs: number, untilMs: number): number | undefined {
   for (let from = fromMs; ; ) {
@@ -67,7 +70,7 @@ function nextInZone(fields: CronFields, zone: TimeZone, fromMs: number, untilMs:
     if (local === undefined) return undefined;
     const due = Math.max(local - after, from);
     if (due <= horizon) return due;
-    // the offset may be another by then
+    // the UTC offset may have changed by then
     from = due - DAY_MS;
   }
 }
@@ -79,7 +82,11 @@ function hasFixedTimes({ pattern }: CronFields): boolean {
 }
 
 function invalid(cron: string, why: string): StorageError {
-  return new StorageError('INVALID_ARGUMENT', `${JSON.stringify(cron.slice(0, 60))} is no cron expression: ${why}`, {
-    hint: 'Write minute, hour, day, month and weekday, such as "30 8 * * MON-FRI"; a sixth field in front is the second',
-  });
+  return new StorageError(
+    'INVALID_ARGUMENT',
+    `${JSON.stringify(cron.slice(0, 60))} is not a valid cron expression: ${why}`,
+    {
+      hint: 'Write minute, hour, day, month and weekday, such as "30 8 * * MON-FRI"; an optional sixth field in front gives the seconds',
+    },
+  );
 }

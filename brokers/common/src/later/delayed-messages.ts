@@ -34,11 +34,11 @@ import { firstDue } from './when.ts';
 
 const TOPIC = '__later';
 const MAX_MESSAGES = 10_000_000;
-/** What a message takes in `__later` beside its record, at most: address, key, batch headers. */
+/** Upper bound for a message's overhead in `__later`: address, key and batch headers. */
 const WRAPPING_BYTES = 4096;
-/** Of one append, but for a message that is larger. */
+/** Limit of one append. A single message may be larger. */
 const APPEND_BYTES = 512 * 1024;
-const PATIENCE_MS = 10_000;
+const APPEND_TIMEOUT_MS = 10_000;
 const RETRY_MS = 1000;
 
 export interface DelayedMessagesOptions {
@@ -47,15 +47,15 @@ export interface DelayedMessagesOptions {
   readonly random: Random;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** This one, and the way to the others of a cluster. */
+  /** This node's id and, in a cluster, the transport to the other nodes. */
   readonly node: number;
   readonly nodes?: Nodes | undefined;
   readonly schemas?: SchemaCheck | undefined;
-  /** Asked for the author of each message when it is due. */
+  /** Checks the author of each message when it is due. */
   readonly authorizer?: Authorizer | undefined;
   /** The name of the intake topic. */
   readonly topic?: string | undefined;
-  /** That may wait in the cluster; 10 million unless it is said. */
+  /** Maximum waiting messages in the cluster. Defaults to 10 million. */
   readonly maxMessages?: number | undefined;
 }
 
@@ -66,7 +66,7 @@ interface Entry {
   readonly record: RecordToWrite;
 }
 
-/** A node's delayed delivery. Until the first message there is no topic for it, and what delivers is not loaded. */
+/** A node's delayed delivery. Its topic is created, and its delivery code loaded, with the first message. */
 export class DelayedMessages implements Later {
   readonly intake: string | undefined;
   readonly #options: DelayedMessagesOptions;
@@ -74,13 +74,13 @@ export class DelayedMessages implements Later {
   readonly #stop = new AbortController();
   #refused: Counter | undefined;
   #openingIntake: Promise<void> | undefined;
-  /** Messages without a key go to one shard after the other. */
-  #turn = 0;
+  /** Round-robin counter for messages without a key. */
+  #roundRobin = 0;
 
   constructor(options: DelayedMessagesOptions) {
     this.#options = options;
     this.intake = options.topic;
-    // in a cluster others may take in what this node has to deliver
+    // in a cluster, other nodes may accept messages that this node has to deliver
     if (this.#isUsed || this.intake !== undefined || options.nodes !== undefined) void this.#start();
   }
 
@@ -90,7 +90,7 @@ export class DelayedMessages implements Later {
 
   prepare(message: DelayedMessage): HeldMessage | Promise<HeldMessage> {
     const host = this.#host.value;
-    if (host !== undefined) return this.#held(host, message, this.#dueAt(message, 1), this.#turn++);
+    if (host !== undefined) return this.#held(host, message, this.#dueAt(message, 1), this.#roundRobin++);
     this.check(message);
     return this.#host.get().then(() => this.prepare(message));
   }
@@ -102,7 +102,7 @@ export class DelayedMessages implements Later {
       await this.#options.schemas?.check(topic, records, messages[0]?.author);
     }
     const host = await this.#host.get();
-    const turn = this.#turn++;
+    const turn = this.#roundRobin++;
     const byShard = new Map<Shard, Entry[]>();
     for (const [index, message] of messages.entries()) {
       const dueAt = this.#dueAt(message, messages.length);
@@ -129,12 +129,16 @@ export class DelayedMessages implements Later {
     return this.#openIntake(topic.name);
   }
 
-  /** In the order of their times. @throws INVALID_ARGUMENT; NOT_OWNER, NODE_DOWN while a shard of `__later` is not served */
+  /** In order of due time. @throws INVALID_ARGUMENT; NOT_OWNER, NODE_DOWN while a shard of `__later` is not served */
   async list(query: ListQuery): Promise<WaitingPage> {
     return this.#isUsed ? listMessages(await this.#host.get(), query, this.#options) : { messages: [] };
   }
 
-  /** `isMeant` sees it first, and may throw to refuse. @returns false when no such message waits. @throws as {@link list} */
+  /**
+   * `isMeant` inspects the message first, and may throw to refuse.
+   * @returns false if no such message is waiting.
+   * @throws as {@link list}
+   */
   async cancel(id: string, isMeant: (message: WaitingMessage) => boolean): Promise<boolean> {
     if (!this.#isUsed) return false;
     const host = await this.#host.get();
@@ -157,7 +161,7 @@ export class DelayedMessages implements Later {
     if (this.#stop.signal.aborted) throw new StorageError('CLOSED', 'the node is stopping');
     this.#refused ??= this.#options.metrics.counter(
       'robust_later_refused_total',
-      'Delayed messages refused because too many wait',
+      'Delayed messages refused because too many are waiting',
     );
     return LaterHost.open(this.#options);
   }
@@ -166,7 +170,7 @@ export class DelayedMessages implements Later {
   async #start(): Promise<void> {
     const { storage, clock, logger } = this.#options;
     const { signal } = this.#stop;
-    for (let isTold = false; !signal.aborted; isTold = true)
+    for (let isLogged = false; !signal.aborted; isLogged = true)
       try {
         if (!this.#isUsed && this.intake === undefined)
           for await (const { topic } of storage.watch(signal)) if (topic.name === TOPIC) break;
@@ -175,7 +179,7 @@ export class DelayedMessages implements Later {
         if (this.intake !== undefined) await this.#openIntake(this.intake);
         return;
       } catch (err) {
-        if (!isTold && !signal.aborted) logger.warn({ err }, 'delayed delivery is not ready');
+        if (!isLogged && !signal.aborted) logger.warn({ err }, 'delayed delivery is not ready');
         if (isStorageError(err, 'TOPIC_INVALID')) return;
         await sleep({ clock, signal }, RETRY_MS);
       }
@@ -191,12 +195,12 @@ export class DelayedMessages implements Later {
     return this.#openingIntake;
   }
 
-  /** With all checks; `count` messages come together. */
+  /** Validates the message and returns its due time. `count` is the number of messages scheduled together. */
   #dueAt({ topic, shard = 0, record, when, author, mqttName = '' }: DelayedMessage, count: number): number {
     const { storage, clock, maxMessages = MAX_MESSAGES } = this.#options;
     const dueAt = firstDue(when, clock.wall());
     if (topic.internal || topic.name === this.intake)
-      throw new StorageError('TOPIC_INVALID', `nothing can be delivered to ${topic.name}`);
+      throw new StorageError('TOPIC_INVALID', `delayed messages cannot be delivered to ${topic.name}`);
     const whole = { ...record, timestamp: dueAt };
     const refusal = mistakeIn({ shard: storage.shard(topic, shard), record: whole });
     if (refusal !== undefined) throw refusal;
@@ -214,7 +218,7 @@ export class DelayedMessages implements Later {
     });
   }
 
-  /** Messages of one key wait in one shard: those with one time stay in order. */
+  /** Messages with the same key wait in the same shard, so those with the same due time stay in order. */
   #held(host: LaterHost, message: DelayedMessage, dueAt: number, turn: number): HeldMessage {
     const { storage, clock, random } = this.#options;
     const { topic, record, when, by, author, mqttName } = message;
@@ -235,7 +239,7 @@ export class DelayedMessages implements Later {
     };
   }
 
-  /** Only what certainly is not stored is sent again. @returns the first offset */
+  /** Retries only when the append is known not to be stored. @returns the first offset */
   async #append(shard: Shard, entries: readonly Entry[], pace: Pace): Promise<number> {
     const { clock } = this.#options;
     const batches = await smallBatches(
@@ -243,7 +247,7 @@ export class DelayedMessages implements Later {
       pace,
     );
     const bytes = batches.reduce((sum, { length }) => sum + length, 0);
-    const appended = await retried(clock, clock.monotonic() + PATIENCE_MS, async () => {
+    const appended = await retried(clock, clock.monotonic() + APPEND_TIMEOUT_MS, async () => {
       for (let credit = shard.ready(bytes); credit !== undefined; credit = shard.ready(bytes)) await credit;
       return shard.append(batches).catch((error: unknown) => {
         if (isStorageError(error) && error.outcome === 'none') throw error;

@@ -1,16 +1,16 @@
 import { countWhile } from '@robustmq/core';
 
-/** A message that waits: when it is due, and where it lies in its shard of `__later`. */
+/** A waiting message: its due time, and its offset in its shard of `__later`. */
 export interface Due {
   readonly dueAt: number;
   readonly offset: number;
 }
 
-/** In pages, since one array that doubles would leave half of itself unused. */
+/** The heap is paged, because a single doubling array could leave half of its memory unused. */
 const PAGE_BITS = 10;
 const PAGE = 1 << PAGE_BITS;
 
-/** Earliest first, and of those with one time the lowest offset. Each takes 16 bytes, outside of the heap that is collected. */
+/** A min-heap ordered by due time, then offset. Each entry takes 16 bytes outside the garbage-collected heap. */
 export class DueHeap {
   readonly #pages: Float64Array[] = [];
   #size = 0;
@@ -19,7 +19,7 @@ export class DueHeap {
     return this.#size;
   }
 
-  /** Infinity when there is none. */
+  /** The earliest due time, or Infinity if the heap is empty. */
   get next(): number {
     return this.#size === 0 ? Number.POSITIVE_INFINITY : this.#dueAt(0);
   }
@@ -29,12 +29,12 @@ export class DueHeap {
     this.#up(this.#size - 1, dueAt, offset);
   }
 
-  /** Takes out the first, if it is due by `nowMs`. */
+  /** Removes and returns the first entry, if it is due by `nowMs`. */
   take(nowMs: number): Due | undefined {
     return this.next <= nowMs ? this.#removeAt(0) : undefined;
   }
 
-  /** Looks at each: about a millisecond for a million. */
+  /** A linear scan: about a millisecond per million entries. */
   remove(offset: number): Due | undefined {
     for (const [index, page] of this.#pages.entries()) {
       const count = Math.min(PAGE, this.#size - index * PAGE);
@@ -43,7 +43,7 @@ export class DueHeap {
     return undefined;
   }
 
-  /** The first `limit` of those that `isBehind`, in order; what follows one of them in order must be one, too. */
+  /** The first `limit` entries that satisfy `isBehind`, in order. If an entry satisfies it, all later ones must too. */
   first(limit: number, isBehind: (due: Due) => boolean): Due[] {
     const found: Due[] = [];
     const open = [0];
@@ -61,19 +61,19 @@ export class DueHeap {
     return found;
   }
 
-  /** While a log is replayed they stand in the order of their offsets, until {@link order}. */
+  /** Appends an entry during replay. Entries stay in offset order until {@link order} is called. */
   restore(dueAt: number, offset: number): void {
     if (this.#size === this.#pages.length * PAGE) this.#pages.push(new Float64Array(2 * PAGE));
     this.#put(this.#size++, dueAt, offset);
   }
 
-  /** During a replay: the one at this offset, if it is here, has another time; Infinity: none. */
+  /** During replay: changes the due time of the entry at this offset, if there is one. Infinity deletes it. */
   correct(offset: number, dueAt: number): void {
     const at = countWhile(this.#size, (index) => this.#offset(index) < offset);
     if (at < this.#size && this.#offset(at) === offset) this.#put(at, dueAt, offset);
   }
 
-  /** Ends a replay, and keeps those below the offset `end`. */
+  /** Ends a replay and builds the heap from the entries below the offset `end`. */
   order(end: number): void {
     let kept = 0;
     for (let at = 0; at < this.#size && this.#offset(at) < end; at++)
@@ -93,7 +93,7 @@ export class DueHeap {
     return removed;
   }
 
-  /** A page to spare stays: a size may go up and down at its edge. */
+  /** Keeps one spare page, because the size may oscillate around a page boundary. */
   #shrinkTo(size: number): void {
     this.#size = size;
     this.#pages.length = Math.min(this.#pages.length, Math.ceil(size / PAGE) + 1);

@@ -1,4 +1,4 @@
-/** How the author of a Kafka producer's delayed messages gets through the intake topic. */
+/** Carries the author of a Kafka producer's delayed messages through the intake topic. */
 import {
   codecOf,
   encodeBatchPaced,
@@ -14,7 +14,7 @@ import { bufferOf } from './later-records.ts';
 /** The last header of a batch's first record: the principal as JSON. */
 export const AUTHOR_HEADER = 'robust.later.author';
 
-/** The batch, whose decoded records these are, with its author. Producer id, sequence and codec stay the same. */
+/** Re-encodes a batch from its decoded `records`, adding the author. Producer id, sequence and codec stay the same. */
 export function withAuthor(
   batch: Uint8Array,
   records: readonly StoredRecord[],
@@ -34,7 +34,7 @@ export function withAuthor(
   );
 }
 
-/** Of the records of one batch. Undefined for batches of earlier releases. */
+/** The author of one batch's records. Undefined for batches of earlier releases. */
 export function authorOf([first]: readonly StoredRecord[]): StoredPrincipal | undefined {
   const last = first?.headers.at(-1);
   if (last?.key !== AUTHOR_HEADER || last.value === null) return undefined;

@@ -10,7 +10,7 @@ import { COPIED, encodeMessage, MESSAGE, numberRecord } from './later-records.ts
 import type { ShardPort } from './shard-port.ts';
 import { firstDue, requestIn } from './when.ts';
 
-/** A step is one batch, which is read whole for one of its messages. */
+/** A step is stored as one batch, and reading one message reads its whole batch. */
 const STEP_BYTES = 15 * 1024;
 
 interface Authored extends StoredRecord {
@@ -21,11 +21,14 @@ export function copiedKey({ topic, index }: Shard): string {
   return `${COPIED}${topic.id}\u0000${index}`;
 }
 
-/** Copies a shard of the intake topic into `__later`. Each step holds messages together with the offset behind them, so none is copied twice. Never rejects. */
+/**
+ * Copies a shard of the intake topic into `__later`. Each step stores messages together with the next offset to copy,
+ * so none is copied twice. Never rejects.
+ */
 export function copyIntake(source: Shard, start: number, port: ShardPort): Promise<void> {
   return followShard(source, start, port, async (read, from) => {
     const pace = new Pace(port.clock);
-    // what may fail comes before the first step: the same read is handed out again then
+    // do everything that can fail before the first step, because a failure retries the same read
     const records = await recordsOf(read, from, pace);
     let step: StateRecord[] = [];
     let bytes = 0;
@@ -58,7 +61,7 @@ async function recordsOf(read: ShardRead, from: number, pace: Pace): Promise<Aut
   return found;
 }
 
-/** A delay counts from now, which is never before the producer was answered. */
+/** A delay counts from now, which is never earlier than the response to the producer. */
 function messageOf(stored: Authored, source: Shard, port: ShardPort): StateRecord | undefined {
   const { storage, clock, random, logger, dropped } = port;
   try {
@@ -74,9 +77,14 @@ function messageOf(stored: Authored, source: Shard, port: ShardPort): StateRecor
     const value = encodeMessage({ dueAt: firstDue(when, clock.wall()), address, record });
     return { key: MESSAGE + random.uuid(), value };
   } catch (err) {
-    // Produce has checked it, by the clock and the rules of its own node
-    if (!isStorageError(err, 'INVALID_ARGUMENT')) logger.error({ err }, 'a record cannot be delayed');
-    else logger.warn({ shard: whereOf(source), offset: stored.offset, err }, 'a record is no delayed message');
+    // Produce validated the record, but with the clock and rules of its own node
+    if (!isStorageError(err, 'INVALID_ARGUMENT'))
+      logger.error({ err }, 'cannot schedule a record as a delayed message');
+    else
+      logger.warn(
+        { shard: whereOf(source), offset: stored.offset, err },
+        'dropping a record that is not a valid delayed message',
+      );
     dropped.value++;
     return undefined;
   }

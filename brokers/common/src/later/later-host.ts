@@ -16,61 +16,61 @@ import { retried } from '../coordinator/retried.ts';
 import { decodeValue, encodeValue } from '../coordinator/values.ts';
 import { reachableNodes } from '../net/reachable-nodes.ts';
 import { Arrivals } from './arrivals.ts';
-import { Courier } from './courier.ts';
 import type { DelayedMessagesOptions } from './delayed-messages.ts';
+import { DueMessageLoader } from './due-message-loader.ts';
 import { copiedKey, copyIntake } from './intake-copy.ts';
 import { INTAKE_ANNOTATION } from './intake-topic.ts';
 import {
   type Cancelled,
   type LaterCommand,
   type LaterOut,
+  type LaterState,
   type Listed,
   laterMachine,
   type Page,
-  type Waiting,
 } from './later-machine.ts';
 import type { ShardPort } from './shard-port.ts';
 
 const SERVICE = 'later';
-/** How long a question waits for a shard that is being read, or is between two nodes. */
-const PATIENCE_MS = 10_000;
+/** How long a request waits for a shard that is loading or moving between nodes. */
+const REQUEST_TIMEOUT_MS = 10_000;
 const RETRY_MS = 10;
 const WATCH_RETRY_MS = 100;
-/** How old the counts of other nodes may be. */
-const COUNT_MS = 1000;
+/** Maximum age of the message counts of other nodes. */
+const COUNT_TTL_MS = 1000;
 const WARNING_MS = 60_000;
 const LATENESS_BUCKETS = [0.01, 0.025, 0.05, 0.1, 0.25, 1, 10, 60, 600];
 
-type Question =
+type HostRequest =
   | { readonly type: 'count' }
   | { readonly type: 'cancel'; readonly shard: number; readonly offset: number; readonly key: string }
   | ({ readonly type: 'list'; readonly shard: number } & Page);
 
-/** A shard whose state this node has. */
-interface Served {
-  readonly state: Waiting;
+/** A shard whose state is loaded on this node. */
+interface ServedShard {
+  readonly state: LaterState;
   readonly port: ShardPort;
   readonly arrivals: Arrivals;
-  readonly courier: Courier;
-  /** What ends each copy from the intake topic, by the key of its record. */
+  readonly courier: DueMessageLoader;
+  /** The running copies from the intake topic, by the key of their position record. */
   readonly copies: Map<string, { readonly topicId: string; readonly stop: AbortController }>;
   readonly stop: AbortController;
 }
 
-/** Runs the machines of `__later` on this node with the jobs beside them, and asks those of other nodes. */
+/** Runs the machines of `__later` and their background jobs on this node, and calls those of other nodes. */
 export class LaterHost {
   readonly topic: Topic;
   readonly #options: DelayedMessagesOptions;
-  readonly #served = new Map<number, Served>();
+  readonly #served = new Map<number, ServedShard>();
   readonly #stop = new AbortController();
   readonly #counters: Readonly<Record<'delivered' | 'postponed' | 'dropped', Counter>>;
   readonly #lateness: Histogram;
-  #coordinator: Coordinator<Waiting, LaterCommand, LaterOut> | undefined;
+  #coordinator: Coordinator<LaterState, LaterCommand, LaterOut> | undefined;
   #unserve: (() => void) | undefined;
-  #elsewhere = { count: 0, askAt: Number.NEGATIVE_INFINITY };
+  #remote = { count: 0, askAt: Number.NEGATIVE_INFINITY };
   #warnAt = Number.NEGATIVE_INFINITY;
 
-  /** What is stored is read behind that. @throws META_UNAVAILABLE */
+  /** Stored messages are loaded in the background. @throws META_UNAVAILABLE */
   static async open(options: DelayedMessagesOptions): Promise<LaterHost> {
     const host = new LaterHost(options, await options.storage.internalTopic('__later'));
     await host.#start();
@@ -85,32 +85,34 @@ export class LaterHost {
       delivered: metrics.counter('robust_later_delivered_total', 'Delayed messages delivered'),
       postponed: metrics.counter(
         'robust_later_postponed_total',
-        'Times that a delayed message was due and could not be delivered yet',
+        'Times a delayed message was due but could not be delivered yet',
       ),
       dropped: metrics.counter('robust_later_dropped_total', 'Delayed messages whose topic was deleted'),
     };
     this.#lateness = metrics.histogram(
       'robust_later_lateness_seconds',
-      'From the time of a delayed message until it is written to its topic',
+      'Time from when a delayed message is due until it is written to its topic',
       LATENESS_BUCKETS,
     );
   }
 
-  /** In the whole cluster, as far as is known: that of other nodes is asked for behind this. */
+  /**
+   * The approximate number of waiting messages in the cluster. The counts of other nodes are refreshed in the
+   * background.
+   */
   get waiting(): number {
-    if (this.#options.nodes !== undefined && this.#options.clock.monotonic() >= this.#elsewhere.askAt)
-      void this.#count();
-    return this.#waitingHere + this.#elsewhere.count;
+    if (this.#options.nodes !== undefined && this.#options.clock.monotonic() >= this.#remote.askAt) void this.#count();
+    return this.#waitingHere + this.#remote.count;
   }
 
   /** @throws NOT_COORDINATOR, COORDINATOR_LOADING, NODE_DOWN */
   async list(shard: number, page: Page): Promise<readonly Listed[]> {
-    return (await this.#ask({ type: 'list', shard, ...page })) as readonly Listed[]; // answered below
+    return (await this.#call({ type: 'list', shard, ...page })) as readonly Listed[]; // see #handleRequest
   }
 
-  /** @returns false when it waits no more. @throws as {@link list}, TIMEOUT */
+  /** @returns false if the message is no longer waiting. @throws as {@link list}, TIMEOUT */
   async cancel(shard: number, offset: number, key: string): Promise<boolean> {
-    return (await this.#ask({ type: 'cancel', shard, offset, key })) === 'cancelled';
+    return (await this.#call({ type: 'cancel', shard, offset, key })) === 'cancelled';
   }
 
   async close(): Promise<void> {
@@ -122,22 +124,26 @@ export class LaterHost {
 
   async #start(): Promise<void> {
     const { storage, clock, logger, metrics, nodes } = this.#options;
-    this.#coordinator = await Coordinator.open<Waiting, LaterCommand, LaterOut>({
+    this.#coordinator = await Coordinator.open<LaterState, LaterCommand, LaterOut>({
       ...{ storage, clock, logger, metrics },
       topic: '__later',
       machine: laterMachine,
       followsWallClock: true,
-      deliver: (out, failure) => this.#heard(out, failure),
+      deliver: (out, failure) => this.#onOutput(out, failure),
     });
-    metrics.gauge('robust_later_waiting', 'Delayed messages that wait in shards of this node', () => this.#waitingHere);
+    metrics.gauge(
+      'robust_later_waiting',
+      'Delayed messages waiting in the shards of this node',
+      () => this.#waitingHere,
+    );
     metrics.gauge(
       'robust_later_held',
       'Due messages that are held because their user may no longer write to the topic',
       () => [...this.#served.values()].reduce((sum, { state }) => sum + state.held, 0),
     );
-    // encoded in #ask and #count
+    // encoded in #call and #count
     this.#unserve = nodes?.serve(SERVICE, async (request) =>
-      encodeValue({ answer: await this.#answer(decodeValue(request) as Question) }),
+      encodeValue({ answer: await this.#handleRequest(decodeValue(request) as HostRequest) }),
     );
     void this.#followTopics();
   }
@@ -148,14 +154,14 @@ export class LaterHost {
     return count;
   }
 
-  #heard(out: LaterOut, failure: RobustError | undefined): void {
+  #onOutput(out: LaterOut, failure: RobustError | undefined): void {
     if (out.type === 'answer') deliverAnswer(out, failure);
     else if (out.type === 'serving') {
       this.#served.get(out.shard)?.stop.abort();
       this.#served.delete(out.shard);
       if (failure === undefined && !this.#stop.signal.aborted) this.#serve(out.shard, out.state, out.end);
     } else if (failure !== undefined) return;
-    else if (out.type === 'due') this.#served.get(out.shard)?.courier.carry(out.due);
+    else if (out.type === 'due') this.#served.get(out.shard)?.courier.enqueue(out.due);
     else if (out.type === 'dropped') this.#counters.dropped.value++;
     else if (out.type === 'postponed') this.#postponed(out.count, out.error);
     else if (out.type === 'held')
@@ -171,7 +177,7 @@ export class LaterHost {
 
   #postponed(count: number, err: unknown): void {
     this.#counters.postponed.value += count;
-    this.#warn({ err }, 'delayed messages cannot be delivered now, they are tried again');
+    this.#warn({ err }, 'cannot deliver delayed messages; retrying');
   }
 
   #warn(fields: object, message: string): void {
@@ -181,7 +187,7 @@ export class LaterHost {
     logger.warn(fields, message);
   }
 
-  #serve(index: number, state: Waiting, from: number): void {
+  #serve(index: number, state: LaterState, from: number): void {
     const { storage, clock, random, logger, authorizer } = this.#options;
     const stop = new AbortController();
     const port: ShardPort = {
@@ -195,8 +201,8 @@ export class LaterHost {
       signal: stop.signal,
       run: (command) => this.#run(index, command, stop.signal),
     };
-    const jobs = { arrivals: new Arrivals(port, from), courier: new Courier(port), copies: new Map() };
-    const served: Served = { state, port, stop, ...jobs };
+    const jobs = { arrivals: new Arrivals(port, from), courier: new DueMessageLoader(port), copies: new Map() };
+    const served: ServedShard = { state, port, stop, ...jobs };
     this.#served.set(index, served);
     for (const topic of storage.topics()) this.#copy(topic, served);
   }
@@ -206,14 +212,14 @@ export class LaterHost {
       try {
         return this.#coordinator?.runOn(shard, command);
       } catch (err) {
-        // after any other error the state is given up, and that ends this
-        if (!isStorageError(err, 'BACKPRESSURE')) this.#options.logger.debug({ err }, 'a command was not taken');
+        // any other error discards the state, which aborts this loop
+        if (!isStorageError(err, 'BACKPRESSURE')) this.#options.logger.debug({ err }, 'a command was rejected');
         await sleep({ clock: this.#options.clock, signal }, RETRY_MS);
       }
   }
 
-  /** Of an intake topic, the shards that are copied to this one. */
-  #copy(topic: Topic, { port, state, copies }: Served): void {
+  /** Starts copying the shards of an intake topic that map to this shard. */
+  #copy(topic: Topic, { port, state, copies }: ServedShard): void {
     if (topic.annotations?.[INTAKE_ANNOTATION] === undefined) return;
     for (let index = 0; index < topic.shards; index++) {
       if (this.#coordinator?.shardOf(`${topic.id}/${index}`) !== port.shard.index) continue;
@@ -227,7 +233,7 @@ export class LaterHost {
     }
   }
 
-  #endCopies(topic: Topic, { port, copies }: Served): void {
+  #endCopies(topic: Topic, { port, copies }: ServedShard): void {
     for (const [key, { topicId, stop }] of copies) {
       if (topicId !== topic.id) continue;
       stop.abort();
@@ -247,20 +253,20 @@ export class LaterHost {
             else this.#copy(topic, served);
         return;
       } catch (err) {
-        if (!signal.aborted) logger.warn({ err }, 'the list of topics cannot be followed; trying again');
+        if (!signal.aborted) logger.warn({ err }, 'cannot watch the list of topics; retrying');
         await sleep({ clock, signal }, WATCH_RETRY_MS);
       }
   }
 
-  #ask(question: Exclude<Question, { type: 'count' }>): Promise<unknown> {
+  #call(question: Exclude<HostRequest, { type: 'count' }>): Promise<unknown> {
     const { storage, nodes, node, clock } = this.#options;
     const shard = storage.shard(this.topic, question.shard);
     const owner = (): number => shard.owner;
-    return retried(clock, clock.monotonic() + PATIENCE_MS, async () => {
-      if (nodes === undefined || owner() === node) return this.#answer(question);
+    return retried(clock, clock.monotonic() + REQUEST_TIMEOUT_MS, async () => {
+      if (nodes === undefined || owner() === node) return this.#handleRequest(question);
       const answer = await askOwner({ nodes, clock, service: SERVICE, owner }, encodeValue(question)).catch(
         (error: unknown) => {
-          // it has not heard of `__later` yet
+          // that node does not know of `__later` yet
           throw isStorageError(error, 'NOT_SUPPORTED') ? notCoordinator(shard, error) : error;
         },
       );
@@ -269,8 +275,8 @@ export class LaterHost {
     });
   }
 
-  /** Its errors are storage's: only those keep their meaning on the way to another node. */
-  async #answer(question: Question): Promise<unknown> {
+  /** Throws storage errors, because only those keep their meaning when sent to another node. */
+  async #handleRequest(question: HostRequest): Promise<unknown> {
     if (question.type === 'count') return this.#waitingHere;
     const where = `__later/${question.shard}`;
     const notNow = (cause?: unknown): StorageError =>
@@ -291,13 +297,13 @@ export class LaterHost {
 
   async #count(): Promise<void> {
     const { storage, nodes, node, clock } = this.#options;
-    this.#elsewhere.askAt = Number.POSITIVE_INFINITY;
+    this.#remote.askAt = Number.POSITIVE_INFINITY;
     const others = reachableNodes(storage).filter(({ id }) => id !== node);
     const request = encodeValue({ type: 'count' });
     const answers = await Promise.allSettled(others.map(async ({ id }) => nodes?.call(id, SERVICE, request)));
     let count = 0;
     for (const one of answers) if (one.status === 'fulfilled' && one.value) count += Number(answerIn(one.value));
-    this.#elsewhere = { count, askAt: clock.monotonic() + COUNT_MS };
+    this.#remote = { count, askAt: clock.monotonic() + COUNT_TTL_MS };
   }
 }
 

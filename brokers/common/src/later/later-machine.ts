@@ -1,12 +1,14 @@
 /**
- * The messages that wait in one shard of `__later`. The machine knows only their times and offsets; its host reads the rest when they are due.
+ * The messages waiting in one shard of `__later`. The machine knows only their due times and offsets; its host reads
+ * the rest when they are due.
  *
- *     arrived -> waiting -> (its time has come) taken -> publishing -> deleted, in the step that commits it to its target
- *                   ^                             |           |        one that repeats: waiting, for its next time
+ *     arrived -> waiting -> (when it is due) -> taken -> publishing -> deleted, in the step that commits it to its
+ *     target
+ *                   ^ | | a repeating message waits again, for its next time
  *                   +-------- postponed ----------+-----------+
  *                   +--- released <--- held <-----+  its author may not write to the target
  *
- * Only deletions and next times are stored: for the next owner all else is waiting.
+ * Only deletions and next due times are stored. For the next owner, every other message is waiting.
  */
 import type { RecordToWrite, RobustError, Shard } from '@robustmq/core';
 import type { Machine, StateRecord, Step } from '../coordinator/machine.ts';
@@ -14,29 +16,29 @@ import { type Answer, answerTo, type Reply } from '../coordinator/reply.ts';
 import { compareDue, type Due, DueHeap } from './due-heap.ts';
 import { COPIED, deletedOffset, deletion, MESSAGE, NEXT, numberIn, numberRecord, timeOf } from './later-records.ts';
 
-/** Of one tick, and of all that are being read or published. */
-const TAKEN_AT_ONCE = 512;
+/** Limits on the messages taken in one tick, and on all messages being read or published. */
+const MAX_TAKEN_PER_TICK = 512;
 const MAX_TAKEN = 4096;
-const RELEASED_AT_ONCE = 10_000;
-/** Messages of one `deliver`: their deletions fit into the step of a publication. */
-export const MAX_PARCELS = 128;
-/** A message that can't be delivered is tried again after a quarter of the time that it is late. */
+const MAX_RELEASED_PER_TICK = 10_000;
+/** Maximum messages in one `deliver`, so that their deletions fit in a publication's step. */
+export const MAX_MESSAGES_PER_DELIVERY = 128;
+/** An undeliverable message is retried after a quarter of its lateness, within these bounds. */
 const MIN_RETRY_MS = 250;
 const MAX_RETRY_MS = 60_000;
 
-export class Waiting {
+export class LaterState {
   readonly once: DueHeap = new DueHeap();
   readonly repeating: DueHeap = new DueHeap();
   readonly heldOnce: DueHeap = new DueHeap();
   readonly heldRepeating: DueHeap = new DueHeap();
   /** By offset. */
   readonly taken: Map<number, Taken> = new Map();
-  /** By the key of its record: how far a shard of the intake topic has been copied. */
+  /** How far each shard of the intake topic has been copied, by record key. */
   readonly copied: Map<string, number> = new Map();
-  /** Which shard this is, and from where on messages have yet to arrive; undefined during the replay. */
+  /** This shard's index, and the offset at which the replay ended. Undefined during the replay. */
   log: { readonly shard: number; readonly end: number } | undefined;
   isAnnounced = false;
-  /** Held messages that have yet to go back to waiting, a few with each tick. */
+  /** Held messages still to be returned to waiting. Each tick releases a limited number. */
   toRelease = 0;
 
   get size(): number {
@@ -56,20 +58,20 @@ export interface Arrival extends Due {
   readonly repeats: boolean;
 }
 
-/** A message that was read, on its way to its target. */
-export interface Parcel {
+/** A due message that has been read and is ready for delivery. */
+export interface DueMessage {
   readonly offset: number;
   readonly key: string;
-  /** The time that it was asked for. */
+  /** The requested delivery time. */
   readonly dueAt: number;
   readonly record: Omit<RecordToWrite, 'timestamp'>;
-  /** Of one that repeats: its first time behind this one, if there is any. */
+  /** For a repeating message: its first due time after `ms`, if any. */
   readonly nextAfter?: ((ms: number) => number | undefined) | undefined;
 }
 
 export interface Page {
   readonly limit: number;
-  /** Only what is behind this, in the order of time, shard and offset. */
+  /** List only entries after this one, ordered by time, shard and offset. */
   readonly after?: (Due & { readonly shard: number }) | undefined;
   readonly onlyRepeating: boolean;
 }
@@ -78,17 +80,17 @@ export interface Listed extends Due {
   readonly held?: true;
 }
 
-/** `busy`: it is being delivered, ask again in a moment. */
+/** `busy`: the message is being delivered; retry shortly. */
 export type Cancelled = 'cancelled' | 'unknown' | 'busy';
 
 export type LaterCommand =
   | { readonly type: 'arrived'; readonly arrivals: readonly Arrival[] }
-  | { readonly type: 'deliver'; readonly shard: Shard; readonly parcels: readonly Parcel[] }
+  | { readonly type: 'deliver'; readonly shard: Shard; readonly parcels: readonly DueMessage[] }
   | { readonly type: 'postpone'; readonly message: Due; readonly error: unknown }
   | { readonly type: 'hold'; readonly offset: number; readonly user: string | undefined; readonly topic: string }
-  /** All held messages wait again. */
+  /** Returns all held messages to waiting. */
   | { readonly type: 'release' }
-  /** Its target is gone; without a key, the log has it no more. */
+  /** The target was deleted or, without `key`, the message is no longer in the log. */
   | { readonly type: 'drop'; readonly offset: number; readonly key?: string }
   /** Messages from the intake topic, together with how far that has been copied. */
   | { readonly type: 'copy'; readonly records: readonly StateRecord[] }
@@ -96,8 +98,8 @@ export type LaterCommand =
   | ({ readonly type: 'list'; readonly to: Reply<readonly Listed[]> } & Page);
 
 export type LaterOut =
-  /** With a failure: the state is given up. */
-  | { readonly type: 'serving'; readonly shard: number; readonly end: number; readonly state: Waiting }
+  /** Delivered with a failure when the state is discarded. */
+  | { readonly type: 'serving'; readonly shard: number; readonly end: number; readonly state: LaterState }
   | { readonly type: 'due'; readonly shard: number; readonly due: readonly Due[] }
   | { readonly type: 'delivered'; readonly lateMs: readonly number[] }
   | { readonly type: 'postponed'; readonly count: number; readonly error: unknown }
@@ -107,9 +109,9 @@ export type LaterOut =
 
 const NOTHING: Step<LaterOut> = { records: [], out: [] };
 
-export const laterMachine: Machine<Waiting, LaterCommand, LaterOut> = {
+export const laterMachine: Machine<LaterState, LaterCommand, LaterOut> = {
   isShared: true,
-  create: () => new Waiting(),
+  create: () => new LaterState(),
   apply(state, record) {
     const { key, value } = record;
     if (key.startsWith(MESSAGE)) applyMessage(state, record);
@@ -155,7 +157,7 @@ export const laterMachine: Machine<Waiting, LaterCommand, LaterOut> = {
     state.isAnnounced = true;
     releaseSome(state);
     const due: Due[] = [];
-    while (due.length < TAKEN_AT_ONCE && state.toRelease === 0) {
+    while (due.length < MAX_TAKEN_PER_TICK && state.toRelease === 0) {
       const repeats = state.repeating.next < state.once.next;
       const one = heapOf(state, repeats).take(nowMs);
       if (one === undefined) break;
@@ -168,20 +170,20 @@ export const laterMachine: Machine<Waiting, LaterCommand, LaterOut> = {
   owed: serving,
 };
 
-function serving(state: Waiting): LaterOut[] {
+function serving(state: LaterState): LaterOut[] {
   return state.log === undefined ? [] : [{ type: 'serving', ...state.log, state }];
 }
 
-function heapOf(state: Waiting, repeats: boolean): DueHeap {
+function heapOf(state: LaterState, repeats: boolean): DueHeap {
   return repeats ? state.repeating : state.once;
 }
 
-function heldHeapOf(state: Waiting, repeats: boolean): DueHeap {
+function heldHeapOf(state: LaterState, repeats: boolean): DueHeap {
   return repeats ? state.heldRepeating : state.heldOnce;
 }
 
-/** A message that a step writes has no offset yet: it arrives as all others do. */
-function applyMessage(state: Waiting, record: StateRecord): void {
+/** A message written by a step has no offset yet. It is added later by `arrived`, like any other. */
+function applyMessage(state: LaterState, record: StateRecord): void {
   const { value, offset } = record;
   if (value !== null) {
     if (offset === undefined) return;
@@ -194,12 +196,12 @@ function applyMessage(state: Waiting, record: StateRecord): void {
   else for (const heap of [state.once, state.repeating]) heap.correct(deleted, Number.POSITIVE_INFINITY);
 }
 
-function applyNext(state: Waiting, offset: number, dueAt: number): void {
+function applyNext(state: LaterState, offset: number, dueAt: number): void {
   if (state.log === undefined) state.repeating.correct(offset, dueAt);
   else if (state.taken.delete(offset)) state.repeating.push(dueAt, offset);
 }
 
-function deliver(state: Waiting, shard: Shard, read: readonly Parcel[], nowMs: number): Step<LaterOut> {
+function deliver(state: LaterState, shard: Shard, read: readonly DueMessage[], nowMs: number): Step<LaterOut> {
   // some may have been cancelled while they were read
   const parcels = read.filter(({ offset }) => {
     const taken = state.taken.get(offset);
@@ -208,15 +210,15 @@ function deliver(state: Waiting, shard: Shard, read: readonly Parcel[], nowMs: n
     return true;
   });
   if (parcels.length === 0) return NOTHING;
-  const done = ({ offset, key, dueAt, nextAfter }: Parcel): StateRecord[] => {
-    // times that were missed meanwhile are left out
+  const done = ({ offset, key, dueAt, nextAfter }: DueMessage): StateRecord[] => {
+    // missed occurrences are skipped
     const nextAt = nextAfter?.(Math.max(dueAt, nowMs));
     return nextAt === undefined ? deletions(state, offset, key) : [numberRecord(NEXT + offset, nextAt)];
   };
   return {
     ...NOTHING,
     publish: {
-      // what expires counts from this timestamp
+      // expiry counts from this timestamp
       messages: parcels.map(({ record }) => ({ shard, record: { ...record, timestamp: nowMs } })),
       published: (atMs) => ({
         records: parcels.flatMap(done),
@@ -227,8 +229,8 @@ function deliver(state: Waiting, shard: Shard, read: readonly Parcel[], nowMs: n
   };
 }
 
-function postpone(state: Waiting, messages: readonly Due[], error: unknown, nowMs: number): Step<LaterOut> {
-  // one time for all: they keep their order
+function postpone(state: LaterState, messages: readonly Due[], error: unknown, nowMs: number): Step<LaterOut> {
+  // the same retry time for all keeps them in order
   const lateMs = nowMs - (messages[0]?.dueAt ?? nowMs);
   const retryAt = nowMs + Math.ceil(Math.min(Math.max(lateMs / 4, MIN_RETRY_MS), MAX_RETRY_MS));
   for (const { offset } of messages) {
@@ -239,7 +241,7 @@ function postpone(state: Waiting, messages: readonly Due[], error: unknown, nowM
   return { records: [], out: [{ type: 'postponed', count: messages.length, error }] };
 }
 
-function hold(state: Waiting, { offset, user, topic }: Extract<LaterCommand, { type: 'hold' }>): Step<LaterOut> {
+function hold(state: LaterState, { offset, user, topic }: Extract<LaterCommand, { type: 'hold' }>): Step<LaterOut> {
   const taken = state.taken.get(offset);
   if (taken === undefined) return NOTHING;
   state.taken.delete(offset);
@@ -247,22 +249,22 @@ function hold(state: Waiting, { offset, user, topic }: Extract<LaterCommand, { t
   return { records: [], out: [{ type: 'held', user, topic }] };
 }
 
-function releaseSome(state: Waiting): void {
-  for (let count = 0; count < RELEASED_AT_ONCE && state.toRelease > 0; count++, state.toRelease--) {
+function releaseSome(state: LaterState): void {
+  for (let count = 0; count < MAX_RELEASED_PER_TICK && state.toRelease > 0; count++, state.toRelease--) {
     const repeats = state.heldRepeating.size > 0;
     const one = heldHeapOf(state, repeats).take(Number.MAX_SAFE_INTEGER);
     if (one !== undefined) heapOf(state, repeats).push(one.dueAt, one.offset);
   }
 }
 
-function drop(state: Waiting, offset: number, key: string | undefined): Step<LaterOut> {
+function drop(state: LaterState, offset: number, key: string | undefined): Step<LaterOut> {
   if (!state.taken.has(offset)) return NOTHING;
   if (key !== undefined) return { records: deletions(state, offset, key), out: [{ type: 'dropped' }] };
   state.taken.delete(offset);
   return NOTHING;
 }
 
-function cancel(state: Waiting, offset: number, key: string, to: Reply<Cancelled>): Step<LaterOut> {
+function cancel(state: LaterState, offset: number, key: string, to: Reply<Cancelled>): Step<LaterOut> {
   for (const repeats of [true, false]) {
     if (state.taken.has(offset)) break;
     const found = heapOf(state, repeats).remove(offset) ?? heldHeapOf(state, repeats).remove(offset);
@@ -273,12 +275,12 @@ function cancel(state: Waiting, offset: number, key: string, to: Reply<Cancelled
   return { records: [], out: [answer(to, taken === undefined ? 'unknown' : 'busy')] };
 }
 
-function deletions(state: Waiting, offset: number, key: string): StateRecord[] {
+function deletions(state: LaterState, offset: number, key: string): StateRecord[] {
   const own = deletion(key, offset);
   return state.taken.get(offset)?.repeats === true ? [own, numberRecord(NEXT + offset, undefined)] : [own];
 }
 
-function list(state: Waiting, { limit, after, onlyRepeating }: Page): Listed[] {
+function list(state: LaterState, { limit, after, onlyRepeating }: Page): Listed[] {
   const shard = state.log?.shard ?? 0;
   const isBehind = ({ dueAt, offset }: Due): boolean =>
     after === undefined || (dueAt - after.dueAt || shard - after.shard || offset - after.offset) > 0;

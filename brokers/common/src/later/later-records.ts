@@ -1,9 +1,10 @@
 /**
- * Records of `__later`. Messages are appended by whoever takes them in, all else by the owner of the shard. In memory a message is known by its offset.
+ * Records of `__later`. Messages are appended by the node that accepts them, and all other records by the shard's
+ * owner. In memory a message is identified by its offset.
  *
- *     l uuid               a message: version u8 | repeats u8 | due f64 | length u32 | address as JSON | a batch with its record
- *                          its deletion says in the header `o` at which offset it lies
- *     n offset             when the message there, which repeats, is due next: f64
+ *     l uuid a message: version u8 | repeats u8 | due f64 | length u32 | address as JSON | a batch with its record
+ *                          its tombstone has the message's offset in the header `o`
+ *     n offset             the next due time of the repeating message at that offset: f64
  *     r topic id, shard    how far a shard of the intake topic has been copied: f64
  */
 import { decodeRecords, encodeBatch, type RecordToWrite, StorageError } from '@robustmq/core';
@@ -21,9 +22,9 @@ const OFFSET_HEADER = 'o';
 /** Where a message goes. */
 export interface Address {
   readonly topic: string;
-  /** A topic of the same name that is made later is another one. Missing where the node had not heard of the topic yet. */
+  /** Distinguishes the topic from a later one with the same name. Absent if the node did not know the topic yet. */
   readonly topicId?: string;
-  /** Missing: the key chooses. */
+  /** If absent, the key determines the shard. */
   readonly shard?: number;
   readonly cron?: string;
   readonly timeZone?: string;
@@ -34,7 +35,7 @@ export interface Address {
 }
 
 export interface StoredMessage {
-  /** The first time. */
+  /** The first due time. */
   readonly dueAt: number;
   readonly address: Address;
   readonly record: Omit<RecordToWrite, 'timestamp'>;
@@ -54,15 +55,15 @@ export function encodeMessage({ dueAt, address, record }: StoredMessage): Uint8A
   return value;
 }
 
-/** What a replay needs of it. @throws FORMAT_TOO_NEW, CORRUPT */
+/** Decodes only the fields that a replay needs. @throws FORMAT_TOO_NEW, CORRUPT */
 export function timeOf(value: Uint8Array): { readonly dueAt: number; readonly repeats: boolean } {
   if ((value[0] ?? 0) > VERSION)
     throw new StorageError('FORMAT_TOO_NEW', `a delayed message of version ${value[0]}`, { hint: 'Upgrade this node' });
-  if (value.length < HEAD_BYTES) throw new StorageError('CORRUPT', 'a delayed message is cut short');
+  if (value.length < HEAD_BYTES) throw new StorageError('CORRUPT', 'a delayed message is truncated');
   return { dueAt: bufferOf(value).readDoubleBE(2), repeats: value[1] === 1 };
 }
 
-/** Its bytes are views. @throws FORMAT_TOO_NEW, CORRUPT */
+/** Byte fields in the result are views of `value`. @throws FORMAT_TOO_NEW, CORRUPT */
 export function decodeMessage(value: Uint8Array): StoredMessage {
   const { dueAt } = timeOf(value);
   try {

@@ -1,42 +1,42 @@
-/** Messages that wait, for people: the owners say where they lie, and any node reads them. */
+/** Lists waiting messages for operators. The shards' owners supply the offsets, and any node reads the messages. */
 import { type Clock, isStorageError, type RecordToWrite, type StorageAdapter, StorageError } from '@robustmq/core';
 import type { LaterHost } from './later-host.ts';
 import type { Page } from './later-machine.ts';
 import type { Address } from './later-records.ts';
 import { messagesAt, type ReadMessage } from './read-messages.ts';
 
-/** Of a page: larger records are left out of it. */
-const RECORD_BYTES = 16 * 1024;
-const PATIENCE_MS = 10_000;
+/** Records larger than this are listed without their contents. */
+const MAX_LISTED_RECORD_BYTES = 16 * 1024;
+const READ_TIMEOUT_MS = 10_000;
 
 export interface ListQuery {
   readonly limit: number;
-  /** The `next` of the page before. */
+  /** The `next` of the previous page. */
   readonly after?: string | undefined;
   readonly onlyRepeating?: boolean;
 }
 
 export interface WaitingMessage extends Omit<Address, 'topicId' | 'author' | 'mqttName'> {
   readonly id: string;
-  /** Whose rights it is delivered with. */
+  /** The user whose permissions apply at delivery. */
   readonly user?: string;
   /** It is due, but its user may no longer write to the topic. */
   readonly held?: true;
-  /** When it is delivered, or tried, next. */
+  /** The time of the next delivery attempt. */
   readonly dueAt: number;
-  /** Of its value. */
+  /** Size of the value. */
   readonly bytes: number;
-  /** Missing where it is large. */
+  /** Absent for a large record. */
   readonly record?: Omit<RecordToWrite, 'timestamp'>;
 }
 
 export interface WaitingPage {
   readonly messages: readonly WaitingMessage[];
-  /** There may be more. */
+  /** Cursor for the next page, if there may be more. */
   readonly next?: string;
 }
 
-interface World {
+interface ListingDeps {
   readonly storage: StorageAdapter;
   readonly clock: Clock;
 }
@@ -45,9 +45,17 @@ export function idOf(shard: number, offset: number): string {
   return `${shard}-${offset}`;
 }
 
-export async function listMessages(host: LaterHost, query: ListQuery, { storage, clock }: World): Promise<WaitingPage> {
+export async function listMessages(
+  host: LaterHost,
+  query: ListQuery,
+  { storage, clock }: ListingDeps,
+): Promise<WaitingPage> {
   const { limit, onlyRepeating = false } = query;
-  const page = { limit: limit + 1, onlyRepeating, after: query.after === undefined ? undefined : placeIn(query.after) };
+  const page = {
+    limit: limit + 1,
+    onlyRepeating,
+    after: query.after === undefined ? undefined : parseCursor(query.after),
+  };
   const shards = storage.shards(host.topic);
   const ofShards = await Promise.all(
     shards.map(async ({ index }) => (await host.list(index, page)).map((due) => ({ ...due, shard: index }))),
@@ -57,8 +65,8 @@ export async function listMessages(host: LaterHost, query: ListQuery, { storage,
   const read = new Map<string, WaitingMessage>();
   for (const shard of shards) {
     const offsets = first.filter((one) => one.shard === shard.index).map(({ offset }) => offset);
-    for await (const message of messagesAt(shard, offsets, { clock, patienceMs: PATIENCE_MS }))
-      read.set(idOf(shard.index, message.offset), shown(shard.index, message));
+    for await (const message of messagesAt(shard, offsets, { clock, patienceMs: READ_TIMEOUT_MS }))
+      read.set(idOf(shard.index, message.offset), toWaitingMessage(shard.index, message));
   }
   const messages = first.flatMap(({ shard, offset, dueAt, held }) => {
     const message = read.get(idOf(shard, offset));
@@ -68,25 +76,25 @@ export async function listMessages(host: LaterHost, query: ListQuery, { storage,
   return { messages, ...(last && { next: `${last.dueAt}-${idOf(last.shard, last.offset)}` }) };
 }
 
-/** What the log has under this id, whether it still waits or not. */
+/** The message with this id in the log, whether or not it is still waiting. */
 export async function findMessage(
   host: LaterHost,
   id: string,
-  { storage, clock }: World,
+  { storage, clock }: ListingDeps,
 ): Promise<{ message: WaitingMessage; shard: number; offset: number; key: string } | undefined> {
   const [shard = -1, offset = 0] = /^\d{1,2}-\d{1,15}$/.test(id) ? id.split('-').map(Number) : [];
   if (shard < 0 || shard >= host.topic.shards) return undefined;
   try {
-    const options = { clock, patienceMs: PATIENCE_MS };
+    const options = { clock, patienceMs: READ_TIMEOUT_MS };
     for await (const found of messagesAt(storage.shard(host.topic, shard), [offset], options))
-      return { message: shown(shard, found), shard, offset, key: found.key };
+      return { message: toWaitingMessage(shard, found), shard, offset, key: found.key };
   } catch (error) {
     if (!isStorageError(error, 'OFFSET_BEYOND_END')) throw error;
   }
   return undefined;
 }
 
-function shown(shard: number, { offset, dueAt, address, record, bytes }: ReadMessage): WaitingMessage {
+function toWaitingMessage(shard: number, { offset, dueAt, address, record, bytes }: ReadMessage): WaitingMessage {
   const { topicId: _, mqttName: __, author, ...rest } = address;
   const id = idOf(shard, offset);
   return {
@@ -95,14 +103,14 @@ function shown(shard: number, { offset, dueAt, address, record, bytes }: ReadMes
     ...rest,
     ...(author && { user: author.name }),
     bytes: record.value?.length ?? 0,
-    ...(bytes <= RECORD_BYTES && { record }),
+    ...(bytes <= MAX_LISTED_RECORD_BYTES && { record }),
   };
 }
 
-function placeIn(text: string): Page['after'] {
+function parseCursor(text: string): Page['after'] {
   if (!/^\d{1,15}-\d{1,2}-\d{1,15}$/.test(text))
-    throw new StorageError('INVALID_ARGUMENT', '`after` is no place in the list', {
-      hint: 'Pass the `next` of the page before',
+    throw new StorageError('INVALID_ARGUMENT', '`after` is not a valid cursor', {
+      hint: 'Pass the `next` of the previous page',
     });
   const [dueAt = 0, shard = 0, offset = 0] = text.split('-').map(Number);
   return { dueAt, shard, offset };

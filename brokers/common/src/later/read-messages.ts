@@ -4,12 +4,15 @@ import { bufferOf, decodeMessage, isMessageKey, type StoredMessage } from './lat
 
 export interface ReadMessage extends StoredMessage {
   readonly offset: number;
-  /** Of its record in `__later`. */
+  /** The key of its record in `__later`. */
   readonly key: string;
   readonly bytes: number;
 }
 
-/** The messages at these offsets of a shard of `__later`, lowest first; where there is none, none. @throws what reading throws, CORRUPT */
+/**
+ * The messages at these offsets of a shard of `__later`, in offset order. Offsets without a message are skipped.
+ * @throws what reading throws, CORRUPT
+ */
 export async function* messagesAt(
   shard: Shard,
   offsets: readonly number[],
@@ -19,6 +22,6 @@ export async function* messagesAt(
   for await (const records of recordsAt(shard, ascending, { ...options, gone: () => {} }))
     for (const { offset, key, value } of records)
       if (value !== null && isMessageKey(key))
-        // a copy: a view would keep all that was read with it
+        // copy, because a view would retain the whole read buffer
         yield { ...decodeMessage(Buffer.from(value)), offset, key: bufferOf(key).toString(), bytes: value.length };
 }

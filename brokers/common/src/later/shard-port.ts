@@ -1,7 +1,10 @@
 import type { Authorizer, Clock, Counter, Logger, Random, Shard, StorageAdapter } from '@robustmq/core';
 import type { LaterCommand } from './later-machine.ts';
 
-/** What the jobs beside the machine of one shard of `__later` have. They end with its state, and never speak to the next one. */
+/**
+ * The context of the background jobs of one shard of `__later`. The jobs end with the loaded state, and never send
+ * commands to a reloaded one.
+ */
 export interface ShardPort {
   readonly shard: Shard;
   readonly storage: StorageAdapter;
@@ -10,8 +13,8 @@ export interface ShardPort {
   readonly logger: Logger;
   readonly authorizer: Authorizer | undefined;
   readonly dropped: Counter;
-  /** Aborted when the state is given up. */
+  /** Aborted when the state is discarded. */
   readonly signal: AbortSignal;
-  /** Resolves when the machine has taken the command, or never will. Never rejects. */
+  /** Resolves when the machine has accepted the command, or never will. Never rejects. */
   run(command: LaterCommand): Promise<void>;
 }

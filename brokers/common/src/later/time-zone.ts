@@ -32,13 +32,17 @@ export class TimeZone {
       setNewest(zones, key, zone, CACHED_ZONES);
       return zone;
     } catch {
-      throw new StorageError('INVALID_ARGUMENT', `${JSON.stringify(name.slice(0, MAX_NAME_LENGTH))} is no time zone`, {
-        hint: 'Use a name such as Europe/Berlin',
-      });
+      throw new StorageError(
+        'INVALID_ARGUMENT',
+        `${JSON.stringify(name.slice(0, MAX_NAME_LENGTH))} is not a known time zone`,
+        {
+          hint: 'Use a name such as Europe/Berlin',
+        },
+      );
     }
   }
 
-  /** Between two whole seconds that are a few days apart. Where the clocks do not change, both offsets are the same. */
+  /** Finds the change between two whole seconds that are a few days apart. Without a change, both offsets are equal. */
   changeBetween(fromMs: number, toMs: number): ClockChange {
     const known = this.#lastFound;
     if (known !== undefined && fromMs < known.at && known.at <= toMs) return known;

@@ -1,4 +1,4 @@
-/** When a message is to be delivered, as clients say it: in headers, in user properties, in JSON. */
+/** Parses the delivery time that clients specify in headers, user properties or JSON. */
 import { type RecordHeader, type RecordToWrite, StorageError, type When } from '@robustmq/core';
 import { parseUnit } from '@robustmq/core/config';
 import { cronTimes } from './cron.ts';
@@ -13,7 +13,7 @@ export const LATER_HEADERS = {
   timeZone: 'robust.timezone',
 } as const;
 
-/** Further ahead is taken for a mistake, such as microseconds for milliseconds. */
+/** A time further ahead is treated as a mistake, such as microseconds instead of milliseconds. */
 const MAX_AHEAD_MS = 3660 * 86_400_000;
 
 export interface WhenTexts {
@@ -28,28 +28,34 @@ export interface WhenTexts {
 /** @throws INVALID_ARGUMENT */
 export function parseWhen({ delay, at, cron, timeZone }: WhenTexts): When {
   if ([delay, at, cron].filter((text) => text !== undefined).length !== 1)
-    throw invalid('a delayed message needs exactly one of delay, at and cron', 'Say when it is to be delivered, once');
+    throw invalid(
+      'a delayed message needs exactly one of delay, at and cron',
+      'Specify the delivery time in exactly one way',
+    );
   if (cron !== undefined) return { cron, ...(timeZone !== undefined && { timeZone }) };
   if (timeZone !== undefined)
-    throw invalid('a time zone goes with cron only', 'Put the offset into the time: 2030-01-31T08:00+01:00');
+    throw invalid('a time zone can be used only with cron', 'Put the offset into the time: 2030-01-31T08:00+01:00');
   if (at !== undefined) {
     // as milliseconds this is early 1970, and the message would be delivered at once
     if (/^\d{10}$/.test(at))
       throw invalid(`${at} looks like seconds since 1970`, `Times are in milliseconds: write ${at}000`);
     const atMs = /^\d{1,19}$/.test(at) ? Number(at) : parseIsoTime(at);
     if (atMs !== undefined) return { atMs };
-    throw invalid(`${quoted(at)} is no time`, 'Write 2030-01-31T08:00Z, or milliseconds since 1970');
+    throw invalid(`${quoted(at)} is not a valid time`, 'Write 2030-01-31T08:00Z, or milliseconds since 1970');
   }
   const delayMs = parseUnit('ms', delay ?? '') ?? -1;
   if (delayMs >= 0) return { delayMs };
-  throw invalid(`${quoted(delay ?? '')} is no delay`, 'Write 90s, 1h30m or 7d; a plain number is milliseconds');
+  throw invalid(
+    `${quoted(delay ?? '')} is not a valid delay`,
+    'Write 90s, 1h30m or 7d; a plain number is milliseconds',
+  );
 }
 
-/** When it is due, the first time. @throws INVALID_ARGUMENT */
+/** The first due time. @throws INVALID_ARGUMENT */
 export function firstDue(when: When, nowMs: number): number {
   const dueAt =
     'cron' in when ? cronTimes(when.cron, when.timeZone)(nowMs) : 'atMs' in when ? when.atMs : nowMs + when.delayMs;
-  if (dueAt === undefined) throw invalid('the cron expression names no time to come', 'Check its day and month');
+  if (dueAt === undefined) throw invalid('the cron expression matches no future time', 'Check its day and month');
   if (dueAt <= nowMs + MAX_AHEAD_MS) return Math.ceil(Math.max(dueAt, nowMs));
   throw invalid('a message can wait for ten years at most', 'Check the unit: times and delays are in milliseconds');
 }
@@ -58,7 +64,7 @@ export interface IntakeRequest {
   /** The name of the target. */
   readonly to: string;
   readonly when: When;
-  /** Without the headers that said so. */
+  /** The record without the scheduling headers. */
   readonly record: Omit<RecordToWrite, 'timestamp'>;
 }
 
@@ -66,7 +72,7 @@ const FIELD_OF: ReadonlyMap<string, string> = new Map(
   Object.entries(LATER_HEADERS).map(([field, name]) => [name, field]),
 );
 
-/** What a record of the intake topic asks for. @throws INVALID_ARGUMENT */
+/** Parses the scheduling request in a record of the intake topic. @throws INVALID_ARGUMENT */
 export function requestIn({ key, value, headers = [] }: Omit<RecordToWrite, 'timestamp'>): IntakeRequest {
   const texts: Record<string, string> = {};
   const kept: RecordHeader[] = [];
@@ -74,7 +80,7 @@ export function requestIn({ key, value, headers = [] }: Omit<RecordToWrite, 'tim
     const field = FIELD_OF.get(header.key);
     if (header.key === AUTHOR_HEADER) continue;
     if (field === undefined) kept.push(header);
-    else if (field in texts) throw invalid(`the header ${header.key} is there twice`, 'Send it once');
+    else if (field in texts) throw invalid(`the header ${header.key} appears twice`, 'Send it once');
     else texts[field] = header.value === null ? '' : Buffer.from(header.value).toString();
   }
   const { to, ...times } = texts;
@@ -83,13 +89,13 @@ export function requestIn({ key, value, headers = [] }: Omit<RecordToWrite, 'tim
   return { to, when: parseWhen(times), record: { key, value, headers: kept } };
 }
 
-/** A time as ISO 8601 has it, UTC where it names no zone, in ms since 1970. */
+/** Parses an ISO 8601 time to ms since 1970. Without a zone it is UTC. */
 export function parseIsoTime(text: string): number | undefined {
   const match = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d{1,9})?)?)(Z|[+-]\d\d:?\d\d)?)?$/.exec(text);
   if (match === null) return undefined;
   const [, day, time = '00:00', zone = 'Z'] = match;
   const timestamp = Date.parse(`${day}T${time}${zone}`);
-  // Date.parse takes 31 February for a day in March
+  // Date.parse accepts 31 February as a day in March
   return Number.isNaN(timestamp) || new Date(`${day}`).toJSON()?.slice(0, 10) !== day ? undefined : timestamp;
 }
 

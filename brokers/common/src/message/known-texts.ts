@@ -1,6 +1,6 @@
-/** Slots; a text that falls into the slot of another takes its place. */
+/** A direct-mapped cache: a string replaces any other in its slot. */
 const SLOTS = 1024;
-/** Longer ones are not worth comparing. */
+/** Longer strings are not worth comparing. */
 const MAX_BYTES = 128;
 
 interface Known {
@@ -8,11 +8,11 @@ interface Known {
   readonly text: string;
 }
 
-/** Texts that come again and again, such as topic names: found by their bytes, without decoding or checking them once more. */
+/** Caches frequent strings, such as topic names, by their bytes, to avoid decoding and validating them again. */
 export class KnownTexts {
   readonly #slots: (Known | undefined)[] = new Array(SLOTS);
 
-  /** The text of `bytes[from, to)`, if it was {@link add added} and no other has taken its place. */
+  /** The string for `bytes[from, to)`, if it was {@link add added} and has not been evicted. */
   find(bytes: Uint8Array, from = 0, to: number = bytes.length): string | undefined {
     const length = to - from;
     const known = length > MAX_BYTES ? undefined : this.#slots[slotOf(bytes, from, to)];
@@ -23,7 +23,7 @@ export class KnownTexts {
 
   /** @returns the text */
   add(text: string, bytes: Uint8Array, from = 0, to: number = bytes.length): string {
-    // a copy: the buffer may be used again
+    // copy, because the buffer may be reused
     if (to - from <= MAX_BYTES)
       this.#slots[slotOf(bytes, from, to)] = { bytes: Uint8Array.from(bytes.subarray(from, to)), text };
     return text;

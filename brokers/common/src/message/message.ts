@@ -1,6 +1,9 @@
 import { expiresAt, type RecordToWrite, type TopicSettings } from '@robustmq/core';
 
-/** A message as publish-and-subscribe protocols see it: MQTT's model, the richest of them. What a broker takes in and hands out. */
+/**
+ * A message as brokers receive and deliver it. It follows MQTT's model, the richest of the publish-and-subscribe
+ * protocols.
+ */
 export interface Message {
   /** The MQTT topic name. */
   readonly topic: string;
@@ -8,10 +11,10 @@ export interface Message {
   readonly qos: QoS;
   /** As the publisher set it. */
   readonly retain: boolean;
-  /** Milliseconds since 1970: when the broker took it in. */
+  /** When the broker received it, in ms since 1970. */
   readonly timestamp: number;
   readonly properties: MessageProperties;
-  /** Wall time in ms, where its record or its topic gives it another end than `properties.expiry` does. */
+  /** Wall time in ms, set if the record or its topic expires the message earlier than `properties.expiry` does. */
   readonly expiresAt?: number;
 }
 
@@ -42,10 +45,10 @@ export function secondsLeft(message: Message, now: number): number | undefined {
   return Math.min(own ?? MAX_SECONDS, Math.ceil((message.expiresAt - now) / 1000));
 }
 
-/** What MQTT can say. */
+/** The longest expiry that MQTT can encode. */
 const MAX_SECONDS = 2 ** 32 - 1;
 
-/** The message with the end that {@link expiresAt} gives its record. */
+/** Adds to the message the expiry time that {@link expiresAt} computes for its record. */
 export function withExpiry<M extends Message>(
   message: M,
   record: Pick<RecordToWrite, 'timestamp' | 'headers'>,

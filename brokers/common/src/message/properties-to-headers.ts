@@ -2,18 +2,21 @@ import type { RecordHeader } from '@robustmq/core';
 import { type MessageProperties, NO_PROPERTIES, type QoS, type UserProperty } from './message.ts';
 import { utf8Text } from './utf8.ts';
 
-/** Headers and user properties whose names begin so belong to this project. docs/records.md lists them. */
+/** Headers and user properties with this prefix are reserved for this project. docs/records.md lists them. */
 export const RESERVED_PREFIX = 'robust.';
 
 export interface Envelope {
   readonly qos: QoS;
   readonly retain: boolean;
   readonly properties: MessageProperties;
-  /** Of the publisher, if subscribers may need to tell that a message is their own. */
+  /** The publisher's client id, if subscribers may need to recognize their own messages. */
   readonly client?: string | undefined;
 }
 
-/** What MQTT says about a message, as record headers: fields under the reserved prefix, then user properties under their own names. */
+/**
+ * Encodes a message's MQTT metadata as record headers: fields under the reserved prefix, then user properties under
+ * their own names.
+ */
 export function toHeaders(envelope: Envelope): RecordHeader[] {
   const { qos, retain, properties, client } = envelope;
   const headers: RecordHeader[] = [];
@@ -34,13 +37,13 @@ export function toHeaders(envelope: Envelope): RecordHeader[] {
   return headers;
 }
 
-/** The way back. `undefined`: a header is too long for any MQTT property. */
+/** The inverse of `toHeaders`. Returns `undefined` if a header is too long for an MQTT property. */
 export function fromHeaders(headers: readonly RecordHeader[]): Envelope | undefined {
   const [first] = headers;
   if (first === undefined) return PLAIN;
   if (headers.length === 1 && first.key === FIELDS.qos && first.value?.length === 1 && first.value[0] === 0x30)
     return PLAIN_0;
-  let qos: QoS = 1; // what has no word about it counts as QoS 1
+  let qos: QoS = 1; // a record without a QoS header counts as QoS 1
   let retain = false;
   let client: string | undefined;
   const properties: { -readonly [K in keyof MessageProperties]: MessageProperties[K] } = {};
@@ -87,7 +90,7 @@ const QOS_2: RecordHeader = { key: FIELDS.qos, value: Buffer.from('2') };
 const MAX_TEXT_BYTES = 65_535;
 const MAX_EXPIRY = 2 ** 32 - 1;
 
-/** The field that a header is, when its value is one that this project would have written. */
+/** The field that a header encodes, if its value is one that this project would have written. */
 function fieldOf({ key, value }: RecordHeader): keyof typeof FIELDS | undefined {
   if (value === null || value.length > MAX_TEXT_BYTES) return undefined;
   if (key === FIELDS.correlationData) return 'correlationData';
@@ -118,9 +121,12 @@ const NULL = 'robust.null.';
 const BASE64 = 'robust.base64.';
 const TEXT = 'robust.text.';
 
-/** Any header as a user property: text as it is, the rest under a name that says what it was. */
+/**
+ * Converts any header to a user property. Text is kept as it is; other values get a name prefix that identifies their
+ * encoding.
+ */
 function toProperty({ key: name, value }: RecordHeader): UserProperty {
-  // a subscriber has to hang up on U+0000 [MQTT-1.5.4-2], and would get the message again
+  // a subscriber must disconnect on U+0000 [MQTT-1.5.4-2], and would then get the message again
   const key = name.includes('\0') ? name.replaceAll('\0', '\uFFFD') : name;
   const text = value === null ? undefined : utf8Text(value);
   if (value === null) return [NULL + key, ''];
@@ -136,7 +142,7 @@ function toHeader([name, value]: UserProperty): RecordHeader {
   return unescaped(name, value) ?? { key: USER + name, value: Buffer.from(value) };
 }
 
-/** The header that {@link toProperty} made this property of, if it did. */
+/** The header from which {@link toProperty} produced this property, if any. */
 function unescaped(name: string, value: string): RecordHeader | undefined {
   const candidate = candidateOf(name, value);
   if (candidate === undefined || fieldOf(candidate) !== undefined) return undefined;

@@ -1,8 +1,8 @@
 /**
- * Messages as records and records as messages; docs/records.md is the specification, and its examples are the test.
+ * Converts between messages and records. docs/records.md is the specification, and its examples are run as tests.
  *
- * Two pseudo user properties carry what MQTT has no word for. `robust.tombstone`: the record's value is null, which is not an empty payload.
- * `robust.key`: the record's key, where it does not follow from the topic name.
+ * Two pseudo user properties carry what MQTT cannot express. `robust.tombstone`: the record's value is null, which
+ * differs from an empty payload. `robust.key`: the record's key, where it does not follow from the topic name.
  */
 import type { RecordToWrite, StoredRecord } from '@robustmq/core';
 import type { Destination, NamedTopic, TopicMapping } from '../topics/mapping.ts';
@@ -17,8 +17,8 @@ export const KEY_BASE64 = 'robust.key.base64';
 export const KEY_NULL = 'robust.key.null';
 
 /**
- * `client`: the publisher's id, when one of its own subscriptions is no-local. `robust.key` is heard only where the key is free: in a topic
- * that has exactly the message's name.
+ * `client`: the publisher's id, when one of its own subscriptions is no-local. `robust.key` is honoured only where the
+ * key is not needed for the name: in a topic that has exactly the message's name.
  */
 export function toRecord(message: Message, destination: Destination, client?: string): RecordToWrite {
   let key: Uint8Array | null = keyOf(destination.key);
@@ -43,11 +43,14 @@ export function toRecord(message: Message, destination: Destination, client?: st
 
 export interface RecordAsMessage {
   readonly message: Message;
-  /** Client id of the publisher, if it was noted. */
+  /** Client id of the publisher, if recorded. */
   readonly client: string | undefined;
 }
 
-/** `undefined` when the record can't be put to MQTT: its key gives no name that leads back to this topic, or a header is too long. */
+/**
+ * Returns `undefined` if the record cannot be represented in MQTT: its key gives no name that maps back to this topic,
+ * or a header is too long.
+ */
 export function fromRecord(
   topic: NamedTopic,
   record: Omit<StoredRecord, 'offset'>,
@@ -82,7 +85,7 @@ export function fromRecord(
 
 const NO_BYTES = new Uint8Array(0);
 const keys = new KnownTexts();
-/** Of the record before: many in a row have the same. */
+/** The previous record's key, since consecutive records often share it. */
 let lastKey = { text: '', bytes: Buffer.alloc(0) };
 
 function keyOf(text: string): Uint8Array {

@@ -1,9 +1,9 @@
 import type { Clock, Logger } from '@robustmq/core';
 
-/** A client that is refused tries again, some a hundred times a second. */
+/** Refused clients retry, some a hundred times a second. */
 const QUIET_MS = 60_000;
 const MAX_LINES = 1000;
-/** What a client calls itself may be long. */
+/** Client ids can be long. */
 const MAX_NAME = 100;
 
 interface Line {
@@ -14,8 +14,8 @@ interface Line {
 }
 
 /**
- * Holds what clients can make a node write to its log to one line a minute of each kind and client; the next one tells how many were suppressed. It
- * remembers so many lines, however many clients there are: what there is no room for shares one line a minute.
+ * Rate-limits the log lines that clients can cause to one per minute for each kind and client. The next line reports
+ * how many were suppressed. The number of tracked lines is bounded, and lines beyond that bound share a single limit.
  */
 export class LogLimit {
   readonly #clock: Pick<Clock, 'monotonic'>;
@@ -31,7 +31,7 @@ export class LogLimit {
     this.#maxLines = bounds.maxLines ?? MAX_LINES;
   }
 
-  /** @returns what to tell with the line, which is nothing most of the time; undefined when it is suppressed */
+  /** @returns extra fields for the line, usually none, or undefined if the line is suppressed */
   admit(
     kind: string,
     client: string,
@@ -57,7 +57,9 @@ export class LogLimit {
     };
   }
 
-  /** Forgets the oldest line if its minute is over; what was suppressed of it is told with anybody's next one. */
+  /**
+   * Evicts the oldest line if its minute is over. Its suppressed count is reported with the next line of any client.
+   */
   #hasRoom(now: number): boolean {
     if (this.#lines.size < this.#maxLines) return true;
     for (const [key, { at, suppressed }] of this.#lines) {
@@ -71,17 +73,17 @@ export class LogLimit {
 }
 
 /**
- * The log as one client's connection writes to it, within the limit. The message is the kind, so it is a constant: what differs from line to line belongs
- * into the fields. Lines for debugging are not held back.
+ * A rate-limited logger for one client's connection. The message identifies the kind of line, so it must be constant,
+ * and variable parts belong in the fields. Debug lines are not limited.
  */
 export class ClientLog implements Logger {
-  /** What the client calls itself, once it has said so. */
+  /** The client's id, once it has sent one. */
   clientId: string | null = null;
   readonly #limit: LogLimit;
   readonly #logger: Logger;
   readonly #host: string;
 
-  /** `host`: its address, without the port, which is another one when it connects again. */
+  /** `host`: the client's address without the port, which changes when it reconnects. */
   constructor(limit: LogLimit, logger: Logger, host: string) {
     this.#limit = limit;
     this.#logger = logger;
@@ -104,7 +106,10 @@ export class ClientLog implements Logger {
     this.#write('error', fields, message);
   }
 
-  /** As `info`, with a line for each reason: a client that often hangs up does not hide why it was refused. Numbers make no new reason. */
+  /**
+   * Like `info`, but limited per reason, so that frequent disconnects do not hide why a client was refused. Numbers in
+   * the reason are ignored.
+   */
   ended(fields: { readonly why: string; readonly [name: string]: unknown }, message: string): void {
     this.#write('info', fields, message, `${message}\n${fields.why.slice(0, MAX_NAME).replace(/\d+/g, '')}`);
   }

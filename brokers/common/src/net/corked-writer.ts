@@ -1,28 +1,26 @@
 import { Socket } from 'node:net';
 import type { Writable } from 'node:stream';
 
-/** Up to here a copy into one buffer is cheaper than a vector of small ones. */
+/** Up to this size, copying into one buffer is cheaper than a vectored write of small ones. */
 const JOIN_BYTES = 65_536;
 const MIN_PAGE_BYTES = 256;
 
-/**
- * Collects what one event leads to writing to a socket, and hands it over in one go: one system call, whatever the number of packets.
- */
+/** Collects the writes to a socket that one event causes, and flushes them with one system call. */
 export class CorkedWriter {
   readonly #socket: Writable;
   #chunks: Uint8Array[] = [];
   #bytes = 0;
-  /** Where small packets are put together: see {@link claim}. */
+  /** The buffer in which small packets are assembled: see {@link claim}. */
   page: Buffer = NO_PAGE;
   #used = 0;
-  /** What was written in one go before, which the next time likely is, too. */
+  /** Sized from the previous flush, since the next is likely to be similar. */
   #pageBytes = MIN_PAGE_BYTES;
 
   constructor(socket: Writable) {
     this.#socket = socket;
   }
 
-  /** Bytes that neither the kernel nor the peer has yet. */
+  /** Bytes not yet handed to the kernel. */
   get backlog(): number {
     return this.#bytes + this.#socket.writableLength;
   }
@@ -33,7 +31,10 @@ export class CorkedWriter {
     this.#chunks.push(chunk);
   }
 
-  /** Makes room for so many bytes behind what was written. @returns where in {@link page} they belong: the caller has to fill them at once */
+  /**
+   * Reserves bytes after what was written.
+   * @returns their position in {@link page}, which the caller must fill immediately
+   */
   claim(bytes: number): number {
     this.#grow(bytes);
     if (this.page.length - this.#used < bytes) {
@@ -82,12 +83,15 @@ export class CorkedWriter {
   }
 }
 
-/** Where chunks are joined for any socket. What the kernel takes at once, which is nearly always all, leaves its place free: V8 need not collect a buffer for each write. */
+/**
+ * A buffer shared by all sockets for joining chunks. The kernel nearly always accepts a write immediately, so the space
+ * is reused and V8 need not collect a buffer per write.
+ */
 let joined = Buffer.allocUnsafeSlow(4 * JOIN_BYTES);
 let taken = 0;
 
 function writeJoined(socket: Writable, chunks: readonly Uint8Array[], bytes: number): void {
-  // of other streams nobody knows when they are done with a buffer
+  // other streams do not reveal when they are done with a buffer
   if (!(socket instanceof Socket)) {
     socket.write(Buffer.concat(chunks, bytes));
     return;
@@ -110,7 +114,7 @@ let waiting: CorkedWriter[] = [];
 
 function dirty(writer: CorkedWriter): void {
   if (waiting.push(writer) > 1) return;
-  // behind all that the event has led to, continuations of promises too, and before the next event
+  // runs after everything that the event caused, including promise continuations, and before the next event
   queueMicrotask(() => process.nextTick(flushAll));
 }
 

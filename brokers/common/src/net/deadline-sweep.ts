@@ -1,22 +1,25 @@
 import type { Clock, Timer } from '@robustmq/core';
 import { FewATurn } from './few-a-turn.ts';
 
-/** Something that is due at some time, which may move at any moment without telling the sweep. */
+/** A deadline that may change at any time without notifying the sweep. */
 export interface Deadline {
   /** On the monotonic clock; `Infinity` for never. */
   readonly dueAt: number;
   expired(): void;
 }
 
-/** Thousands that came together are due together. */
-const EXPIRED_A_TURN = 16;
+/** Thousands of connections that arrived together also expire together. */
+const MAX_EXPIRED_PER_TICK = 16;
 
-/** One timer for the deadlines of all connections: a look at each per interval, instead of a timer started and stopped per packet. */
+/**
+ * One timer for the deadlines of all connections. Checking each once per interval avoids resetting a timer for every
+ * packet.
+ */
 export class DeadlineSweep {
   readonly #clock: Clock;
   readonly #intervalMs: number;
   readonly #deadlines = new Set<Deadline>();
-  readonly #expiring = new FewATurn(EXPIRED_A_TURN);
+  readonly #expiring = new FewATurn(MAX_EXPIRED_PER_TICK);
   #timer: Timer | undefined;
 
   constructor(clock: Clock, intervalMs = 500) {
@@ -36,7 +39,7 @@ export class DeadlineSweep {
     this.#timer = undefined;
   }
 
-  /** Its time may have moved while it waited for its turn. */
+  /** The deadline may have moved while this call was queued. */
   #expire(deadline: Deadline): void {
     if (this.#deadlines.has(deadline) && deadline.dueAt <= this.#clock.monotonic()) deadline.expired();
   }

@@ -6,12 +6,15 @@ export interface Address {
   readonly port: number;
 }
 
-/** A listener there takes connections at every address of its machine. */
+/** Whether a listener on this host accepts connections on every address of the machine. */
 export function isWildcardHost(host: string): boolean {
   return host === '0.0.0.0' || host === '::';
 }
 
-/** Where the client of this socket is told to connect: as advertised, or by the name that it has used, or to where it has connected. */
+/**
+ * The address to advertise to this socket's client: the configured one, else the server name it used, else the address
+ * it connected to.
+ */
 export function endpointOf(
   socket: Socket,
   listener: { readonly host: string; readonly advertised?: string | undefined },
@@ -25,7 +28,7 @@ export function endpointOf(
   return { host: isWildcardHost(host) ? local.replace(/^::ffff:/, '') : host, port };
 }
 
-/** Of `host:port`, as the settings have it. */
+/** Parses `host:port` from the settings. */
 export function addressOf(advertised: string): Address {
   const colon = advertised.lastIndexOf(':');
   return { host: advertised.slice(0, colon).replace(/^\[|\]$/g, ''), port: Number(advertised.slice(colon + 1)) };

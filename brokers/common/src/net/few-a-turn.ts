@@ -1,31 +1,34 @@
 /**
- * Spreads work that many events may ask for at once, such as the end of ten thousand connections: so much of it is done when it comes, the rest in the next turns of
- * the event loop, in order. Others have their turn in between.
+ * Spreads a burst of work, such as closing ten thousand connections, over ticks of the event loop. Work runs
+ * immediately while the tick's budget lasts, and the rest runs in order in later ticks.
  */
 export class FewATurn {
-  readonly #most: number;
+  readonly #budget: number;
   #left: number;
   #waiting: { readonly work: () => void; readonly amount: number }[] = [];
 
   constructor(most: number) {
-    this.#most = most;
+    this.#budget = most;
     this.#left = most;
   }
 
-  /** `amount`: of the `most` that a turn has; the last work of a turn may take it beyond. @returns false when it has to wait */
+  /**
+   * `amount` is charged to the tick's budget, which the last item may exceed.
+   * @returns false if the work was deferred
+   */
   run(work: () => void, amount = 1): boolean {
     if (this.#left <= 0) {
       this.#waiting.push({ work, amount });
       return false;
     }
-    if (this.#left === this.#most) setImmediate(() => this.#nextTurn());
+    if (this.#left === this.#budget) setImmediate(() => this.#nextTick());
     this.#left -= amount;
     work();
     return true;
   }
 
-  #nextTurn(): void {
-    this.#left = this.#most;
+  #nextTick(): void {
+    this.#left = this.#budget;
     while (this.#left > 0) {
       const next = this.#waiting.shift();
       if (next === undefined) return;

@@ -2,7 +2,11 @@ import type { BrokerContext, Timer } from '@robustmq/core';
 
 const CHECK_INTERVAL_MS = 250;
 
-/** Calls `onIsolated` each time this node becomes isolated from its cluster, so that a broker can disconnect its clients. @returns a function that ends the watch */
+/**
+ * Calls `onIsolated` each time this node becomes isolated from its cluster, so that a broker can disconnect its
+ * clients.
+ * @returns a function that ends the watch
+ */
 export function watchIsolation(
   { storage, clock, logger, nodes }: Pick<BrokerContext, 'storage' | 'clock' | 'logger' | 'nodes'>,
   onIsolated: () => void,

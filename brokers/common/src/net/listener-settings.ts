@@ -29,22 +29,22 @@ const COMMON: Readonly<Record<string, JsonSchema>> = {
     type: 'boolean',
     default: false,
     description:
-      'Each connection begins with a header of the PROXY protocol, version 1 or 2, which names the client. Only for listeners that only the load balancer can reach.',
+      'Expect a PROXY protocol header, version 1 or 2, with the client address at the start of each connection. Use only on listeners that only the load balancer can reach.',
   },
   maxConnections: {
     type: 'integer',
     minimum: 1,
-    description: 'Connections of this listener at once; further ones are closed at once.',
+    description: 'Maximum open connections on this listener; further ones are closed immediately.',
   },
   maxConnectionsPerSecond: {
     type: 'integer',
     minimum: 1,
-    description: 'New connections a second; further ones are closed at once.',
+    description: 'Maximum new connections per second; further ones are closed immediately.',
   },
   insecure: {
     type: 'boolean',
     default: false,
-    description: 'Allow clients without authentication from other machines.',
+    description: 'Allow unauthenticated clients from other machines.',
   },
 };
 
@@ -58,10 +58,12 @@ const ADVERTISED: JsonSchema = {
 const WEB_SOCKET: JsonSchema = {
   type: 'boolean',
   default: false,
-  description: 'Clients speak over WebSocket, as programs in browsers do; with `tls` it is wss://.',
+  description: 'Clients connect over WebSocket, as browsers do; with `tls` it is wss://.',
 };
 
-/** The schema of `listeners`. Protocols differ in whether they tell clients an address, and whether browsers speak them. */
+/**
+ * The schema of `listeners`. Protocols differ in whether they advertise an address and whether they support WebSocket.
+ */
 export function listenersSchema(with_: { readonly advertised?: true; readonly webSocket?: true }): JsonSchema {
   return {
     type: 'array',

@@ -3,24 +3,24 @@ import type { Duplex } from 'node:stream';
 import type { Clock, Counter, Listener, Logger, Metrics } from '@robustmq/core';
 import { ClientLog, LogLimit } from './client-log.ts';
 import { type Address, addressOf, endpointOf, peerOf } from './endpoint.ts';
-import { HalfTheTime } from './half-the-time.ts';
+import { HandshakeScheduler } from './handshake-scheduler.ts';
 import type { ListenerSettings } from './listener-settings.ts';
 import { readProxyHeader } from './proxy-header.ts';
 import { TcpListener } from './tcp-listener.ts';
 import { needsCertificate, readTlsFiles, watchTlsFiles } from './tls-files.ts';
 import { certifiedName, TlsHandshake } from './tls-handshake.ts';
 
-/** How long a connection may take until it speaks the broker's protocol: the PROXY header, TLS and HTTP together. */
-const HANDSHAKE_MS = 10_000;
-const SILENT = new Error('it ended without a word'); // one for all: thousands may end at once
+/** The total timeout for the PROXY header, TLS and HTTP upgrade that precede the broker's protocol. */
+const HANDSHAKE_TIMEOUT_MS = 10_000;
+const CLOSED_WITHOUT_DATA = new Error('it closed without sending any data'); // one for all: thousands may end at once
 
 /** The client's end of a connection. */
 export interface Peer extends Address {
   /** Each write to its stream is one WebSocket message. */
   readonly isWebSocket?: boolean;
-  /** Where this client is told to connect, by protocols that do so. */
+  /** The address to advertise to this client, for protocols that do so. */
   readonly endpoint: Address;
-  /** The setting of the port at which it came: other nodes have the same. */
+  /** The setting name of the port that the client connected to. It is the same on other nodes. */
   readonly listener: string;
   /** The name in its certificate. */
   readonly certificate?: string;
@@ -36,25 +36,25 @@ export interface ListenersOptions {
     readonly advertised?: string;
     readonly listeners?: readonly ListenerSettings[];
   };
-  /** Names of the protocol in WebSocket's handshake, the one to prefer first. */
+  /** WebSocket subprotocol names, in order of preference. */
   readonly subprotocols?: readonly string[];
-  /** The name of the protocol in TLS's handshake (ALPN), where clients insist on one. */
+  /** The ALPN protocol name, for clients that require one. */
   readonly alpn?: string;
-  /** Of the protocol within WebSocket. */
+  /** Maximum packet size of the protocol inside WebSocket. */
   readonly maxPacketBytes?: number;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** The stream is a `Socket`, but where the listener speaks WebSocket. */
+  /** The stream is a `Socket` unless the listener uses WebSocket. */
   readonly connection: (stream: Duplex, peer: Peer) => void;
 }
 
 export interface OpenListener extends Listener {
-  /** Accepts nobody any more; connections that are open stay. */
+  /** Stops accepting connections. Open ones are unaffected. */
   stop(): void;
 }
 
-/** Opens all that `listeners` names, or else `host` and `port`. @throws PORT_IN_USE, BIND_FAILED, TLS_INVALID */
+/** Opens the configured `listeners`, or else one on `host` and `port`. @throws PORT_IN_USE, BIND_FAILED, TLS_INVALID */
 export async function openListeners(options: ListenersOptions): Promise<readonly OpenListener[]> {
   const { settings, setting, protocol } = options;
   const { host, port } = settings;
@@ -82,7 +82,7 @@ export async function openListeners(options: ListenersOptions): Promise<readonly
   return open;
 }
 
-/** What opening them would refuse without looking at ports. @throws TLS_INVALID */
+/** Validates the listeners without binding their ports. @throws TLS_INVALID */
 export function checkListeners(listeners: readonly ListenerSettings[] = [], setting = 'listeners'): void {
   for (const [index, { tls }] of listeners.entries()) if (tls) readTlsFiles(tls, `${setting}.${index}.tls`);
 }
@@ -98,20 +98,20 @@ async function openOne(settings: ListenerSettings, options: ListenersOptions, li
       ...needsCertificate(settings.tls),
       ...(options.alpn !== undefined && { ALPNProtocols: [options.alpn] }),
     });
-  // loaded only where it is spoken: Node's HTTP costs a tenth of the time that a node needs to start
+  // loaded only when needed: Node's HTTP module adds a tenth to a node's startup time
   const webSocket = settings.webSocket
     ? new (await import('./web-socket.ts')).WebSocketHandshake(options.subprotocols ?? [], options.maxPacketBytes)
     : undefined;
-  const gate = new Gate(settings, options, setting);
+  const limiter = new ConnectionLimiter(settings, options, setting);
   const arriving = new Set<Socket>();
-  const strangers = new HalfTheTime(clock);
+  const scheduler = new HandshakeScheduler(clock);
 
-  /** A connection goes through these in turn, as far as the settings ask for them. */
-  async function arrive(socket: Socket): Promise<void> {
+  /** Runs the configured handshakes in order: PROXY, TLS, WebSocket. */
+  async function handshake(socket: Socket): Promise<void> {
     let peer = peerOf(socket);
-    // what is written meanwhile fails with it, and so does the handshake
+    // a socket error also fails pending writes and the handshake, which reports it
     socket.on('error', () => {});
-    const late = clock.timer(HANDSHAKE_MS, () => strangers.run(() => socket.destroy()));
+    const late = clock.timer(HANDSHAKE_TIMEOUT_MS, () => scheduler.run(() => socket.destroy()));
     arriving.add(socket);
     let isBalancer = false;
     try {
@@ -120,7 +120,7 @@ async function openOne(settings: ListenerSettings, options: ListenersOptions, li
         isBalancer = source === undefined;
         peer = source ?? peer;
       }
-      if (tls !== undefined || isBalancer) await spoken(socket, strangers);
+      if (tls !== undefined || isBalancer) await waitForFirstData(socket, scheduler);
       const secured = (await tls?.of(socket)) ?? socket;
       const stream = (await webSocket?.of(secured)) ?? secured;
       const certificate = certifiedName(secured);
@@ -135,12 +135,12 @@ async function openOne(settings: ListenerSettings, options: ListenersOptions, li
     } catch (error) {
       socket.destroy();
       // a health check
-      if (isBalancer && error === SILENT) return;
-      gate.failed.value++;
+      if (isBalancer && error === CLOSED_WITHOUT_DATA) return;
+      limiter.failed.value++;
       const why = error instanceof Error ? error.message : String(error);
       new ClientLog(limit, logger, peer.host).ended(
         { peer: `${peer.host}:${peer.port}`, listener: setting, why },
-        'a connection ended before it spoke the protocol',
+        'a connection closed before the protocol started',
       );
     } finally {
       late.cancel();
@@ -151,7 +151,7 @@ async function openOne(settings: ListenerSettings, options: ListenersOptions, li
   const listener = await TcpListener.bind({
     ...{ protocol, host, port, setting },
     connection: (socket) => {
-      if (gate.admit(socket)) void arrive(socket);
+      if (limiter.admit(socket)) void handshake(socket);
     },
   });
   const unwatch =
@@ -174,21 +174,21 @@ async function openOne(settings: ListenerSettings, options: ListenersOptions, li
 }
 
 /**
- * Resolves when the client has said something, and it is its turn: those who say nothing cost no more than a socket, and thousands who come at once hold up nobody
- * who is there.
+ * Resolves when the client has sent data and the scheduler admits it. Silent clients cost only a socket, and a burst of
+ * new clients does not delay established ones.
  */
-async function spoken(socket: Socket, strangers: HalfTheTime): Promise<void> {
-  socket.allowHalfOpen = true; // else Node closes all who leave, ten thousand in one turn
+async function waitForFirstData(socket: Socket, scheduler: HandshakeScheduler): Promise<void> {
+  socket.allowHalfOpen = true; // otherwise Node closes all departing clients itself, ten thousand in one tick
   await new Promise<void>((resolve, reject) => {
-    socket.once('close', () => reject(SILENT));
-    socket.once('readable', () => strangers.run(socket.readableLength > 0 ? resolve : () => socket.destroy()));
+    socket.once('close', () => reject(CLOSED_WITHOUT_DATA));
+    socket.once('readable', () => scheduler.run(socket.readableLength > 0 ? resolve : () => socket.destroy()));
   });
-  if (socket.destroyed) throw SILENT;
+  if (socket.destroyed) throw CLOSED_WITHOUT_DATA;
   socket.allowHalfOpen = false;
 }
 
-/** How many may come in by one listener, at once and a second. */
-class Gate {
+/** Limits a listener's open connections and its new connections per second. */
+class ConnectionLimiter {
   readonly failed: Counter;
   readonly #refused: Counter;
   readonly #max: number;
@@ -206,12 +206,12 @@ class Gate {
     metrics.gauge('robust_listener_connections', 'Open connections, by listener', () => this.#open, labels);
     this.#refused = metrics.counter(
       'robust_listener_refused_total',
-      'Connections closed at once because there were too many, or too many new ones in a second, by listener',
+      'Connections closed immediately because of the connection limit or rate limit, by listener',
       labels,
     );
     this.failed = metrics.counter(
       'robust_listener_handshakes_failed_total',
-      'Connections that ended before the protocol began, since a PROXY header, TLS, a certificate or WebSocket failed, by listener',
+      'Connections that ended before the protocol began because the PROXY header, TLS, a certificate or WebSocket failed, by listener',
       labels,
     );
   }

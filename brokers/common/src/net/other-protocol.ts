@@ -6,7 +6,7 @@ const BY_FIRST_BYTE: Readonly<Record<number, string>> = {
   80: PROXY,
 };
 
-/** A hint for the log, where a client's first byte is wrong for the listener and is that of a common mistake. */
+/** A hint for the log when a client's first byte suggests a common misconfiguration. */
 export function otherProtocolHint(firstByte: number): string | undefined {
   return BY_FIRST_BYTE[firstByte];
 }

@@ -1,15 +1,15 @@
 import type { Clock, MemoryShare } from '@robustmq/core';
 
-/** What of a packet may be kept without asking. */
+/** Packets up to this size need no reservation. */
 const FREE_BYTES = 65_536;
-/** A large packet must arrive within this, */
+/** A large packet must arrive within this time plus its transfer time at the rate below. */
 const GRACE_MS = 10_000;
-/** and as long as it takes at this rate. */
+/** The minimum transfer rate. */
 const BYTES_PER_MS = 64;
 
 /**
- * The room of a large packet that arrives piece by piece, in the node's account of memory: all of it at once, so that half-arrived packets
- * can't wait for each other, and with a deadline, so that nobody holds it for nothing.
+ * Reserves node memory for a large packet that arrives in pieces. The whole size is reserved at once, so that partial
+ * packets cannot deadlock, and with a deadline, so that a stalled client cannot hold it.
  */
 export class PacketRoom {
   readonly #memory: MemoryShare;
@@ -23,13 +23,16 @@ export class PacketRoom {
     this.#clock = clock;
   }
 
-  /** A packet of `bytes` has begun to arrive. Gives a promise when there is no room yet: read no further until it has resolved. */
+  /**
+   * Call when a packet of `bytes` begins to arrive. Returns a promise if memory is not available yet; stop reading
+   * until it resolves.
+   */
   enter(bytes: number): Promise<void> | undefined {
     if (bytes <= FREE_BYTES || this.#held > 0 || this.#take(bytes)) return undefined;
     return this.#wait(bytes);
   }
 
-  /** The packet is whole: what becomes of it has its own account. */
+  /** Releases the reservation once the packet is complete. Its processing is accounted for separately. */
   leave(): void {
     if (this.#held > 0) this.#memory.give(this.#held);
     this.#held = 0;

@@ -8,13 +8,14 @@ const FIXED_BYTES = 16;
 /** Version 1, the only one that nginx sends, is a line of text. */
 const TEXT_START = 'PROXY ';
 const MAX_LINE_BYTES = 107;
-/** The length field allows 64 KiB; load balancers send addresses and a few notes. */
+/** The length field allows 64 KiB, but load balancers send only addresses and a few TLVs. */
 const MAX_BYTES = 4096;
 
 /**
- * Reads the header with which a load balancer says whose connection it hands on. What follows it stays in the socket.
- * @returns undefined where the balancer speaks for itself, as in health checks
- * @throws when the connection begins with anything else, or ends
+ * Reads the PROXY header in which a load balancer passes on the client's address. The bytes after it stay in the
+ * socket.
+ * @returns undefined for the balancer's own connections, such as health checks
+ * @throws if the connection begins with anything else, or ends
  */
 export async function readProxyHeader(socket: Socket): Promise<Address | undefined> {
   const start = await take(socket, TEXT_START.length);
@@ -51,7 +52,7 @@ function sourceInLine(line: string): Address | undefined {
   return { host: canonicalHost(host), port: Number(port) };
 }
 
-/** Source address, destination address, source port, destination port; then notes that nobody needs here. */
+/** Source address, destination address, source port, destination port, then TLVs, which are ignored. */
 function sourceOf(family: number, rest: Buffer): Address | undefined {
   const bytes = family >> 4 === 1 ? 4 : family >> 4 === 2 ? 16 : undefined;
   if (bytes === undefined) return undefined;
@@ -68,7 +69,7 @@ function sourceOf(family: number, rest: Buffer): Address | undefined {
 function take(socket: Socket, bytes: number): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const tryRead = (): void => {
-      // null until so many are there; at the end of the stream fewer come
+      // null until that many bytes are available; fewer are returned at the end of the stream
       const read = socket.read(bytes) as Buffer | null;
       if (read === null) return;
       done();

@@ -10,10 +10,15 @@ export interface TcpListenerOptions {
   readonly connection: (socket: Socket) => void;
 }
 
-/** Finds peers that have vanished, such as MQTT clients without a keep alive. Node gives them only ten seconds to answer, so it asks seldom. */
+/**
+ * Detects dead peers, such as MQTT clients without a keep-alive. Node gives them only ten seconds to answer, so probes
+ * are infrequent.
+ */
 const KEEPALIVE_MS = 300_000;
 
-/** A bound port that hands out sockets. TLS and WebSocket listeners give the same shape: a duplex stream a connection. */
+/**
+ * A bound port that accepts sockets. TLS and WebSocket listeners have the same shape: one duplex stream per connection.
+ */
 export class TcpListener implements Listener {
   readonly protocol: string;
   readonly host: string;
@@ -39,7 +44,7 @@ export class TcpListener implements Listener {
       server.once('error', (cause: NodeJS.ErrnoException) => reject(bindError(options, cause)));
       server.listen({ host: options.host, port: options.port, backlog: 1024 }, resolve);
     });
-    server.on('error', () => {}); // accept errors (EMFILE) pass; the port stays bound
+    server.on('error', () => {}); // accept errors (EMFILE) are transient; the port stays bound
     const address = server.address();
     return new TcpListener(
       options,
@@ -48,7 +53,7 @@ export class TcpListener implements Listener {
     );
   }
 
-  /** Accepts nobody any more; connections that are open stay. */
+  /** Stops accepting connections. Open ones are unaffected. */
   stop(): void {
     this.#server.close();
   }

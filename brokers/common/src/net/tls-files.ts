@@ -3,10 +3,10 @@ import { type BigIntStats, readFileSync, statSync } from 'node:fs';
 import { createSecureContext, type SecureContextOptions, type TlsOptions } from 'node:tls';
 import { type Clock, type Listener, type Logger, RobustError, type Timer } from '@robustmq/core';
 import type { TlsValues } from '@robustmq/core/config';
-import { expiryWarnings } from './certificate-end.ts';
+import { expiryWarnings } from './certificate-expiry.ts';
 
-/** Certificates are renewed weeks before they end. */
-const LOOK_EVERY_MS = 10_000;
+/** Slow polling is enough, because certificates are renewed weeks before they expire. */
+const POLL_INTERVAL_MS = 10_000;
 
 /** @throws TLS_INVALID, which names the setting */
 export function readTlsFiles(settings: TlsValues, setting: string): SecureContextOptions {
@@ -22,28 +22,28 @@ export function readTlsFiles(settings: TlsValues, setting: string): SecureContex
     }
   };
   const ca = read('clientAuthorities');
-  // Node passes over anything else without a word, and would let no client in
+  // Node silently ignores anything else, and would reject every client
   if (ca?.includes('CERTIFICATE-----') === false)
     throw invalid(`${setting}.clientAuthorities: ${settings.clientAuthorities} holds no certificate in PEM`);
   if (ca !== undefined && lacksRoot(ca))
     throw new RobustError('TLS_INVALID', `${setting}: ${settings.clientAuthorities} holds no root certificate`, {
-      hint: 'Add the self-signed certificate at the top of the chain: an intermediate authority alone lets nobody in',
+      hint: 'Add the self-signed certificate at the top of the chain: with only an intermediate authority, every client is rejected',
     });
-  // no sessions: who resumes one shows no certificate, and would get in after its own has expired
+  // no session resumption: a resuming client presents no certificate, and could connect after its own has expired
   const mutual = ca && { ca, secureOptions: constants.SSL_OP_NO_TICKET };
   const context = { cert: read('certificate'), key: read('key'), ...mutual, minVersion: 'TLSv1.2' } as const;
   try {
     createSecureContext(context);
-    // OpenSSL takes an RSA key beside an EC certificate, and then fails each handshake
+    // OpenSSL accepts an RSA key with an EC certificate, and then fails every handshake
     if (!new X509Certificate(context.cert ?? '').checkPrivateKey(createPrivateKey(context.key ?? '')))
-      throw new Error('the key is not that of the certificate');
+      throw new Error('the key does not match the certificate');
   } catch (cause) {
     throw invalid(`${setting}: ${settings.certificate} and ${settings.key} cannot be used: ${messageOf(cause)}`, cause);
   }
   return context;
 }
 
-/** Of a server that asks clients for certificates where the settings name who signs them. */
+/** Server options that require client certificates if `clientAuthorities` is set. */
 export function needsCertificate({
   clientAuthorities,
 }: TlsValues): Pick<TlsOptions, 'requestCert' | 'rejectUnauthorized'> {
@@ -51,10 +51,13 @@ export function needsCertificate({
   return { requestCert: isNeeded, rejectUnauthorized: isNeeded };
 }
 
-/** Called, it stops. */
+/** Call it to stop the watch. */
 export type TlsWatch = (() => void) & Required<Pick<Listener, 'certificateWarnings'>>;
 
-/** Calls `changed` with what the files hold once any of them has changed and all are right together; warns before a certificate expires. */
+/**
+ * Calls `changed` with the files' contents once any of them has changed and they are valid together. Also warns before
+ * a certificate expires.
+ */
 export function watchTlsFiles(
   settings: TlsValues,
   options: {
@@ -67,11 +70,11 @@ export function watchTlsFiles(
   const { setting, clock, logger, changed } = options;
   const files = [settings.certificate, settings.key, settings.clientAuthorities].filter((path) => path !== undefined);
   let known = files.map(stamp).join();
-  let told = '';
-  let toldEnds: string[] = [];
-  let ends: string[] | undefined;
+  let logged = '';
+  let loggedWarnings: string[] = [];
+  let warnings: string[] | undefined;
   let timer: Timer;
-  const look = (): void => {
+  const poll = (): void => {
     const now = files.map(stamp).join();
     if (now !== known) {
       try {
@@ -80,20 +83,20 @@ export function watchTlsFiles(
         logger.info({ setting }, 'certificates have changed and are in use');
       } catch (error) {
         // one of them may not be written yet; the old ones stay in use
-        if (told !== now) logger.warn({ err: error, setting }, 'certificates have changed and cannot be used');
-        told = now;
+        if (logged !== now) logger.warn({ err: error, setting }, 'certificates have changed and cannot be used');
+        logged = now;
       }
     }
-    ends = expiryWarnings(settings, clock.wall());
-    for (const end of ends) if (!toldEnds.includes(end)) logger.warn({ setting }, end);
-    toldEnds = ends;
-    timer = clock.timer(LOOK_EVERY_MS, look);
+    warnings = expiryWarnings(settings, clock.wall());
+    for (const end of warnings) if (!loggedWarnings.includes(end)) logger.warn({ setting }, end);
+    loggedWarnings = warnings;
+    timer = clock.timer(POLL_INTERVAL_MS, poll);
   };
-  timer = clock.timer(LOOK_EVERY_MS, look);
+  timer = clock.timer(POLL_INTERVAL_MS, poll);
   return Object.assign(() => timer.cancel(), {
     certificateWarnings() {
-      ends ??= expiryWarnings(settings, clock.wall());
-      return ends.map((detail) => ({ where: setting, detail }));
+      warnings ??= expiryWarnings(settings, clock.wall());
+      return warnings.map((detail) => ({ where: setting, detail }));
     },
   });
 }
@@ -105,7 +108,7 @@ function lacksRoot(authorities: Buffer): boolean {
   try {
     return pems.map((pem) => new X509Certificate(pem)).every(({ issuer, subject }) => issuer !== subject);
   } catch {
-    return false; // Node uses those before a damaged one
+    return false; // Node uses the certificates before a corrupt one
   }
 }
 

@@ -1,17 +1,18 @@
 import type { Socket } from 'node:net';
 import { createServer, type SecureContextOptions, TLSSocket, type TlsOptions } from 'node:tls';
 
-const ENDED = new Error('it ended within the TLS handshake'); // one for all: thousands may end at once
+// a shared instance, because thousands of connections may end at once
+const ENDED = new Error('it ended within the TLS handshake');
 
 interface Waiting {
   resolve(socket: TLSSocket): void;
   reject(error: Error): void;
 }
 
-/** Speaks TLS, as the server, over sockets that were accepted before. */
+/** Runs the server side of the TLS handshake on sockets that are already accepted. */
 export class TlsHandshake {
   readonly #server;
-  /** By the addresses of both ends: Node does not say which socket a TLS socket was made of. */
+  /** By the addresses of both ends, because Node does not expose which socket a TLS socket wraps. */
   readonly #waiting = new Map<string, Waiting>();
   readonly #endsOf = new WeakMap<Socket, string>();
 
@@ -19,25 +20,26 @@ export class TlsHandshake {
     this.#server = createServer(options);
     this.#server.on('secureConnection', (socket) => this.#waiting.get(endsOf(socket))?.resolve(socket));
     this.#server.on('tlsClientError', (error, socket) => {
-      // one whose certificate was refused has lost its addresses; without this field of Node's only the reason in the log is lost
+      // a socket whose certificate was refused has lost its addresses; if Node drops this private field, only the
+      // logged reason is lost
       const ends = this.#endsOf.get(Reflect.get(socket, '_parent')) ?? endsOf(socket);
-      this.#waiting.get(ends)?.reject(inWords(error, socket));
+      this.#waiting.get(ends)?.reject(readableError(error, socket));
     });
   }
 
-  /** For connections that come from now on. */
+  /** Applies to new connections. */
   use(context: SecureContextOptions): void {
     this.#server.setSecureContext(context);
   }
 
-  /** @throws what went wrong in the handshake, or that the connection has ended */
+  /** @throws if the handshake fails or the connection ends */
   async of(socket: Socket): Promise<TLSSocket> {
     const ends = endsOf(socket);
     this.#endsOf.set(socket, ends);
     try {
       return await new Promise((resolve, reject) => {
         this.#waiting.set(ends, { resolve, reject });
-        // the TLS socket closes after this one, and only then says why
+        // the TLS socket closes after this one, and only then reports why
         socket.once('close', () => setImmediate(reject, ENDED));
         this.#server.emit('connection', socket);
       });
@@ -47,8 +49,8 @@ export class TlsHandshake {
   }
 }
 
-/** OpenSSL's own message has a thread's number and a line of its source. */
-function inWords(error: Error & { readonly reason?: string }, { authorizationError }: TLSSocket): Error {
+/** Returns a readable error. OpenSSL's own message contains a thread id and a source line. */
+function readableError(error: Error & { readonly reason?: string }, { authorizationError }: TLSSocket): Error {
   if (authorizationError) return new Error(`its certificate is refused: ${authorizationError}`);
   if (error.reason === undefined) return ENDED;
   const isPlain = error.reason === 'wrong version number' || error.reason === 'http request';
@@ -56,12 +58,12 @@ function inWords(error: Error & { readonly reason?: string }, { authorizationErr
 }
 
 /**
- * The name in the certificate that the client of a socket has shown, if it has been checked. One without a single common name is still somebody:
- * taken for anonymous, it would have that role, which is admin by default.
+ * The name in a client's verified certificate. A certificate without exactly one common name still gets a name, because
+ * the client would otherwise have the anonymous role, which is admin by default.
  */
 export function certifiedName(socket: Socket): string | undefined {
   if (!(socket instanceof TLSSocket) || !socket.authorized) return undefined;
-  // without a certificate there is an empty object, and several names are a list
+  // Node returns an empty object without a certificate, and a list for several names
   const { subject, subjectaltname, fingerprint256 } = socket.getPeerCertificate();
   const name: unknown = subject?.CN;
   if (typeof name === 'string' && name !== '') return name;

@@ -3,15 +3,15 @@ import { type Clock, Pace } from '@robustmq/core';
 /** A job that may be paused wherever it yields `undefined`, and must wait for each promise that it yields. */
 export type Steps<Result = void> = Generator<Promise<unknown> | undefined, Result>;
 
-/** Another client's request takes several turns, so it waits several times this. */
+/** Another client's request takes several ticks, so it waits a multiple of this. */
 const BUDGET_MS = 3;
 
-/** Budgets that were used in this turn of the event loop. */
+/** Budgets that were used in this tick of the event loop. */
 const started = new Map<TurnBudget, number>();
 
 /**
- * Limits how long its owner works in one turn of the event loop, across callbacks and microtasks. Unlike a `Pace` it
- * starts anew in each turn, so an owner with little work never waits.
+ * Limits how long its owner works in one tick of the event loop, across callbacks and microtasks. Unlike a `Pace` it
+ * resets on each tick, so an owner with little work never waits.
  */
 export class TurnBudget {
   readonly #clock: Pick<Clock, 'monotonic'>;
@@ -20,12 +20,18 @@ export class TurnBudget {
     this.#clock = clock;
   }
 
-  /** Within a long job. If the budget is spent, it queues behind the node's other long jobs, of which one continues per turn. */
+  /**
+   * Call within a long job. If the budget is spent, the job queues behind the node's other long jobs, one of which
+   * continues per tick.
+   */
   turn(): Promise<void> | undefined {
     return this.#isSpent() ? new Pace(this.#clock, 0).turn()?.then(() => this.#start()) : undefined;
   }
 
-  /** Between two pipelined requests. If the budget is spent, it waits one turn only: in a busy turn thousands of connections may have to. */
+  /**
+   * Call between pipelined requests. If the budget is spent, it waits only one tick, because thousands of connections
+   * may have to wait after a busy tick.
+   */
   betweenRequests(): Promise<void> | undefined {
     return this.#isSpent() ? new Promise((resolve) => setImmediate(resolve)) : undefined;
   }

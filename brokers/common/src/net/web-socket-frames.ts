@@ -14,23 +14,23 @@ const PROTOCOL_ERROR = 1002;
 const UNSUPPORTED_DATA = 1003;
 const MESSAGE_TOO_BIG = 1009;
 
-/** What one chunk of the socket has brought. */
+/** The result of regrouping one chunk from the socket. */
 export interface Regrouped {
-  /** Whole frames: one binary message with all data, the last ping, a close frame. */
+  /** Complete frames: one binary message with all data, the last ping, and any close frame. */
   readonly frames: Buffer;
-  /** The close code, when the client has broken the protocol. Nothing more is read then. */
+  /** The close code if the client violated the protocol. Nothing more is read after that. */
   readonly refusal: number | undefined;
 }
 
 /**
- * Regroups what a client sends into a few small frames for each chunk. ws would gather a whole message, outside the node's memory
- * limit, before the broker sees any of it; and it would handle a flood of tiny frames one by one.
+ * Regroups what a client sends into a few small frames for each chunk. ws would gather a whole message, outside the
+ * node's memory limit, before the broker sees any of it; and it would handle a flood of tiny frames one by one.
  */
 export class FrameRegrouper {
   readonly #maxMessageBytes: number;
   /** An incomplete header or control frame. */
   #rest: Buffer | undefined;
-  /** Of the data frame that is arriving. */
+  /** Remaining payload of the current data frame. */
   #payloadLeft = 0;
   #mask = 0;
   /** Declared so far by the fragments of a message; `undefined` between messages. */
@@ -130,7 +130,10 @@ function headerAt(bytes: Buffer, at: number): Header | undefined {
   return { isWellFormed, isFinal: (first & FIN) !== 0, opcode: first & 0x0f, length, payloadAt };
 }
 
-/** Of a binary message with a mask of zeros, in the room before its payload. @returns where the frame begins */
+/**
+ * Writes the header of a binary message with a zero mask into the space before its payload.
+ * @returns where the frame begins
+ */
 function prependHeader(out: Buffer, length: number): number {
   if (length === 0) return MAX_HEADER_BYTES;
   const lengthBytes = length < 126 ? 0 : length <= 0xffff ? 2 : 8;

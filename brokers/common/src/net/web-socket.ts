@@ -4,11 +4,11 @@ import { Duplex } from 'node:stream';
 import { createWebSocketStream, type WebSocket, WebSocketServer } from 'ws';
 import { FrameRegrouper } from './web-socket-frames.ts';
 
-/** A message of WebSocket may hold several packets. */
+/** A WebSocket message may hold several packets. */
 const SPARE_BYTES = 1024 * 1024;
 const NO_BYTES = Buffer.alloc(0);
 
-/** Finds the stream of bytes within a socket that speaks HTTP and asks for WebSocket. */
+/** Upgrades an HTTP connection to WebSocket, and exposes it as a byte stream. */
 export class WebSocketHandshake {
   readonly #http = createServer((_request, response) => {
     response
@@ -17,12 +17,12 @@ export class WebSocketHandshake {
   });
   readonly #waiting = new Map<Duplex, (stream: Duplex) => void>();
 
-  /** `subprotocols`: names of what is spoken within, the one to prefer first. */
+  /** `subprotocols`: the supported subprotocol names, in order of preference. */
   constructor(subprotocols: readonly string[], maxPacketBytes: number = 100 * 1024 * 1024) {
     const sockets = new WebSocketServer({
       noServer: true,
       autoPong: false,
-      // it would hold 300 KB a connection
+      // compression would hold 300 KB per connection
       perMessageDeflate: false,
       handleProtocols: (offered) => subprotocols.find((name) => offered.has(name)) ?? false,
     });
@@ -35,10 +35,10 @@ export class WebSocketHandshake {
         this.#waiting.get(socket)?.(streamOf(webSocket, regrouped));
       });
     });
-    // Node answers 400 itself unless somebody listens; the socket's end is what the caller sees
+    // without a `clientError` listener Node answers 400 itself, and the caller sees the socket close
   }
 
-  /** @throws when the connection ends before */
+  /** @throws if the connection ends before the upgrade */
   async of(socket: Socket): Promise<Duplex> {
     try {
       return await new Promise((resolve, reject) => {
@@ -63,7 +63,7 @@ function streamOf(webSocket: WebSocket, socket: Duplex): Duplex {
   return stream;
 }
 
-/** The socket as ws sees it: what comes in is regrouped, what goes out is passed on. */
+/** The socket as ws sees it: input is regrouped, and output is passed through. */
 class RegroupedSocket extends Duplex {
   refuse: (code: number) => void = () => this.destroy();
   readonly #socket: Duplex;

@@ -2,28 +2,32 @@ import type { Clock, Counter, MemoryShare, Metrics, RecordToWrite, Shard, Storag
 import { ShardPublisher } from './shard-publisher.ts';
 
 export interface PublisherOptions {
-  /** For the labels of metrics. */
+  /** The metrics label. */
   readonly protocol: string;
   readonly clock: Clock;
   readonly memory: MemoryShare;
   readonly metrics: Metrics;
-  /** Records waiting for one shard, beside those in flight. */
+  /** Limit on the bytes of records pending for one shard. */
   readonly maxPendingBytes: number;
-  /** How long an append that was refused for now is tried again. */
+  /** How long to retry an append that was temporarily refused. */
   readonly retryForMs: number;
 }
 
-/** Hears about a publish by token: one object a connection, not one promise a message. */
+/** Receives publish results by token, which needs one object per connection instead of one promise per message. */
 export interface PublishSink {
-  /** Called once a token, with the name it was published under, when the record is as durable as its topic's engine declares, or with the reason why not. `offset`: the record's, without an error. */
+  /**
+   * Called once per token, with the name it was published under, when the record is as durable as its topic's engine
+   * guarantees or has failed. `offset` is the record's offset on success.
+   */
   published(token: number, error: StorageError | undefined, name: string, offset?: number): void;
-  /** It has hung up: after a failure it sends again, in order, what it has no answer for. */
+  /** The client has disconnected. After a failure it resends its unacknowledged messages in order. */
   readonly hasEnded?: boolean;
 }
 
 /**
- * Turns messages of many clients into records of shared batches. What arrives while an append of its shard is in flight shares the next
- * one: no linger timer, one append in flight a shard, so order is the order of the calls. Credit comes first: {@link Publisher.reserve}.
+ * Batches the messages of many clients into shared appends. Each shard has one append in flight, and messages that
+ * arrive meanwhile share the next one, so there is no linger timer and call order is preserved. Call
+ * {@link Publisher.reserve} first.
  */
 export class Publisher {
   readonly #options: PublisherOptions;
@@ -40,7 +44,7 @@ export class Publisher {
     );
     options.metrics.gauge(
       'robust_publish_pending_bytes',
-      'Bytes of records that wait for their append or are in it',
+      'Bytes of records that are waiting for an append or in flight',
       () => this.pendingBytes,
       labels,
     );
@@ -53,17 +57,19 @@ export class Publisher {
   }
 
   /**
-   * Takes the credit that {@link publish} needs and gives `undefined`; or takes nothing and gives a promise for when to ask again: stop
-   * reading your socket meanwhile.
+   * Reserves the credit that {@link publish} needs and returns `undefined`. Otherwise reserves nothing and returns a
+   * promise for when to retry; stop reading the socket meanwhile.
    */
   reserve(shard: Shard, bytes: number): Promise<void> | undefined {
     const own = this.#shards.get(shard);
     if (own !== undefined && own.pendingBytes > 0 && own.pendingBytes + bytes > this.#options.maxPendingBytes)
-      return own.room();
+      return own.waitForCapacity();
     return this.#options.memory.tryTake(bytes) ? undefined : this.#options.memory.room(bytes);
   }
 
-  /** The bytes must be reserved. Without a sink it is QoS 0: what may have been applied is not tried again. */
+  /**
+   * The bytes must have been reserved. Without a sink this is QoS 0: an append with an unknown outcome is not retried.
+   */
   publish(
     shard: Shard,
     record: RecordToWrite,
@@ -75,13 +81,13 @@ export class Publisher {
     this.#of(shard).push({ record, bytes, sink, token, name });
   }
 
-  /** Waits for nothing and tells nobody: dropped when there is no room, or when the append fails. */
+  /** Fire and forget: the record is dropped if there is no capacity or the append fails. */
   publishAtMostOnce(shard: Shard, record: RecordToWrite, bytes: number): void {
     if (this.reserve(shard, bytes) !== undefined) this.#dropped.value++;
     else this.#of(shard).push({ record, bytes, sink: undefined, token: 0, name: '' });
   }
 
-  /** A message that nobody is told of was too large for its topic. */
+  /** Counts a message that was dropped silently because it is too large for its topic. */
   tooLarge(): void {
     this.#dropped.value++;
   }
@@ -91,7 +97,10 @@ export class Publisher {
     await Promise.all([...this.#shards.values()].map((shard) => shard.idle()));
   }
 
-  /** Resolves when what was published to these shards so far has settled. Unlike {@link drain} it does not wait for later records. */
+  /**
+   * Resolves when what was published to these shards so far has settled. Unlike {@link drain} it does not wait for
+   * later records.
+   */
   async settled(shards: Iterable<Shard>): Promise<void> {
     await Promise.all([...shards].map((shard) => this.#shards.get(shard)?.settled()));
   }
@@ -101,7 +110,7 @@ export class Publisher {
     if (own === undefined) {
       own = new ShardPublisher(shard, this.#options, {
         dropped: () => this.#dropped.value++,
-        idle: () => this.#shards.delete(shard), // shards come and go; one that is not in use costs nothing
+        idle: () => this.#shards.delete(shard), // idle shards are forgotten, so they cost nothing
       });
       this.#shards.set(shard, own);
     }

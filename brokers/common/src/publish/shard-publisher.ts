@@ -16,12 +16,12 @@ import type { PublishSink } from './publisher.ts';
 
 export interface PendingRecord {
   readonly record: RecordToWrite;
-  /** An upper bound of what the record takes in a batch. */
+  /** Upper bound for the record's size in a batch. */
   readonly bytes: number;
   /** None for QoS 0. */
   readonly sink: PublishSink | undefined;
   readonly token: number;
-  /** Handed back to the sink. */
+  /** Passed back to the sink. */
   readonly name: string;
 }
 
@@ -32,73 +32,73 @@ export interface ShardPublisherOptions {
 }
 
 export interface ShardPublisherEvents {
-  /** A QoS 0 record was given up. */
+  /** A QoS 0 record was dropped. */
   dropped(): void;
-  /** Nothing waits and nothing is in flight. */
+  /** Nothing is waiting or in flight. */
   idle(): void;
 }
 
 interface Appended {
   readonly base: number;
-  /** Else only the records with a sink. */
+  /** False if only the records with a sink were appended. */
   readonly hasAll: boolean;
 }
 
-/** Bytes of one append: enough to make a group commit worth it, little enough to keep its latency low. */
+/** Bytes of one append: large enough for an effective group commit, and small enough to keep latency low. */
 const APPEND_BYTES = 1_048_576;
-/** More are encoded in pieces. */
-const RECORDS_AT_ONCE = 2000;
+/** Larger groups are encoded in pieces, yielding in between. */
+const MAX_SYNC_RECORDS = 2000;
 const RETRY_MS = 20;
 
-/** The way into one shard. */
+/** Batches and appends the records for one shard. */
 export class ShardPublisher {
   readonly #shard: Shard;
   readonly #options: ShardPublisherOptions;
-  readonly #tell: ShardPublisherEvents;
+  readonly #events: ShardPublisherEvents;
   #waiting: PendingRecord[] = [];
   #bytes = 0;
   #pushedCount = 0;
   #settledCount = 0;
   #running = false;
-  /** Of one append. Lowered while a queue refuses batches, since it may have room for a part. */
+  /** Maximum records per append. Lowered while a full queue refuses batches, since a smaller one may fit. */
   #maxRecords = Number.POSITIVE_INFINITY;
-  #wakeRoom: (() => void)[] = [];
-  #wakeIdle: (() => void)[] = [];
+  #capacityWaiters: (() => void)[] = [];
+  #idleWaiters: (() => void)[] = [];
 
   constructor(shard: Shard, options: ShardPublisherOptions, tell: ShardPublisherEvents) {
     this.#shard = shard;
     this.#options = options;
-    this.#tell = tell;
+    this.#events = tell;
   }
 
   get pendingBytes(): number {
     return this.#bytes;
   }
 
-  /** The record's bytes have been taken from the memory share; they are given back when it has settled. */
+  /** The record's bytes must be reserved in the memory share. They are released when it has settled. */
   push(pending: PendingRecord): void {
     this.#bytes += pending.bytes;
     this.#pushedCount++;
     this.#waiting.push(pending);
     if (this.#running) return;
     this.#running = true;
-    // a microtask later, so that what one socket event brought in shares the first batch too
+    // wait a microtask, so that records from one socket event also share the first batch
     queueMicrotask(() => void this.#run());
   }
 
-  /** Resolves when bytes have been given back since. */
-  room(): Promise<void> {
-    return new Promise((resolve) => this.#wakeRoom.push(resolve));
+  /** Resolves the next time bytes are released. */
+  waitForCapacity(): Promise<void> {
+    return new Promise((resolve) => this.#capacityWaiters.push(resolve));
   }
 
   /** Resolves when the records pushed so far have settled, whatever is pushed later. */
   async settled(): Promise<void> {
     const count = this.#pushedCount;
-    while (this.#settledCount < count) await this.room();
+    while (this.#settledCount < count) await this.waitForCapacity();
   }
 
   async idle(): Promise<void> {
-    if (this.#running) await new Promise<void>((resolve) => this.#wakeIdle.push(resolve));
+    if (this.#running) await new Promise<void>((resolve) => this.#idleWaiters.push(resolve));
   }
 
   async #run(): Promise<void> {
@@ -113,16 +113,16 @@ export class ShardPublisher {
         continue;
       }
       if (error === undefined) this.#maxRecords *= 2;
-      // what came meanwhile goes before anybody is told of these: the disk works while they are
+      // start the next append before notifying the sinks, so that the disk works meanwhile
       next = error === undefined ? this.#launch() : undefined;
       this.#settle(group, error, result instanceof StorageError ? undefined : result);
-      if (error !== undefined) this.#giveUpBehind(group, error);
+      if (error !== undefined) this.#failQueuedAfter(group, error);
       next ??= this.#launch();
     }
     this.#running = false;
-    this.#tell.idle();
-    const idle = this.#wakeIdle;
-    this.#wakeIdle = [];
+    this.#events.idle();
+    const idle = this.#idleWaiters;
+    this.#idleWaiters = [];
     for (const wake of idle) wake();
   }
 
@@ -134,8 +134,11 @@ export class ShardPublisher {
     return { group, appended: this.#append(group) };
   }
 
-  /** What came behind a failure will be sent again with it: it must not be there first. */
-  #giveUpBehind(failed: readonly PendingRecord[], error: StorageError): void {
+  /**
+   * Fails a disconnected client's records queued after a failed one. The client resends them all, and they must not be
+   * stored ahead of the failed one.
+   */
+  #failQueuedAfter(failed: readonly PendingRecord[], error: StorageError): void {
     const ended = new Set(failed.map(({ sink }) => sink).filter((sink) => sink?.hasEnded === true));
     const isBehind = ({ sink }: PendingRecord): boolean => sink !== undefined && ended.has(sink);
     const behind = this.#waiting.filter(isBehind);
@@ -144,7 +147,7 @@ export class ShardPublisher {
     this.#settle(behind, error);
   }
 
-  /** What fits in one batch, at least one record. */
+  /** Takes the records that fit in one batch, at least one. */
   #takeGroup(): PendingRecord[] {
     const limit = Math.min(APPEND_BYTES, this.#shard.topic.settings.maxMessageBytes) - BATCH_HEADER_BYTES;
     let bytes = 0;
@@ -162,18 +165,18 @@ export class ShardPublisher {
     return this.#waiting.splice(0, count);
   }
 
-  /** Never rejects. @returns why the records are not, or not certainly, in the log. */
+  /** Never rejects. @returns an error if the records were not appended or the outcome is unknown */
   async #append(group: readonly PendingRecord[]): Promise<StorageError | Appended> {
     const giveUpAt = this.#options.clock.monotonic() + this.#options.retryForMs;
     let records = group;
     for (;;) {
       try {
         const toWrite = records.map((pending) => pending.record);
-        // from internal topics single records are read back
+        // internal topics use small batches, because single records are read back from them
         const batches = this.#shard.topic.internal
           ? await smallBatches(toWrite, new Pace(this.#options.clock))
           : [
-              toWrite.length > RECORDS_AT_ONCE
+              toWrite.length > MAX_SYNC_RECORDS
                 ? await encodeBatchPaced(toWrite, new Pace(this.#options.clock))
                 : encodeBatch(toWrite),
             ];
@@ -185,7 +188,7 @@ export class ShardPublisher {
       } catch (cause) {
         const error = asStorageError(cause);
         if (!error.retryable || this.#options.clock.monotonic() >= giveUpAt) return error;
-        // it may have been applied: once more is fine for QoS 1, not for QoS 0
+        // the append may have been applied: a duplicate is acceptable for QoS 1, but not for QoS 0
         if (error.outcome === 'unknown') records = records.filter((pending) => pending.sink !== undefined);
         if (records.length === 0) return error;
       }
@@ -199,14 +202,14 @@ export class ShardPublisher {
     for (const pending of group) {
       bytes += pending.bytes;
       if (pending.sink !== undefined) pending.sink.published(pending.token, error, pending.name, offset);
-      else if (error !== undefined) this.#tell.dropped();
+      else if (error !== undefined) this.#events.dropped();
       if (offset !== undefined && (pending.sink !== undefined || appended?.hasAll)) offset++;
     }
     this.#bytes -= bytes;
     this.#settledCount += group.length;
     this.#options.memory.give(bytes);
-    const waiting = this.#wakeRoom;
-    this.#wakeRoom = [];
+    const waiting = this.#capacityWaiters;
+    this.#capacityWaiters = [];
     for (const wake of waiting) wake();
   }
 }

@@ -1,4 +1,7 @@
-/** What the queue machine is asked, and what it answers: plain values, which any node can send to the owner. */
+/**
+ * The queue machine's commands, each as a request and a response. They are plain values, which any node can send to the
+ * owner.
+ */
 import type { RecordToWrite, RobustError } from '@robustmq/core';
 import type { Reply } from '../coordinator/reply.ts';
 import type { Member } from './queue-state.ts';
@@ -7,49 +10,55 @@ import type { QueueChanges, QueueSettings } from './settings.ts';
 import type { Advance, DeadReason, Outcome, Stretch, Taken } from './window.ts';
 
 interface Commands {
-  /** Makes the queue if it is not there. */
+  /** Creates the queue if it does not exist. */
   alter: [{ readonly changes: QueueChanges }, QueueSettings | 'full'];
-  /** Says where a queue begins in a topic, unless it has begun there. */
+  /** Sets the queue's start offsets in a topic, unless they are already set. */
   begin: [{ readonly topicId: string; readonly starts: readonly number[] }, 'done' | 'full'];
   look: [{ readonly sources: readonly Source[] }, Outlook];
   take: [TakeRequest, { readonly taken: readonly Taken[]; readonly expired: number }];
-  /** The answer: offsets that the consumer does not hold. */
+  /** Returns the offsets that the consumer does not hold. */
   settle: [Source & { readonly consumer: string; readonly settlements: readonly Settlement[] }, readonly number[]];
   release: [Source & { readonly consumer: string }, null];
-  /** The answer: whether it is a dead letter. */
+  /** Returns whether the message becomes a dead letter. */
   count: [
     Source & { readonly offset: number; readonly reason: DeadReason; readonly maxDeliveries: number },
     boolean | 'full',
   ];
-  /** Without a letter the message is only given up. */
+  /** Dead-letters a message. Without `letter` the message is just dropped. */
   bury: [Source & { readonly offset: number; readonly letter: Letter | undefined }, boolean | RobustError];
-  /** These five are of a queue with one dispatcher. Null: it has not begun in the topic. The answer: the new number, and what the turn before has left. */
+  /**
+   * This and the next four are for queues with a single dispatcher. Returns the new dispatcher epoch and what the
+   * previous one left, or null if the queue has not started in the topic.
+   */
   takeTurn: [{ readonly topicId: string }, Turn | null];
   endTurn: [{ readonly topicId: string; readonly turn: Turn }, null];
   resume: [Source, Resumed | null];
-  /** The answer: the floor. */
+  /** Returns the ack floor. */
   advance: [Source & Advance, number | null];
-  /** The answer: those of the offsets that are done now. */
+  /** Returns those of the offsets that are now finished. */
   forward: [
     Source & { readonly messages: readonly { readonly offset: number; readonly letters: readonly Letter[] }[] },
     readonly number[] | RobustError,
   ];
-  /** `topics` null: as before. The answer: the topics of the member. */
+  /** A null `topics` keeps the previous ones. Returns the member's topics. */
   heartbeat: [{ readonly member: Omit<Member, 'topics'>; readonly topics: Member['topics'] | null }, Heard];
   leave: [{ readonly member: string }, null];
   describe: [object, QueueDetails | null];
-  /** Of all queues of a shard. */
+  /** Lists all queues of a shard. */
   list: [object, readonly QueueSummary[]];
   reset: [Source & { readonly offset: number }, 'done' | 'active' | 'unknown'];
-  /** What it knows of one topic, or the whole queue. `more`: to be asked again. */
+  /** Deletes the queue's state for one topic, or the whole queue. `more`: repeat the command. */
   delete: [{ readonly topicId?: string | undefined }, 'done' | 'more' | 'active' | 'unknown'];
-  /** The ids of all topics of which a shard of the state knows something. */
+  /** The ids of all topics that this shard has state for. */
   topics: [object, readonly string[]];
-  /** What all its queues know of a deleted topic. `more`: to be asked again. */
+  /** Removes all queues' state for a deleted topic. `more`: repeat the command. */
   forget: [{ readonly topicId: string }, 'done' | 'more'];
-  /** The pages of dead letters that were retried or dropped, each with its marks in hexadecimal. */
+  /** The pages of dead letters that were retried or dropped, each with its bitmap in hexadecimal. */
   handled: [Source, readonly (readonly [page: number, marks: string])[]];
-  /** Marks a dead letter, and publishes `letter` with that. The answer: false when it was marked before. */
+  /**
+   * Marks a dead letter as handled, and publishes `letter` atomically with that. Returns false if it was already
+   * marked.
+   */
   handle: [HandleRequest, boolean | RobustError];
 }
 
@@ -58,13 +67,16 @@ export type RequestOf<Type extends CommandType> = Commands[Type][0];
 export type AnswerOf<Type extends CommandType> = Commands[Type][1];
 export type CommandOf<Type extends CommandType> = RequestOf<Type> & {
   readonly type: Type;
-  /** Its id. */
+  /** The queue's id. */
   readonly queue: string;
   readonly to: Reply<AnswerOf<Type>>;
 };
 export type QueueCommand = { [Type in CommandType]: CommandOf<Type> }[CommandType];
 
-/** Gives a command to the node that answers for the queue. @throws NOT_COORDINATOR, COORDINATOR_LOADING, BACKPRESSURE, NODE_DOWN, META_UNAVAILABLE */
+/**
+ * Sends a command to the node that coordinates the queue.
+ * @throws NOT_COORDINATOR, COORDINATOR_LOADING, BACKPRESSURE, NODE_DOWN, META_UNAVAILABLE
+ */
 export type Ask = <Type extends CommandType>(
   queue: string,
   type: Type,
@@ -73,7 +85,7 @@ export type Ask = <Type extends CommandType>(
 
 export interface Outlook {
   readonly settings: QueueSettings;
-  /** For each source; null: the queue has not begun in its topic. */
+  /** One for each source. Null if the queue has not started in its topic. */
   readonly windows: readonly (WindowOutlook | null)[];
 }
 
@@ -81,14 +93,14 @@ export interface WindowOutlook {
   /** Null while nothing can be taken. */
   readonly wanted: number | null;
   readonly next: number;
-  /** Something is unfinished, and may be free later. */
+  /** Some messages are unfinished, and may become available later. */
   readonly isBusy: boolean;
 }
 
 export interface Resumed {
   readonly floor: number;
   readonly next: number;
-  /** Ascending, without those that wait for their dead letter. */
+  /** Ascending, excluding those waiting to be dead-lettered. */
   readonly unfinished: readonly (readonly [offset: number, deliveries: number])[];
 }
 
@@ -97,14 +109,14 @@ export interface TakeRequest extends Source {
   readonly consumer: string;
   readonly max: number;
   readonly maxDeliveries: number;
-  /** In place of the queue's. */
+  /** Overrides the queue's visibility timeout. */
   readonly visibilityMs?: number | undefined;
 }
 
 export interface Settlement {
   readonly offset: number;
   readonly outcome: Outcome;
-  /** Of `release`: not delivered again before. Of `renew`: in place of the queue's visibility time-out. */
+  /** For `release`: the delay before redelivery. For `renew`: overrides the queue's visibility timeout. */
   readonly delayMs?: number | undefined;
 }
 
@@ -115,7 +127,7 @@ export interface Letter extends Source {
 export interface HandleRequest extends Source {
   readonly offset: number;
   readonly letter: Letter | undefined;
-  /** Marks below it are forgotten. */
+  /** Marks below this offset are discarded. */
   readonly logStart: number;
 }
 
@@ -129,32 +141,32 @@ export interface QueueSummary {
 export interface QueueDetails {
   readonly name: string;
   readonly settings: QueueSettings;
-  /** Those that are not defaults. */
+  /** The settings that are set explicitly. */
   readonly own: Partial<QueueSettings>;
   readonly members: readonly Member[];
   readonly positions: readonly QueuePosition[];
 }
 
 export interface QueuePosition extends Source {
-  /** Everything below it is done. */
+  /** The ack floor: everything below it is finished. */
   readonly floor: number;
-  /** Nothing from here on has been handed out. */
+  /** Nothing at or above this offset has been delivered. */
   readonly next: number;
-  /** Between the two: what consumers hold, what waits for one, and what waits for its dead letter. */
+  /** Counts between `floor` and `next`: held by consumers, available for delivery, and waiting to be dead-lettered. */
   readonly taken: number;
   readonly available: number;
   readonly dying: number;
 }
 
-/** What the machine tells its host. */
+/** Messages that the machine asks its host to dead-letter. */
 export interface Dying extends Source {
   readonly queue: string;
-  /** The queue's own. */
+  /** The queue's own setting. */
   readonly deadLetterTopic?: string | undefined;
   readonly messages: readonly { readonly offset: number; readonly deliveries: number; readonly reason: DeadReason }[];
 }
 
-/** Who reads: a queue, the dispatcher of an AMQP queue, or consumers that keep their own position. */
+/** The kind of reader: a queue, the dispatcher of an AMQP queue, or consumers that keep their own position. */
 export type ReaderKind = 'queue' | 'amqp' | 'group' | 'subscription';
 
 export function idOf(kind: ReaderKind, name: string): string {

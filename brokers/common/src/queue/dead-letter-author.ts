@@ -1,4 +1,7 @@
-/** The user who set a topic's `deadLetterTopic`. Routes from the configuration, an anonymous client or an earlier release have none. */
+/**
+ * The user who set a topic's `deadLetterTopic`. Routes from the configuration, an anonymous client or an earlier
+ * release have none.
+ */
 import { type Authorizer, type Operation, type Principal, RobustError, type Topic } from '@robustmq/core';
 import { storedPrincipal } from '../access/stored-principal.ts';
 import { ANONYMOUS } from '../topics/tenancy.ts';

@@ -1,47 +1,52 @@
-/** A message as a dead letter, and back. docs/records.md lists the headers. */
+/** Converts a message to a dead letter and back. docs/records.md lists the headers. */
 import { EXPIRY_HEADERS, type RecordHeader, type RecordToWrite, type StoredRecord, type Topic } from '@robustmq/core';
 import { utf8Text } from '../message/utf8.ts';
 
-/** Before each header of a letter's history. */
+/** Prefix of the headers that hold a dead letter's history. */
 const HISTORY = 'robust.dead.';
-/** Before a header of the message that must not act on its letter. */
-const SET_ASIDE = `${HISTORY}header.`;
+/** Prefix that disables a header of the original message, so that it has no effect on the dead letter. */
+const DISABLED_PREFIX = `${HISTORY}header.`;
 const RETRIES = `${HISTORY}retries`;
-const ACTING: ReadonlySet<string> = new Set([...Object.values(EXPIRY_HEADERS), 'robust.mqtt.retain']);
+const HEADERS_TO_DISABLE: ReadonlySet<string> = new Set([...Object.values(EXPIRY_HEADERS), 'robust.mqtt.retain']);
 
 export interface History {
-  /** Where the message lies. */
+  /** Where the original message is stored. */
   readonly topic: string;
   readonly shard: number;
   readonly offset: number;
   readonly timestamp: number;
-  /** Who gave it up: `queue`, `group` or `subscription`, and its name. */
+  /** The reader that gave up on it: `queue`, `group` or `subscription`, and its name. */
   readonly kind: string;
   readonly consumer: string;
   readonly reason: string;
   readonly deliveries: number;
-  /** The letter holds the history alone, since its topic takes no such message. */
+  /** The dead letter holds only the history, because its topic would reject the full message. */
   readonly omitted?: boolean;
 }
 
-/** The topic for dead letters of this one; a rule or a default may name that topic itself. */
+/** The topic's dead-letter topic. Undefined if a rule or a default makes it point to itself. */
 export function deadLetterTopicOf({ name, settings }: Topic): string | undefined {
   return settings.deadLetterTopic === name ? undefined : settings.deadLetterTopic;
 }
 
 export function toDeadLetter(record: StoredRecord, history: History, now: number): RecordToWrite {
-  const told = Object.entries(history).map(([name, value]) => header(HISTORY + name, String(value)));
+  const historyHeaders = Object.entries(history).map(([name, value]) => header(HISTORY + name, String(value)));
   if (history.omitted === true) {
     const { topic, shard, offset } = history;
-    return { timestamp: now, key: Buffer.from(`${topic}/${shard}/${offset}`), value: Buffer.alloc(0), headers: told };
+    return {
+      timestamp: now,
+      key: Buffer.from(`${topic}/${shard}/${offset}`),
+      value: Buffer.alloc(0),
+      headers: historyHeaders,
+    };
   }
   const own = record.headers
     .filter(({ key }) => key === RETRIES || !key.startsWith(HISTORY))
-    .map(({ key, value }) => ({ key: ACTING.has(key) ? SET_ASIDE + key : key, value }));
-  return { timestamp: now, key: record.key, value: record.value, headers: [...own, ...told] };
+    .map(({ key, value }) => ({ key: HEADERS_TO_DISABLE.has(key) ? DISABLED_PREFIX + key : key, value }));
+  return { timestamp: now, key: record.key, value: record.value, headers: [...own, ...historyHeaders] };
 }
 
-/** Undefined for a record that is no dead letter. */
+/** Undefined for a record that is not a dead letter. */
 export function historyOf({ headers }: StoredRecord): (History & { readonly retries: number }) | undefined {
   const text = (name: string): string | undefined => {
     const value = headers.findLast(({ key }) => key === HISTORY + name)?.value;
@@ -58,10 +63,16 @@ export function historyOf({ headers }: StoredRecord): (History & { readonly retr
   };
 }
 
-/** The message once more, of a letter or of the record that it stands for. It expires anew, and does not replace a newer retained one. */
+/**
+ * Builds the record to republish, from a dead letter or its original. Its expiry restarts, and it does not replace a
+ * newer retained message.
+ */
 export function toRetry({ key, value, headers }: StoredRecord, retries: number, now: number): RecordToWrite {
   const own = headers
-    .map(({ key, value }) => ({ key: key.startsWith(SET_ASIDE) ? key.slice(SET_ASIDE.length) : key, value }))
+    .map(({ key, value }) => ({
+      key: key.startsWith(DISABLED_PREFIX) ? key.slice(DISABLED_PREFIX.length) : key,
+      value,
+    }))
     .filter(({ key }) => !key.startsWith(HISTORY) && key !== 'robust.mqtt.retain' && key !== EXPIRY_HEADERS.at);
   return { timestamp: now, key, value, headers: [...own, header(RETRIES, String(retries + 1))] };
 }

@@ -1,4 +1,4 @@
-/** Writes the dead letters that the queue machine asks for, and lets an operator list, retry and drop them. */
+/** Writes the dead letters that the queue machine requests, and lets an operator list, retry and drop them. */
 import {
   type Authorizer,
   type Clock,
@@ -24,9 +24,9 @@ import { sourceOf } from './receive.ts';
 import { HANDLED_PAGE, keyOf } from './records.ts';
 
 const READ_BYTES = 262_144;
-/** Of letters that one window has on their way, beside the last. */
+/** Limit on a window's dead letters in flight. The last one may exceed it. */
 const PIECE_BYTES = 512 * 1024;
-/** Between two warnings that dead letters cannot be written. */
+/** Minimum interval between warnings that dead letters cannot be written. */
 const WARN_EVERY_MS = 60_000;
 
 export interface DeadLettersOptions {
@@ -47,37 +47,37 @@ export interface DeadLetter {
 export class DeadLetters {
   readonly #options: DeadLettersOptions;
   readonly #counters;
-  /** Windows whose letters are being written, each with what the machine has asked for meanwhile. */
-  readonly #burying = new Map<string, Dying | undefined>();
+  /** Windows whose dead letters are being written, each with the machine's latest request since. */
+  readonly #writing = new Map<string, Dying | undefined>();
   #warnedAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: DeadLettersOptions) {
     this.#options = options;
     const { metrics } = options;
     this.#counters = {
-      written: metrics.counter('robust_dead_letters_total', 'Messages that were put into a topic for dead letters'),
+      written: metrics.counter('robust_dead_letters_total', 'Messages written to a dead-letter topic'),
       dropped: metrics.counter(
         'robust_queue_given_up_total',
-        'Messages that a queue gave up without a dead letter: their topic names none, or they are gone',
+        'Messages that a queue dropped without a dead letter because their topic has no dead-letter topic or they no longer exist',
       ),
-      failures: metrics.counter('robust_dead_letter_failures_total', 'Tries to write dead letters that failed'),
+      failures: metrics.counter('robust_dead_letter_failures_total', 'Failed attempts to write dead letters'),
     };
   }
 
-  /** Never rejects: what fails stays in its queue, and is asked for again. */
+  /** Never rejects. Messages that fail stay in their queue, and are requested again. */
   async bury(dying: Dying): Promise<void> {
     const key = keyOf(dying.queue, dying.topicId, dying.shard);
-    const isBusy = this.#burying.has(key);
-    this.#burying.set(key, dying);
+    const isBusy = this.#writing.has(key);
+    this.#writing.set(key, dying);
     if (isBusy) return;
-    for (let next: Dying | undefined = dying; next !== undefined; next = this.#burying.get(key)) {
-      this.#burying.set(key, undefined);
-      await this.#bury(next).catch((err: unknown) => this.#failed(dying.queue, err));
+    for (let next: Dying | undefined = dying; next !== undefined; next = this.#writing.get(key)) {
+      this.#writing.set(key, undefined);
+      await this.#writeDeadLetters(next).catch((err: unknown) => this.#failed(dying.queue, err));
     }
-    this.#burying.delete(key);
+    this.#writing.delete(key);
   }
 
-  /** Those of a shard that were neither retried nor dropped, from an offset on, up to where it ends now. */
+  /** A shard's dead letters that were neither retried nor dropped, from an offset to its current end. */
   async *list(shard: Shard, from = 0): AsyncGenerator<DeadLetter> {
     const { ask, storage, clock, logger } = this.#options;
     const pages = storage.topic('__queues') && (await ask(marksOf(shard), 'handled', sourceOf(shard)));
@@ -97,12 +97,16 @@ export class DeadLetters {
     }
   }
 
-  /** @returns false when it was retried or dropped before */
+  /** @returns false if it was already retried or dropped */
   drop(letter: DeadLetter): Promise<boolean> {
     return this.#handle(letter, undefined);
   }
 
-  /** Publishes the message to its topic again, once however often this is called. @returns as {@link drop} @throws TOPIC_UNKNOWN, TOPIC_INVALID, OFFSET_TRIMMED */
+  /**
+   * Republishes the message to its topic, only once however often this is called.
+   * @returns as {@link drop}
+   * @throws TOPIC_UNKNOWN, TOPIC_INVALID, OFFSET_TRIMMED
+   */
   async retry(letter: DeadLetter): Promise<boolean> {
     const { storage, clock } = this.#options;
     const { history } = letter;
@@ -118,7 +122,7 @@ export class DeadLetters {
         hint: 'Drop the letter',
       });
     const again = toRetry(record, history.retries, clock.wall());
-    // into the shard that its producer chose: not all of them hash keys as we do
+    // use the shard that the producer chose, because not all producers hash keys as we do
     return this.#handle(letter, { ...sourceOf(shard), record: again });
   }
 
@@ -129,17 +133,17 @@ export class DeadLetters {
     return answer;
   }
 
-  async #bury({ queue, deadLetterTopic: own, topicId, shard: index, messages }: Dying): Promise<void> {
+  async #writeDeadLetters({ queue, deadLetterTopic: own, topicId, shard: index, messages }: Dying): Promise<void> {
     const { ask, storage, authorizer } = this.#options;
     const topic = storage.topicById(topicId);
-    // a node may hear of a topic later than of what is in it
+    // a node's metadata may not list a new topic yet
     if (topic === undefined && (await storage.isDeleted?.(topicId)) === false) return;
     const name = topic && (own === undefined || own === topic.name ? deadLetterTopicOf(topic) : own);
     if (topic !== undefined && name !== undefined && name !== own && authorizer !== undefined) {
       checkDeadLetterAuthor(authorizer, topic, 'write', name);
       if (storage.topic(name) === undefined) checkDeadLetterAuthor(authorizer, topic, 'create', name);
     }
-    const target = name === undefined ? undefined : await this.#ensure(name);
+    const target = name === undefined ? undefined : await this.#ensureTopic(name);
     const { kind, name: consumer } = partsOf(queue);
     const left = new Map(messages.map((message) => [message.offset, message]));
     const end = async (offset: number, letter?: Letter): Promise<void> => {
@@ -166,7 +170,7 @@ export class DeadLetters {
     this.#counters.failures.value++;
     if (clock.monotonic() - this.#warnedAt < WARN_EVERY_MS) return;
     this.#warnedAt = clock.monotonic();
-    logger.warn({ err, queue }, 'dead letters cannot be written now; it is tried again');
+    logger.warn({ err, queue }, 'cannot write dead letters; retrying');
   }
 
   #letter(target: Topic, message: StoredRecord, history: History): Letter {
@@ -180,14 +184,14 @@ export class DeadLetters {
     return { topicId: target.id, shard, record };
   }
 
-  /** An operator or a broker has named it, so it is made also where clients create no topics. */
-  async #ensure(name: string): Promise<Topic> {
+  /** An operator or a broker configured this topic, so it is created even if clients may not auto-create topics. */
+  async #ensureTopic(name: string): Promise<Topic> {
     const { storage } = this.#options;
     const made = storage.topic(name) ?? (await storage.createTopic(name).catch(() => storage.ensureTopic(name)));
     return writable(made);
   }
 
-  /** In pieces that the machine takes at once: more would fill the memory, and have it refuse the commands of all its queues. */
+  /** Reads in bounded pieces. More would fill memory, and make the machine refuse the commands of all its queues. */
   async *#read(shard: Shard, offsets: readonly number[]): AsyncGenerator<readonly StoredRecord[]> {
     const piece: StoredRecord[] = [];
     let bytes = 0;
@@ -202,7 +206,7 @@ export class DeadLetters {
     if (piece.length > 0) yield piece;
   }
 
-  /** Not another one that lies there in a topic which was made anew. */
+  /** Reads the original message. The timestamp check rules out another record at that offset in a recreated topic. */
   async #original(shard: Shard, { offset, timestamp }: History): Promise<StoredRecord | undefined> {
     if (offset >= (await shard.offsets()).lastStable) return undefined;
     for await (const [record] of this.#read(shard, [offset])) if (record?.timestamp === timestamp) return record;
@@ -212,10 +216,10 @@ export class DeadLetters {
 
 function writable(topic: Topic): Topic {
   if (!topic.internal) return topic;
-  throw new StorageError('TOPIC_INVALID', `brokers keep their state in ${topic.name}: only they write there`);
+  throw new StorageError('TOPIC_INVALID', `${topic.name} is an internal topic: only brokers may write to it`);
 }
 
-/** Under this id lie the marks of a topic's dead letters. */
+/** The id under which the marks of a topic's dead letters are stored. */
 function marksOf({ topic }: Shard): string {
   return `marks:${topic.id}`;
 }

@@ -5,19 +5,22 @@ import { sourceOf } from './receive.ts';
 import { PAGE, type Turn } from './records.ts';
 import type { Advance } from './window.ts';
 
-/** Pages that one step changes, and one that publishes: they fit in its records, and take a few milliseconds. */
+/**
+ * Maximum pages changed by a plain step and by a publishing step, so that they fit in its records and take only a few
+ * milliseconds.
+ */
 const STEP_PAGES = 64;
 const FORWARD_PAGES = 4;
 
-/** A message that ends, and the letters that it leaves. */
+/** A message to finish, and the dead letters to publish for it. */
 export interface Forwarded {
   readonly offset: number;
   readonly letters: readonly Publish[];
 }
 
 /**
- * What is stored of a queue that has one dispatcher (see progress.ts). It is not among the queues that operators and share groups see. Each call may be repeated, and
- * may throw as {@link Ask} says.
+ * The stored state of a queue with a single dispatcher (see progress.ts). Such queues are not visible to operators or
+ * share groups. Every call is idempotent, and may throw as {@link Ask} describes.
  */
 export class DispatchedQueue {
   readonly #ask: Ask;
@@ -28,41 +31,56 @@ export class DispatchedQueue {
     this.#id = idOf('amqp', name);
   }
 
-  /** Unless it has begun in this topic. Shards without a start are read from their beginning. @returns false when there is no room for another queue */
+  /**
+   * Sets the start offsets, unless the queue has already started in this topic. Shards without one are read from the
+   * beginning.
+   * @returns false if the limit on queues is reached
+   */
   async begin(topic: Topic, starts: readonly number[]): Promise<boolean> {
     return (await this.#ask(this.#id, 'begin', { topicId: topic.id, starts })) === 'done';
   }
 
-  /** Before a dispatcher hands out anything. Null: it has not begun in the topic. */
+  /**
+   * Starts a new dispatcher epoch. Call this before delivering anything. Null if the queue has not started in the
+   * topic.
+   */
   takeTurn(topic: Topic): Promise<Turn | null> {
     return this.#ask(this.#id, 'takeTurn', { topicId: topic.id });
   }
 
-  /** When it hands out nothing more. */
+  /** Call this when the dispatcher stops delivering. */
   async endTurn(topic: Topic, turn: Turn): Promise<void> {
     await this.#ask(this.#id, 'endTurn', { topicId: topic.id, turn });
   }
 
-  /** Null: it has not begun in the topic. */
+  /** Null if the queue has not started in the topic. */
   resume(shard: Shard): Promise<Resumed | null> {
     return this.#ask(this.#id, 'resume', sourceOf(shard));
   }
 
-  /** @returns the floor; null: the queue is gone */
+  /** @returns the ack floor, or null if the queue was deleted */
   async advance(shard: Shard, { from, next, changes }: Advance): Promise<number | null> {
     const pieces = inPieces(changes, ([offset]) => offset, STEP_PAGES);
     let floor: number | null = null;
-    let told = from;
+    let reported = from;
     for (const [at, piece] of pieces.entries()) {
-      // never past a message whose entry is still to come
+      // never advance past a message whose entry is in a later piece
       const reached = Math.min(next, pieces[at + 1]?.[0]?.[0] ?? next);
-      floor = await this.#ask(this.#id, 'advance', { ...sourceOf(shard), from: told, next: reached, changes: piece });
-      told = Math.max(told, reached);
+      floor = await this.#ask(this.#id, 'advance', {
+        ...sourceOf(shard),
+        from: reported,
+        next: reached,
+        changes: piece,
+      });
+      reported = Math.max(reported, reached);
     }
     return floor;
   }
 
-  /** Ends messages that are stored as unfinished, each in one step with its letters. @returns the offsets that this has ended, or that had ended before, and why others have not */
+  /**
+   * Finishes messages that are stored as unfinished, each atomically with its dead letters.
+   * @returns the offsets that are now finished, and the error for the others
+   */
   async forward(shard: Shard, all: readonly Forwarded[]): Promise<{ ended: number[]; error?: unknown }> {
     const result: { ended: number[]; error?: unknown } = { ended: [] };
     const forward = async (piece: readonly Forwarded[]): Promise<void> => {
@@ -80,7 +98,7 @@ export class DispatchedQueue {
     return result;
   }
 
-  /** All from this offset on is to be delivered, and nothing before it. */
+  /** Delivers everything from this offset on, and nothing before it. */
   async reset(shard: Shard, offset: number): Promise<void> {
     await this.#ask(this.#id, 'reset', { ...sourceOf(shard), offset });
   }
@@ -90,7 +108,7 @@ export class DispatchedQueue {
   }
 }
 
-/** Ascending; at least one. */
+/** Splits into pieces in ascending order. Returns at least one. */
 function inPieces<T>(all: readonly T[], offsetOf: (one: T) => number, pages: number): T[][] {
   const pieces: T[][] = [];
   let piece: T[] = [];

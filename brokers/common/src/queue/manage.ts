@@ -1,4 +1,4 @@
-/** The queue machine's rules for making, showing, moving and deleting queues, and for their members. */
+/** The queue machine's rules for creating, describing, resetting and deleting queues, and for their members. */
 import type { StateRecord, Step } from '../coordinator/machine.ts';
 import { type Answer, answerTo, type Reply } from '../coordinator/reply.ts';
 import { type CommandOf, partsOf, type QueuePosition } from './commands.ts';
@@ -7,13 +7,13 @@ import { handledRecord, nextRecord, queueRecord, SEPARATOR, type Source, topicRe
 import { DEFAULT_QUEUE_SETTINGS } from './settings.ts';
 import { WINDOW_SIZE } from './window.ts';
 
-/** Of one of the 16 shards of `__queues`. */
+/** Limit for each of the 16 shards of `__queues`. */
 const MAX_QUEUES = 10_000;
 export const MAX_MEMBERS = 2000;
-/** A member that has been silent for so long is gone. */
-const SESSION_MS = 45_000;
-/** A step that deletes goes on to the next window while it has fewer records. */
-const DELETED_AT_A_TIME = 100;
+/** A member without a heartbeat for this long is removed. */
+const SESSION_TIMEOUT_MS = 45_000;
+/** A deleting step continues with the next window while it has fewer records than this. */
+const DELETIONS_PER_STEP = 100;
 
 export function answer<A>(
   { to }: { readonly to: Reply<A> },
@@ -34,7 +34,7 @@ export function begin(state: QueueState, command: CommandOf<'begin'>): Step<Answ
   const { queue: id, topicId, starts } = command;
   if (isFull(state, id)) return answer(command, 'full');
   if (state.queues.get(id)?.starts.has(topicId) === true) return answer(command, 'done');
-  return answer(command, 'done', [...made(state, id), topicRecord(id, topicId, starts)]);
+  return answer(command, 'done', [...creationRecords(state, id), topicRecord(id, topicId, starts)]);
 }
 
 export function heartbeat(state: QueueState, command: CommandOf<'heartbeat'>, now: number): Step<Answer> {
@@ -44,10 +44,10 @@ export function heartbeat(state: QueueState, command: CommandOf<'heartbeat'>, no
   if (topics === undefined) return answer(command, 'unknown');
   if (isFull(state, id) || (known !== undefined && !known.has(member.id) && known.size >= MAX_MEMBERS))
     return answer(command, 'full');
-  const records = made(state, id);
+  const records = creationRecords(state, id);
   const members = state.queue(id).members(now);
-  members.delete(member.id); // to the end of the order
-  members.set(member.id, { ...member, topics, until: now + SESSION_MS });
+  members.delete(member.id); // moves the member to the end of the map
+  members.set(member.id, { ...member, topics, until: now + SESSION_TIMEOUT_MS });
   return answer(command, topics, records);
 }
 
@@ -90,13 +90,13 @@ export function deleteQueue(state: QueueState, command: CommandOf<'delete'>, now
   const isMeant = (topicId: string): boolean => (command.topicId ?? topicId) === topicId;
   const records: StateRecord[] = [];
   for (const window of queue.windows.values()) {
-    if (records.length >= DELETED_AT_A_TIME) return answer(command, 'more', records);
+    if (records.length >= DELETIONS_PER_STEP) return answer(command, 'more', records);
     if (!isMeant(window.source.topicId)) continue;
     records.push(...deletion(window));
     if (window.size > 0) return answer(command, 'more', records);
   }
   for (const topicId of queue.starts.keys()) {
-    if (records.length >= DELETED_AT_A_TIME) return answer(command, 'more', records);
+    if (records.length >= DELETIONS_PER_STEP) return answer(command, 'more', records);
     if (isMeant(topicId)) records.push(topicRecord(queue.id, topicId, null));
   }
   if (command.topicId === undefined) records.push(queueRecord(queue.id, null));
@@ -119,16 +119,16 @@ export function forget(state: QueueState, command: CommandOf<'forget'>): Step<An
     for (const window of queue.windows.values()) {
       if (window.source.topicId !== topicId) continue;
       records.push(...deletion(window));
-      if (window.size > 0 || records.length >= DELETED_AT_A_TIME) return answer(command, 'more', records);
+      if (window.size > 0 || records.length >= DELETIONS_PER_STEP) return answer(command, 'more', records);
     }
     if (queue.starts.has(topicId)) records.push(topicRecord(queue.id, topicId, null));
-    if (records.length >= DELETED_AT_A_TIME) return answer(command, 'more', records);
+    if (records.length >= DELETIONS_PER_STEP) return answer(command, 'more', records);
   }
   for (const [key, pages] of state.handled) {
     const source = sourceIn(key);
     if (source.topicId !== topicId) continue;
     for (const page of pages.keys())
-      if (records.push(handledRecord(source, page, 0n)) >= DELETED_AT_A_TIME) return answer(command, 'more', records);
+      if (records.push(handledRecord(source, page, 0n)) >= DELETIONS_PER_STEP) return answer(command, 'more', records);
   }
   return answer(command, 'done', records);
 }
@@ -139,7 +139,7 @@ function sourceIn(key: string): Source {
 }
 
 function deletion(window: QueueWindow): StateRecord[] {
-  // that of a dispatcher may be larger than a step
+  // a dispatcher's window may be too large for one step
   for (const { offset } of window.entries().slice(0, WINDOW_SIZE)) window.remove(offset);
   if (window.size > 0) return window.changes();
   return [...window.changes(), nextRecord(window.queue.id, window.source, null)];
@@ -160,6 +160,6 @@ export function isFull(state: QueueState, id: string): boolean {
   return state.queues.size >= MAX_QUEUES && !state.queues.has(id);
 }
 
-function made(state: QueueState, id: string): StateRecord[] {
+function creationRecords(state: QueueState, id: string): StateRecord[] {
   return state.queues.get(id)?.own === undefined ? [queueRecord(id, {})] : [];
 }

@@ -1,6 +1,7 @@
 /**
- * The queue machine's rules for a queue with one dispatcher, which hands out messages from its own memory and says afterwards how far it is. What is done stays done,
- * whatever comes twice or late: a dispatcher that has been replaced can cause a repeated delivery, but no loss and no second dead letter.
+ * The queue machine's rules for a queue with a single dispatcher, which delivers messages from its own memory and
+ * reports its progress afterwards. A finished message stays finished despite duplicate or late reports: a replaced
+ * dispatcher can cause a redelivery, but no loss and no second dead letter.
  */
 import type { Step } from '../coordinator/machine.ts';
 import type { Answer } from '../coordinator/reply.ts';
@@ -9,7 +10,7 @@ import { answer } from './manage.ts';
 import type { QueueState } from './queue-state.ts';
 import { topicRecord } from './records.ts';
 
-/** What the turn before has left holds no longer once this one hands out messages, so it is told only once. */
+/** What the previous epoch left becomes stale once the new one delivers messages, so it is returned only once. */
 export function takeTurn(state: QueueState, command: CommandOf<'takeTurn'>): Step<Answer> {
   const { queue: id, topicId } = command;
   const queue = state.queues.get(id);
@@ -20,7 +21,7 @@ export function takeTurn(state: QueueState, command: CommandOf<'takeTurn'>): Ste
   return answer(command, { ...before, number }, [topicRecord(id, topicId, starts, { number })]);
 }
 
-/** Without effect when another dispatcher has begun meanwhile. */
+/** Has no effect if another dispatcher has started meanwhile. */
 export function endTurn(state: QueueState, command: CommandOf<'endTurn'>): Step<Answer> {
   const { queue: id, topicId, turn } = command;
   const queue = state.queues.get(id);

@@ -1,4 +1,7 @@
-/** Queues as a pure machine on a shard of `__queues`: this file has the way of a message, `manage.ts` what operators and members ask. */
+/**
+ * Queues as a pure state machine on a shard of `__queues`. This file handles a message's life cycle; `manage.ts`
+ * handles requests of operators and members.
+ */
 import { RobustError, type Shard } from '@robustmq/core';
 import type { Machine, Publish, StateRecord, Step } from '../coordinator/machine.ts';
 import { type Answer, answerTo, type Reply } from '../coordinator/reply.ts';
@@ -21,26 +24,26 @@ import { QueueState, type QueueWindow } from './queue-state.ts';
 import { HANDLED_PAGE, handledRecord, keyOf, type Source } from './records.ts';
 import { DEFAULT_QUEUE_SETTINGS } from './settings.ts';
 
-/** How long it is remembered what a consumer group or a shared subscription gave back. */
-const REMEMBER_MS = 86_400_000;
-/** After this the host is asked again for a dead letter that it has not written. */
-const BURY_AGAIN_MS = 5000;
-/** Dead letters of a window that are asked for at a time. */
-const BURIED_AT_A_TIME = 100;
-/** A tick goes on to the next window while it has fewer records. */
+/** How long to remember the failed deliveries of a consumer group or a shared subscription. */
+const FAILURE_RETENTION_MS = 86_400_000;
+/** Delay before the host is asked again for a dead letter that it has not written. */
+const DEAD_LETTER_RETRY_MS = 5000;
+/** Maximum dead letters of a window in one request. */
+const DEAD_LETTERS_PER_REQUEST = 100;
+/** A tick continues with the next window while it has fewer records than this. */
 const TICK_RECORDS = 100;
 
-export interface QueueSurroundings {
-  /** Is told of messages that need a dead letter, and answers with the command `bury`. */
+export interface QueueEnvironment {
+  /** Receives the messages that need a dead letter, and responds with the command `bury`. */
   readonly host: Reply<Dying>;
   shardAt(source: Source): Shard | undefined;
 }
 
-export function queueMachine(around: QueueSurroundings): Machine<QueueState, QueueCommand, Answer> {
+export function queueMachine(env: QueueEnvironment): Machine<QueueState, QueueCommand, Answer> {
   return {
     create: () => new QueueState(),
     apply: (state, record) => state.apply(record),
-    handle: (state, command, now) => handle(state, command, now, around),
+    handle: (state, command, now) => handle(state, command, now, env),
     due: (state) => state.next(),
     tick(state, now) {
       const records: StateRecord[] = [];
@@ -51,12 +54,12 @@ export function queueMachine(around: QueueSurroundings): Machine<QueueState, Que
         window.expire(now);
         records.push(...window.changes());
         state.touch(window);
-        const dying = window.buryAt <= now ? window.dying().slice(0, BURIED_AT_A_TIME) : [];
+        const dying = window.deadLetterAt <= now ? window.dying().slice(0, DEAD_LETTERS_PER_REQUEST) : [];
         if (dying.length === 0) continue;
-        window.buryAt = now + BURY_AGAIN_MS;
+        window.deadLetterAt = now + DEAD_LETTER_RETRY_MS;
         const messages = dying.map(({ offset, deliveries, reason = 'rejected' }) => ({ offset, deliveries, reason }));
         const { id: queue, own } = window.queue;
-        out.push(answerTo(around.host, { queue, deadLetterTopic: own?.deadLetterTopic, ...window.source, messages }));
+        out.push(answerTo(env.host, { queue, deadLetterTopic: own?.deadLetterTopic, ...window.source, messages }));
       }
       return { records, out };
     },
@@ -64,11 +67,11 @@ export function queueMachine(around: QueueSurroundings): Machine<QueueState, Que
   };
 }
 
-function handle(state: QueueState, command: QueueCommand, now: number, around: QueueSurroundings): Step<Answer> {
+function handle(state: QueueState, command: QueueCommand, now: number, env: QueueEnvironment): Step<Answer> {
   const queue = state.queues.get(command.queue);
   switch (command.type) {
     case 'look':
-      return answer(command, look(state, command));
+      return answer(command, statusOf(state, command));
     case 'take': {
       if (queue?.starts.has(command.topicId) !== true) return answer(command, { taken: [], expired: 0 });
       const window = queue.window(command);
@@ -96,11 +99,11 @@ function handle(state: QueueState, command: QueueCommand, now: number, around: Q
     case 'count': {
       if (isFull(state, command.queue)) return answer(command, 'full');
       const window = state.queue(command.queue).window(command);
-      const isDead = window.count(command.offset, command.reason, command.maxDeliveries, now + REMEMBER_MS);
+      const isDead = window.count(command.offset, command.reason, command.maxDeliveries, now + FAILURE_RETENTION_MS);
       return answer(command, isDead, window.changes());
     }
     case 'bury':
-      return bury(state, command, now, around);
+      return deadLetter(state, command, now, env);
     case 'takeTurn':
       return takeTurn(state, command);
     case 'endTurn':
@@ -110,7 +113,7 @@ function handle(state: QueueState, command: QueueCommand, now: number, around: Q
     case 'advance':
       return advance(state, command);
     case 'forward':
-      return forward(state, command, around);
+      return forward(state, command, env);
     case 'handled': {
       const pages = state.handled.get(keyOf(command.topicId, command.shard)) ?? [];
       return answer(
@@ -119,7 +122,7 @@ function handle(state: QueueState, command: QueueCommand, now: number, around: Q
       );
     }
     case 'handle':
-      return handleLetter(state, command, around);
+      return handleLetter(state, command, env);
     case 'alter':
       return alter(state, command);
     case 'begin':
@@ -144,7 +147,7 @@ function handle(state: QueueState, command: QueueCommand, now: number, around: Q
   }
 }
 
-function look(state: QueueState, { queue: id, sources }: CommandOf<'look'>): Outlook {
+function statusOf(state: QueueState, { queue: id, sources }: CommandOf<'look'>): Outlook {
   const queue = state.queues.get(id);
   const windows = sources.map((source) => {
     if (queue?.starts.has(source.topicId) !== true) return null;
@@ -155,8 +158,8 @@ function look(state: QueueState, { queue: id, sources }: CommandOf<'look'>): Out
   return { settings: queue?.settings ?? DEFAULT_QUEUE_SETTINGS, windows };
 }
 
-/** The dead letter and the end of the message are one step: after any crash there is both or neither. */
-function bury(state: QueueState, command: CommandOf<'bury'>, now: number, around: QueueSurroundings): Step<Answer> {
+/** Writes the dead letter and finishes the message in one step, so a crash leaves both or neither. */
+function deadLetter(state: QueueState, command: CommandOf<'bury'>, now: number, env: QueueEnvironment): Step<Answer> {
   const { offset, letter } = command;
   const find = (): QueueWindow | undefined => state.queues.get(command.queue)?.find(command);
   const window = find();
@@ -165,21 +168,21 @@ function bury(state: QueueState, command: CommandOf<'bury'>, now: number, around
     window.publishing.delete(offset);
     // the queue may have been deleted meanwhile
     if (find() !== window) return answer(command, true);
-    window.buried(offset, window.queue.own === undefined ? at + REMEMBER_MS : undefined);
-    window.buryAt = Math.min(window.buryAt, at);
+    window.deadLettered(offset, window.queue.own === undefined ? at + FAILURE_RETENTION_MS : undefined);
+    window.deadLetterAt = Math.min(window.deadLetterAt, at);
     return answer(command, true, window.changes());
   };
   if (letter === undefined) return buried(now);
   window.publishing.add(offset);
-  return publish([letter], around, buried, (error) => {
+  return publish([letter], env, buried, (error) => {
     window.publishing.delete(offset);
     if (find() === window) state.touch(window);
     return answer(command, error);
   });
 }
 
-/** As {@link bury}, for a dispatcher that makes the letters itself. */
-function forward(state: QueueState, command: CommandOf<'forward'>, around: QueueSurroundings): Step<Answer> {
+/** Like {@link deadLetter}, for a dispatcher that builds the dead letters itself. */
+function forward(state: QueueState, command: CommandOf<'forward'>, env: QueueEnvironment): Step<Answer> {
   const find = (): QueueWindow | undefined => state.queues.get(command.queue)?.find(command);
   const window = find();
   const done = (): number[] =>
@@ -197,13 +200,13 @@ function forward(state: QueueState, command: CommandOf<'forward'>, around: Queue
     return answer(command, done(), find() === window ? window.changes() : []);
   };
   const letters = open.flatMap((message) => message.letters);
-  return publish(letters, around, published, (error) => {
+  return publish(letters, env, published, (error) => {
     for (const { offset } of open) window.publishing.delete(offset);
     return answer(command, error);
   });
 }
 
-function handleLetter(state: QueueState, command: CommandOf<'handle'>, around: QueueSurroundings): Step<Answer> {
+function handleLetter(state: QueueState, command: CommandOf<'handle'>, env: QueueEnvironment): Step<Answer> {
   const { topicId, shard, offset, letter, logStart } = command;
   const pages = (): ReadonlyMap<number, bigint> => state.handled.get(keyOf(topicId, shard)) ?? new Map();
   const page = Math.floor(offset / HANDLED_PAGE);
@@ -219,7 +222,7 @@ function handleLetter(state: QueueState, command: CommandOf<'handle'>, around: Q
   };
   if (letter === undefined) return marked();
   state.retrying.add(key);
-  return publish([letter], around, marked, (error) => {
+  return publish([letter], env, marked, (error) => {
     state.retrying.delete(key);
     return answer(command, error);
   });
@@ -227,15 +230,15 @@ function handleLetter(state: QueueState, command: CommandOf<'handle'>, around: Q
 
 function publish(
   letters: readonly Letter[],
-  around: QueueSurroundings,
+  env: QueueEnvironment,
   published: (now: number) => Step<Answer>,
   refused: (error: RobustError) => Step<Answer>,
 ): Step<Answer> {
   const messages: Publish[] = [];
   for (const letter of letters) {
-    const shard = around.shardAt(letter);
+    const shard = env.shardAt(letter);
     if (shard === undefined)
-      return refused(new RobustError('TOPIC_UNKNOWN', 'the topic is gone, or not known here yet'));
+      return refused(new RobustError('TOPIC_UNKNOWN', 'the topic was deleted, or is not known on this node yet'));
     messages.push({ shard, record: letter.record });
   }
   return { records: [], out: [], publish: { messages, published, refused } };

@@ -5,18 +5,18 @@ import { keyOf, nextRecord, pageRecord, readRecord, type Source, type Turn } fro
 import { DEFAULT_QUEUE_SETTINGS, type QueueSettings } from './settings.ts';
 import { Window } from './window.ts';
 
-/** A consumer that says that it is there. Not stored: it says so again. */
+/** A consumer that sends heartbeats. Not stored, because the next heartbeat restores it. */
 export interface Member {
   readonly id: string;
   readonly clientId: string;
   readonly host: string;
-  /** Names. */
+  /** Topic names. */
   readonly topics: readonly string[];
 }
 
 export class Queue {
   readonly id: string;
-  /** Undefined for one that only counts what was given back. */
+  /** Undefined for a queue that only counts failed deliveries. */
   own: Partial<QueueSettings> | undefined;
   /** By topic id. */
   readonly starts: Map<string, readonly number[]> = new Map();
@@ -36,7 +36,7 @@ export class Queue {
     return this.windows.get(keyOf(topicId, shard));
   }
 
-  /** Made when it is first needed. */
+  /** Creates the window on first use. */
   window({ topicId, shard }: Source): QueueWindow {
     const key = keyOf(topicId, shard);
     const window = this.windows.get(key) ?? new QueueWindow(this, { topicId, shard });
@@ -48,7 +48,7 @@ export class Queue {
     return this.starts.get(topicId)?.[shard] ?? 0;
   }
 
-  /** Those that have not been silent for too long, longest silent first. */
+  /** The members that have not timed out, oldest heartbeat first. */
   members(now: number): Map<string, Member & { readonly until: number }> {
     for (const [id, { until }] of this.#members) {
       if (until > now) break;
@@ -61,12 +61,12 @@ export class Queue {
 export class QueueWindow extends Window {
   readonly queue: Queue;
   readonly source: Source;
-  /** `next` as the log has it; undefined: it is where the queue began. */
+  /** `next` as stored in the log. Undefined means the queue's start offset. */
   storedNext: number | undefined;
-  /** Dying messages whose dead letter is being written. Not stored, as the next: */
+  /** Messages whose dead letter is being written. Not stored. */
   readonly publishing: Set<number> = new Set();
-  /** when the host is asked for dead letters again. */
-  buryAt = 0;
+  /** When to ask the host for dead letters again. Not stored. */
+  deadLetterAt = 0;
 
   constructor(queue: Queue, source: Source) {
     super(queue.startOf(source));
@@ -74,12 +74,12 @@ export class QueueWindow extends Window {
     this.source = source;
   }
 
-  /** Those whose dead letter is still to be begun. */
+  /** Pending dead letters that are not being written yet. */
   dying(): ReturnType<Window['entries']> {
     return this.entries('dying').filter(({ offset }) => !this.publishing.has(offset));
   }
 
-  /** The records of what has changed since the last call. */
+  /** The records for the changes since the last call. */
   changes(): StateRecord[] {
     const { queue, source, next } = this;
     const records = [...this.changedPages].map((page) => pageRecord(queue.id, source, page, this.page(page)));
@@ -96,7 +96,7 @@ export class QueueState {
   /** Dead letters that are being retried. Not stored. */
   readonly retrying: Set<string> = new Set();
   readonly due: DueTimes<QueueWindow> = new DueTimes();
-  /** Those whose due time may be out of date. */
+  /** Windows whose due time may be out of date. */
   readonly #touched = new Set<QueueWindow>();
 
   queue(id: string): Queue {
@@ -105,7 +105,7 @@ export class QueueState {
     return queue;
   }
 
-  /** Records of a compacted log come in any order. */
+  /** Records of a compacted log may come in any order. */
   apply(stored: StateRecord): void {
     const record = readRecord(stored);
     if (record.kind === 'handled') {
@@ -142,10 +142,10 @@ export class QueueState {
     this.#touched.add(window);
   }
 
-  /** When the first window wants to be looked at. */
+  /** The earliest due time of any window. */
   next(): number {
     for (const window of this.#touched) {
-      const at = Math.min(window.due, window.dying().length > 0 ? window.buryAt : Number.POSITIVE_INFINITY);
+      const at = Math.min(window.due, window.dying().length > 0 ? window.deadLetterAt : Number.POSITIVE_INFINITY);
       if (at === Number.POSITIVE_INFINITY) this.due.delete(window);
       else this.due.set(window, at);
     }

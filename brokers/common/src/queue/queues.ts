@@ -39,15 +39,20 @@ import {
 } from './settings.ts';
 import type { DeadReason } from './window.ts';
 
-/** How often a node looks whether another one has begun to use queues. */
-const LOOK_MS = 1000;
-/** How often it looks for positions in topics that were deleted. */
-const TIDY_MS = 600_000;
-/** At a start each dispatcher waits for the state to be read: thousands that ask again each second would hold that up. */
-const RESUME_PATIENCE_MS = 15_000;
-/** Shards whose end is asked for at a time. */
-const ENDS_AT_A_TIME = 16;
-/** All consumers share one count of turns. Steps of this size reach every shard also for one that has every second or tenth turn. */
+/** How often a node checks whether another node has started to use queues. */
+const POLL_INTERVAL_MS = 1000;
+/** How often a node removes positions in deleted topics. */
+const CLEANUP_INTERVAL_MS = 600_000;
+/**
+ * At startup every dispatcher waits for the state to load. Thousands of them retrying each second would slow the load.
+ */
+const RESUME_TIMEOUT_MS = 15_000;
+/** Concurrent lookups of a shard's end offset. */
+const MAX_CONCURRENT_LOOKUPS = 16;
+/**
+ * All consumers share one call counter. Golden-ratio steps reach every shard even for a consumer that makes every
+ * second or tenth call.
+ */
 const GOLDEN_RATIO = (Math.sqrt(5) - 1) / 2;
 
 type QueuesOptions = HostOptions & Pick<DeadLettersOptions, 'authorizer'>;
@@ -55,8 +60,9 @@ type QueuesOptions = HostOptions & Pick<DeadLettersOptions, 'authorizer'>;
 const shared: WeakMap<StorageAdapter, Queues> = new WeakMap();
 
 /**
- * Queues on the log, for consumers that acknowledge one message at a time, and dead letters for all consumers. Any node takes any call; each resolves when its
- * effect is durable, and may throw as {@link Ask} says. Methods that take the name of a queue also throw QUEUE_INVALID.
+ * Queues on the log, for consumers that acknowledge individual messages, and dead letters for all consumers. Any node
+ * accepts any call. Each resolves when its effect is durable, and may throw as {@link Ask} describes. Methods that take
+ * a queue name also throw QUEUE_INVALID.
  */
 export class Queues {
   readonly deadLetters: DeadLetters;
@@ -64,15 +70,18 @@ export class Queues {
   readonly #host: StateHost<QueueCommand>;
   readonly #counters: Receiver['counters'];
   #timer: Timer | undefined;
-  #tidyTimer: Timer | undefined;
-  #turn = 0;
-  #users = 0;
+  #cleanupTimer: Timer | undefined;
+  #receiveCount = 0;
+  #refCount = 0;
 
-  /** The node and all its brokers get the same: two machines on one log would not know of each other. Each releases it once. */
+  /**
+   * Returns the instance shared by the node and all its brokers, since two machines on one log would not know of each
+   * other. Each caller releases it once.
+   */
   static acquire(options: QueuesOptions): Queues {
     const queues = shared.get(options.storage) ?? new Queues(options);
     shared.set(options.storage, queues);
-    if (queues.#users++ === 0) queues.#openIfUsed();
+    if (queues.#refCount++ === 0) queues.#openIfUsed();
     return queues;
   }
 
@@ -86,39 +95,42 @@ export class Queues {
     });
     this.#host = new StateHost<QueueCommand>('__queues', machine, options);
     this.#counters = {
-      delivered: metrics.counter('robust_queue_delivered_total', 'Messages that queues handed out for the first time'),
-      redelivered: metrics.counter('robust_queue_redelivered_total', 'Messages that queues handed out again'),
-      expired: metrics.counter('robust_queue_expired_total', 'Expired messages that queues passed over'),
+      delivered: metrics.counter('robust_queue_delivered_total', 'Messages that queues delivered for the first time'),
+      redelivered: metrics.counter('robust_queue_redelivered_total', 'Messages that queues redelivered'),
+      expired: metrics.counter('robust_queue_expired_total', 'Expired messages that queues skipped'),
     };
   }
 
   async release(): Promise<void> {
-    if (--this.#users > 0) return;
+    if (--this.#refCount > 0) return;
     shared.delete(this.#options.storage);
     this.#timer?.cancel();
-    this.#tidyTimer?.cancel();
+    this.#cleanupTimer?.cancel();
     await this.#host.close();
   }
 
-  /** Takes messages of the shards, and waits for some if there are none. Makes the queue if it is not there. @throws QUEUES_TOO_MANY */
+  /**
+   * Takes messages from the shards, waiting if there are none. Creates the queue if it does not exist.
+   * @throws QUEUES_TOO_MANY
+   */
   async receive(name: string, shards: readonly Shard[], options: ReceiveOptions): Promise<Receipt> {
     const queue = queueId(name);
-    // a busy shard must not keep the others waiting
-    const first = Math.floor(((this.#turn++ * GOLDEN_RATIO) % 1) * shards.length);
+    // rotate the first shard, so that a busy one cannot starve the others
+    const first = Math.floor(((this.#receiveCount++ * GOLDEN_RATIO) % 1) * shards.length);
     return await receive(
       {
         ...this.#options,
         queue,
         ask: this.#ask,
         counters: this.#counters,
-        look: (some) => this.#look(queue, some, options.defaults),
+        look: (some) => this.#status(queue, some, options.defaults),
       },
       [...shards.slice(first), ...shards.slice(0, first)],
       { ...options, consumer: digest(options.consumer) },
     );
   }
 
-  /** @returns the offsets that the consumer does not hold, or no longer: all others are settled */
+  /** @returns the offsets that the consumer does not hold; all others are settled */
   async settle(
     name: string,
     shard: Shard,
@@ -128,15 +140,17 @@ export class Queues {
     return await this.#ask(queueId(name), 'settle', { ...sourceOf(shard), consumer: digest(consumer), settlements });
   }
 
-  /** The consumer is gone: others get what it holds. */
+  /** Releases all messages of a consumer that has left, for delivery to others. */
   async releaseAll(name: string, shard: Shard, consumer: string): Promise<void> {
     await this.#ask(queueId(name), 'release', { ...sourceOf(shard), consumer: digest(consumer) });
   }
 
   /**
-   * For consumers that keep their own position: one has failed on this message. Only topics with a dead-letter topic count that.
-   * @returns true when they are to go on without it: its dead letter is certain from now on, and is written once however often they say so
-   * @throws BACKPRESSURE, too, while there is no room to count it
+   * Records a failed delivery for consumers that keep their own position. Only topics with a dead-letter topic count
+   * failures.
+   * @returns true if the consumers should skip the message: its dead letter is now guaranteed, and is written once
+   * however often this is called
+   * @throws also BACKPRESSURE, while there is no capacity to record the failure
    */
   async giveBack(
     kind: Exclude<ReaderKind, 'queue' | 'amqp'>,
@@ -156,21 +170,24 @@ export class Queues {
       maxDeliveries,
     });
     if (answer !== 'full') return answer;
-    // `false` would let a rejected message go without its letter
-    throw new StorageError('BACKPRESSURE', `there is no room to count what ${short} gives back`, {
+    // returning `false` would let a rejected message be skipped without a dead letter
+    throw new StorageError('BACKPRESSURE', `there is no capacity to record the failed deliveries of ${short}`, {
       hint: 'Try again. If robust_dead_letter_failures_total rises, the log says why letters cannot be written',
     });
   }
 
-  /** Fixes where the queue begins in each topic, so that it gets all that comes from now on. @throws QUEUES_TOO_MANY */
+  /**
+   * Sets the queue's start offsets in each topic, so that it gets every message from now on.
+   * @throws QUEUES_TOO_MANY
+   */
   async begin(name: string, topics: readonly Topic[]): Promise<void> {
-    await this.#look(
+    await this.#status(
       queueId(name),
       topics.map((topic) => this.#options.storage.shard(topic, 0)),
     );
   }
 
-  /** Makes the queue if it is not there. @throws QUEUES_TOO_MANY */
+  /** Creates the queue if it does not exist. @throws QUEUES_TOO_MANY */
   async alter(name: string, changes: QueueChanges): Promise<QueueSettings> {
     checkQueueChanges(changes);
     const answer = await this.#ask(queueId(name), 'alter', { changes });
@@ -178,7 +195,7 @@ export class Queues {
     return answer;
   }
 
-  /** A consumer is there, and reads `topics`; with null those that it named before. */
+  /** Registers a live consumer that reads `topics`. Null keeps its previous topics. */
   async heartbeat(name: string, member: Omit<Member, 'topics'>, topics: Member['topics'] | null): Promise<Heard> {
     return await this.#ask(queueId(name), 'heartbeat', { member, topics });
   }
@@ -187,7 +204,7 @@ export class Queues {
     await this.#ask(queueId(name), 'leave', { member });
   }
 
-  /** Without positions in topics that are gone. */
+  /** Omits positions in deleted topics. */
   async describe(name: string): Promise<QueueDetails | undefined> {
     const queue = queueId(name);
     const details = this.#host.isUsed ? await this.#ask(queue, 'describe', {}) : null;
@@ -195,7 +212,7 @@ export class Queues {
     return { ...details, positions: details.positions.filter((source) => this.shardAt(source) !== undefined) };
   }
 
-  /** `here`: only those that this node answers for. */
+  /** `here`: only the queues that this node coordinates. */
   async list(which: 'all' | 'here'): Promise<QueueSummary[]> {
     const { storage } = this.#options;
     const topic = storage.topic('__queues');
@@ -210,13 +227,13 @@ export class Queues {
     return (await Promise.all(lists)).flat();
   }
 
-  /** Goes on at this offset, and forgets what was unfinished. @throws QUEUE_ACTIVE, QUEUES_TOO_MANY */
+  /** Continues at this offset, and discards the state of unfinished messages. @throws QUEUE_ACTIVE, QUEUES_TOO_MANY */
   async reset(name: string, shard: Shard, offset: number): Promise<void> {
     await this.begin(name, [shard.topic]);
     refuse(name, await this.#ask(queueId(name), 'reset', { ...sourceOf(shard), offset }));
   }
 
-  /** Forgets the queue, or what it knows of one topic. @throws QUEUE_UNKNOWN, QUEUE_ACTIVE */
+  /** Deletes the queue, or its state for one topic. @throws QUEUE_UNKNOWN, QUEUE_ACTIVE */
   async delete(name: string, topic?: Topic): Promise<void> {
     const queue = queueId(name);
     let answer: 'done' | 'more' | 'active' | 'unknown' = this.#host.isUsed ? 'more' : 'unknown';
@@ -224,7 +241,10 @@ export class Queues {
     refuse(name, answer);
   }
 
-  /** Forgets positions and marks of deleted topics, in the part of the state that this node answers for. @returns how many it has found */
+  /**
+   * Removes the positions and marks of deleted topics from the shards that this node coordinates.
+   * @returns how many it found
+   */
   async tidy(): Promise<number> {
     const { storage } = this.#options;
     let found = 0;
@@ -245,25 +265,25 @@ export class Queues {
     return found;
   }
 
-  /** For a broker that hands out the messages of a queue itself. */
+  /** For a broker that dispatches a queue's messages itself. */
   dispatched(name: string): DispatchedQueue {
     return new DispatchedQueue(this.#ask, name);
   }
 
-  /** Undefined when its topic is gone. */
+  /** Undefined if the topic was deleted. */
   shardAt({ topicId, shard }: Source): Shard | undefined {
     const topic = this.#options.storage.topicById(topicId);
     return topic === undefined || shard >= topic.shards ? undefined : this.#options.storage.shard(topic, shard);
   }
 
-  // `Ask` pairs each type with its request and its answer
+  // `Ask` pairs each type with its request and response
   readonly #ask: Ask = (queue, type, request) => {
-    this.#tidyLater();
-    const patienceMs = type === 'takeTurn' || type === 'resume' ? RESUME_PATIENCE_MS : undefined;
+    this.#scheduleCleanup();
+    const patienceMs = type === 'takeTurn' || type === 'resume' ? RESUME_TIMEOUT_MS : undefined;
     return this.#host.requestOwner(queue, { ...request, type, queue } as never, patienceMs);
   };
 
-  async #look(queue: string, shards: readonly Shard[], defaults?: ReceiveOptions['defaults']): Promise<Outlook> {
+  async #status(queue: string, shards: readonly Shard[], defaults?: ReceiveOptions['defaults']): Promise<Outlook> {
     const { storage, clock } = this.#options;
     const sources = shards.map(sourceOf);
     const outlook = await this.#ask(queue, 'look', { sources });
@@ -271,7 +291,7 @@ export class Queues {
       const own = (await this.#ask(queue, 'describe', {}))?.own ?? {};
       const changes = Object.fromEntries(Object.entries(defaults).filter(([name]) => !(name in own)));
       if ((await this.#ask(queue, 'alter', { changes })) === 'full') throw tooMany();
-      return await this.#look(queue, shards);
+      return await this.#status(queue, shards);
     }
     const unread = new Map(
       shards.flatMap(({ topic }, at) => (outlook.windows[at] === null ? [[topic.id, topic]] : [])),
@@ -280,34 +300,34 @@ export class Queues {
     const startOf = async (shard: Shard): Promise<number> =>
       outlook.settings.from === 'earliest' ? 0 : (await shard.offsets()).lastStable;
     for (const topic of unread.values()) {
-      const starts = await new Pace(clock).map(storage.shards(topic), startOf, ENDS_AT_A_TIME);
+      const starts = await new Pace(clock).map(storage.shards(topic), startOf, MAX_CONCURRENT_LOOKUPS);
       if ((await this.#ask(queue, 'begin', { topicId: topic.id, starts })) === 'full') throw tooMany();
     }
     return await this.#ask(queue, 'look', { sources });
   }
 
-  /** From the first use on: a node without queues has no timer for them. */
-  #tidyLater(): void {
+  /** Scheduled on first use, so that a node without queues has no timer for them. */
+  #scheduleCleanup(): void {
     const { clock, logger } = this.#options;
-    if (this.#users === 0 || this.#tidyTimer !== undefined) return;
-    this.#tidyTimer = clock.timer(TIDY_MS, () => {
+    if (this.#refCount === 0 || this.#cleanupTimer !== undefined) return;
+    this.#cleanupTimer = clock.timer(CLEANUP_INTERVAL_MS, () => {
       void this.tidy()
-        .catch((err: unknown) => logger.debug({ err }, 'queues cannot be tidied now'))
+        .catch((err: unknown) => logger.debug({ err }, 'cannot clean up queues now'))
         .then(() => {
-          this.#tidyTimer = undefined;
-          this.#tidyLater();
+          this.#cleanupTimer = undefined;
+          this.#scheduleCleanup();
         });
     });
   }
 
-  /** Time-outs and dead letters must go on also where no consumer ever comes: after a restart, or in another node's place. */
+  /** Timeouts and dead letters must proceed even if no consumer connects, such as after a restart or a failover. */
   #openIfUsed(): void {
     const { clock, logger, nodes } = this.#options;
     const later = (): void => {
-      if (this.#users > 0) this.#timer = clock.timer(LOOK_MS, () => this.#openIfUsed());
+      if (this.#refCount > 0) this.#timer = clock.timer(POLL_INTERVAL_MS, () => this.#openIfUsed());
     };
     if (this.#host.isUsed) {
-      this.#tidyLater();
+      this.#scheduleCleanup();
       this.#host.shards().catch((err: unknown) => {
         logger.debug({ err }, 'queues cannot be opened yet');
         later();
@@ -316,7 +336,7 @@ export class Queues {
   }
 }
 
-/** How many offsets of the shard are not done; undefined while it cannot be asked. */
+/** The number of unfinished offsets in the shard, or undefined while the shard is unavailable. */
 export async function backlogOf(position: QueuePosition, shard: Shard | undefined): Promise<number | undefined> {
   const offsets = await shard?.offsets().catch(() => undefined);
   if (offsets === undefined) return undefined;
@@ -326,7 +346,7 @@ export async function backlogOf(position: QueuePosition, shard: Shard | undefine
 
 export function unknownQueue(name: string): RobustError {
   return new RobustError('QUEUE_UNKNOWN', `there is no queue ${JSON.stringify(name)}`, {
-    hint: 'robust-server queue ls shows those that are there',
+    hint: 'robust-server queue ls lists the queues',
   });
 }
 
@@ -335,7 +355,7 @@ function queueId(name: string): string {
   return idOf('queue', name);
 }
 
-/** Short, whatever a client calls itself: it is stored with each message that it holds. */
+/** Shortens a consumer id of any length, because it is stored with each message that the consumer holds. */
 function digest(text: string): string {
   return createHash('sha256').update(text).digest('base64url').slice(0, 12);
 }
@@ -347,7 +367,7 @@ function refuse(name: string, answer: 'done' | 'active' | 'unknown'): void {
 }
 
 function tooMany(): RobustError {
-  return new RobustError('QUEUES_TOO_MANY', 'there is no room for another queue', {
-    hint: 'Delete queues that nobody uses: robust-server queue delete NAME',
+  return new RobustError('QUEUES_TOO_MANY', 'the limit on the number of queues is reached', {
+    hint: 'Delete unused queues: robust-server queue delete NAME',
   });
 }

@@ -1,4 +1,7 @@
-/** How a consumer gets messages: the machine says where to read, this node reads there, and the machine hands out what is still free of it. */
+/**
+ * How a consumer receives messages: the machine says where to read, this node reads there, and the machine assigns
+ * those of the messages that are still available.
+ */
 import {
   type Clock,
   type Counter,
@@ -21,30 +24,38 @@ import type { Source } from './records.ts';
 import { DEFAULT_MAX_DELIVERIES, type QueueSettings } from './settings.ts';
 import { type Stretch, WINDOW_SIZE } from './window.ts';
 
-/** How often a waiting consumer asks whether a message that others hold has come free. New ones wake it at once. */
-const LOOK_MS = 100;
-/** And whether the queue was moved. */
-const IDLE_LOOK_MS = 5000;
-/** Read for each message that is wanted: more would be decoded for nothing. */
-const BYTES_A_MESSAGE = 4096;
+/**
+ * How often a waiting consumer checks whether messages held by others were released. New messages wake it immediately.
+ */
+const POLL_INTERVAL_MS = 100;
+/** How often an idle consumer checks whether the queue was reset. */
+const IDLE_POLL_INTERVAL_MS = 5000;
+/** Bytes to read per requested message. Reading more would waste decoding. */
+const BYTES_PER_MESSAGE = 4096;
 const MAX_READ_BYTES = 1024 * 1024;
-/** Decoded in one call, beside the last record: compressed batches may hold a thousand times their size. */
+/**
+ * Limit on the bytes decoded in one call, which the last record may exceed. Compressed batches can expand a
+ * thousandfold.
+ */
 const MAX_DECODED_BYTES = 16 * 1024 * 1024;
-/** A consumer that does not wait still gets this long to pass over what is expired, aborted or held back by its key. */
-const LEAST_PATIENCE_MS = 1000;
+/**
+ * A consumer that does not wait still gets this long to skip messages that are expired, aborted or blocked by their
+ * key.
+ */
+const MIN_SCAN_MS = 1000;
 
 export interface ReceiveOptions {
-  /** Who holds the messages from now on, and alone can settle them. */
+  /** The consumer that will hold the messages. Only it can settle them. */
   readonly consumer: string;
   readonly max: number;
-  /** Of stored batches; the first one is never too large. */
+  /** Limit on the size of stored batches. The first batch is returned even if it is larger. */
   readonly maxBytes: number;
   readonly maxWaitMs: number;
-  /** In place of the queue's. */
+  /** Overrides the queue's visibility timeout. */
   readonly visibilityMs?: number | undefined;
-  /** The queue is done with all that does not match, also for its other consumers. */
+  /** Messages that do not match are finished for the whole queue, including its other consumers. */
   readonly matches?: ((record: StoredRecord) => boolean) | undefined;
-  /** Stored for a queue that has no dead-letter topic yet, as far as it has no such settings of its own. */
+  /** Stored for a queue that has no dead-letter topic yet, except for settings that the queue already sets itself. */
   readonly defaults?: Partial<QueueSettings> & { readonly deadLetterTopic: string };
   readonly signal?: AbortSignal;
 }
@@ -70,7 +81,7 @@ export interface Receiver {
   readonly storage: StorageAdapter;
   readonly clock: Clock;
   readonly counters: { readonly delivered: Counter; readonly redelivered: Counter; readonly expired: Counter };
-  /** Where the queue stands in each shard, once it has begun in their topics. */
+  /** The queue's state in each shard, after starting the queue in their topics if necessary. */
   look(shards: readonly Shard[]): Promise<Outlook>;
 }
 
@@ -84,15 +95,15 @@ export async function receive(receiver: Receiver, shards: readonly Shard[], opti
     const received: Received[] = [];
     const failed: Receipt['failed'][number][] = [];
     const left = { max: options.max, maxBytes: options.maxBytes };
-    const room = { bytes: MAX_DECODED_BYTES };
+    const budget = { bytes: MAX_DECODED_BYTES };
     let hasRead = false;
     for (const [at, shard] of shards.entries()) {
       const from = windows[at]?.wanted ?? null;
-      if (left.max <= 0 || left.maxBytes <= 0 || room.bytes <= 0 || signal?.aborted) break;
+      if (left.max <= 0 || left.maxBytes <= 0 || budget.bytes <= 0 || signal?.aborted) break;
       if (from === null) continue;
       await pace.step();
       try {
-        const got = await takeFrom(receiver, shard, from, settings, { ...options, ...left }, room, pace);
+        const got = await takeFrom(receiver, shard, from, settings, { ...options, ...left }, budget, pace);
         hasRead ||= got !== undefined;
         if (got === undefined || got.messages.length === 0) continue;
         received.push(got);
@@ -103,11 +114,14 @@ export async function receive(receiver: Receiver, shards: readonly Shard[], opti
       }
     }
     const passedMs = clock.monotonic() - began;
-    const leftMs = Math.max(options.maxWaitMs, hasRead ? LEAST_PATIENCE_MS : 0) - passedMs;
+    const leftMs = Math.max(options.maxWaitMs, hasRead ? MIN_SCAN_MS : 0) - passedMs;
     if (received.length + failed.length > 0 || leftMs <= 0 || signal?.aborted)
       return { received, failed, visibilityMs: options.visibilityMs ?? settings.visibilityMs };
     if (hasRead) continue;
-    const maxWaitMs = Math.min(leftMs, windows.some((window) => window?.isBusy) ? LOOK_MS : IDLE_LOOK_MS);
+    const maxWaitMs = Math.min(
+      leftMs,
+      windows.some((window) => window?.isBusy) ? POLL_INTERVAL_MS : IDLE_POLL_INTERVAL_MS,
+    );
     const positions = shards.flatMap((shard, at) => {
       const from = windows[at]?.wanted ?? null;
       return from === null ? [] : [{ shard, from, isolation: 'stable' as const }];
@@ -121,19 +135,19 @@ export function sourceOf({ topic, index }: Shard): Source {
   return { topicId: topic.id, shard: index };
 }
 
-/** `undefined`: there is nothing to read. */
+/** Returns `undefined` if there is nothing to read. */
 async function takeFrom(
   { queue, ask, clock, counters }: Receiver,
   shard: Shard,
   from: number,
   settings: QueueSettings,
   { consumer, max, maxBytes, visibilityMs, matches }: ReceiveOptions,
-  room: Room,
+  budget: DecodeBudget,
   pace: Pace,
 ): Promise<Received | undefined> {
-  const read = await readFrom(shard, from, Math.min(maxBytes, max * BYTES_A_MESSAGE, MAX_READ_BYTES));
+  const read = await readFrom(shard, from, Math.min(maxBytes, max * BYTES_PER_MESSAGE, MAX_READ_BYTES));
   if (read.next <= from) return undefined;
-  const { found, to } = await decode(read, from, room, pace);
+  const { found, to } = await decode(read, from, budget, pace);
   const now = deletionTime(clock);
   if (matches !== undefined)
     for (const [offset, { record }] of found) {
@@ -162,15 +176,15 @@ async function takeFrom(
   return { shard, messages: given, batches: [...batches] };
 }
 
-/** What a header takes as an object, beside its key and value. */
+/** Memory overhead of a decoded header, beyond its key and value. */
 const DECODED_HEADER_BYTES = 128;
 
-/** What may still be decoded. */
-type Room = { bytes: number };
+/** The bytes that may still be decoded. */
+type DecodeBudget = { bytes: number };
 
 type Read = Pick<ShardRead, 'chunks' | 'aborted' | 'next'>;
 
-/** What retention has removed reads as a stretch without records. */
+/** A range removed by retention is returned as a read without records. */
 async function readFrom(shard: Shard, from: number, maxBytes: number): Promise<Read> {
   try {
     return await shard.read(from, { maxBytes, isolation: 'stable' });
@@ -180,10 +194,10 @@ async function readFrom(shard: Shard, from: number, maxBytes: number): Promise<R
   }
 }
 
-/** No more than a window takes. @throws BATCH_INVALID: a queue passes over nothing that it cannot read */
-async function decode(read: Read, from: number, room: Room, pace: Pace) {
+/** Decodes at most one window of records. @throws BATCH_INVALID: a queue never skips what it cannot read */
+async function decode(read: Read, from: number, budget: DecodeBudget, pace: Pace) {
   const found = new Map<number, { readonly record: StoredRecord; readonly batch: Uint8Array }>();
-  const isFull = (): boolean => found.size === WINDOW_SIZE || room.bytes <= 0;
+  const isFull = (): boolean => found.size === WINDOW_SIZE || budget.bytes <= 0;
   for (const { chunk, at, header } of batchesIn(read, from)) {
     await pace.step();
     const batch = chunk.subarray(at, at + header.bytes);
@@ -195,7 +209,7 @@ async function decode(read: Read, from: number, room: Room, pace: Pace) {
       if (isFull()) return { found, to: cursor.offset };
       const record = recordOf(cursor);
       found.set(cursor.offset, { record, batch });
-      room.bytes -= sizeOf(record) + DECODED_HEADER_BYTES * record.headers.length;
+      budget.bytes -= sizeOf(record) + DECODED_HEADER_BYTES * record.headers.length;
     }
     if (isFull()) return { found, to: nextOffset(header) };
   }

@@ -1,10 +1,10 @@
 /**
- * What `__queues` holds. Keys are a letter and the parts, joined by U+0000; values are rows as in Meta.
+ * The records of `__queues`. A key is a type letter and parts, joined by U+0000. Values are rows as in Meta.
  *
- *     q queue                          the settings that it has of its own
- *     t queue, topic id                where it began in each shard; later shards are read from their beginning. And the turn of its dispatcher
- *     n queue, topic id, shard         the first offset that it has never looked at
- *     w queue, topic id, shard, page   what is unfinished of 64 offsets: a step writes only the pages that it changes
+ *     q queue                          the queue's own settings
+ *     t queue, topic id                start offsets by shard (later shards start at 0), and the dispatcher epoch
+ *     n queue, topic id, shard         the first offset that the queue has never examined
+ *     w queue, topic id, shard, page   unfinished messages among 64 offsets; a step writes only changed pages
  *     h topic id, shard, page          which of 1,024 dead letters were retried or dropped
  *
  * A queue's id is its kind, a colon and its name.
@@ -18,7 +18,7 @@ export const PAGE = 64;
 export const HANDLED_PAGE = 1024;
 export const SEPARATOR = '\u0000';
 
-/** A shard, as a queue knows it. */
+/** Identifies a shard that a queue reads. */
 export interface Source {
   readonly topicId: string;
   readonly shard: number;
@@ -28,11 +28,11 @@ export function queueRecord(queue: string, settings: Partial<QueueSettings> | nu
   return { key: keyOf('q', queue), value: settings && queueCodec.encode(settings) };
 }
 
-/** Of a queue with one dispatcher. */
+/** The dispatcher epoch of a queue with a single dispatcher. */
 export interface Turn {
-  /** Each dispatcher gets the next. */
+  /** Incremented for each new dispatcher. */
   readonly number: number;
-  /** Once it has stopped in good order: for each shard the offset from which on nothing was ever handed out. */
+  /** Set after a clean stop: for each shard, the offset from which nothing was ever delivered. */
   readonly untouched?: readonly number[];
 }
 
@@ -67,7 +67,7 @@ export function pageRecord(
   };
 }
 
-/** `marks`: a bit for each offset, the first one lowest. */
+/** `marks`: one bit per offset, starting with the lowest bit. */
 export function handledRecord({ topicId, shard }: Source, page: number, marks: bigint): StateRecord {
   const value = marks === 0n ? null : handledCodec.encode({ marks: marks.toString(16) });
   return { key: keyOf('h', topicId, shard, page), value };
@@ -112,7 +112,7 @@ export function readRecord({ key, value }: StateRecord): ReadRecord {
     }
     case 'h': {
       const marks = value === null ? 0n : BigInt(`0x${handledCodec.decode(value, key).marks}`);
-      // it has no queue: each part stands one place earlier
+      // this key has no queue, so each part is one position earlier
       return { kind: 'handled', source: { topicId: queue, shard: Number(topicId) }, page: Number(shard), marks };
     }
     default:
@@ -126,7 +126,7 @@ export function keyOf(...parts: readonly (string | number)[]): string {
   return parts.join(SEPARATOR);
 }
 
-/** Stored by their places: new ones go to the end. */
+/** Stored by index, so new states must be added at the end. */
 const STATES: readonly Entry['state'][] = ['available', 'taken', 'dying', 'counted', 'dead'];
 
 type StoredEntry = readonly [
@@ -156,7 +156,7 @@ function entryOf(page: number, [inPage, stored, deliveries, until, text, key, is
 function codec<Row>(kind: string, isRow: (json: Record<string, unknown>) => boolean): RowCodec<Row> {
   return rowCodec(kind, 1, (json) => {
     if (!isRow(json)) throw new Error('a field is missing');
-    return json as Row; // what a newer build added stays
+    return json as Row; // fields added by a newer build are kept
   });
 }
 

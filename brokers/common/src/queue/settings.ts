@@ -1,27 +1,27 @@
 import { RobustError } from '@robustmq/core';
 
 export interface QueueSettings {
-  /** How long a consumer has a message to itself before it is delivered again. */
+  /** How long a consumer holds a message exclusively before it is redelivered. */
   readonly visibilityMs: number;
-  /** Missing: as the topic says, else {@link DEFAULT_MAX_DELIVERIES}. */
+  /** Defaults to the topic's setting, then to {@link DEFAULT_MAX_DELIVERIES}. */
   readonly maxDeliveries?: number;
-  /** `key`: of the messages with one key only the oldest is handed out, until it is done. */
+  /** `key`: only the oldest unfinished message of each key is delivered. */
   readonly order: 'none' | 'key';
-  /** Where it begins in a topic that it has not read yet. */
+  /** Where the queue starts in a topic that it has not read yet. */
   readonly from: 'latest' | 'earliest';
-  /** In place of the topic's. Only brokers set it: whoever does can have any topic written. */
+  /** Overrides the topic's setting. Only brokers may set it, because it allows writing to any topic. */
   readonly deadLetterTopic?: string;
 }
 
 /** `null` resets. */
 export type QueueChanges = { readonly [Name in keyof QueueSettings]?: QueueSettings[Name] | null };
 
-/** Those of Kafka's share groups. */
+/** The defaults of Kafka's share groups. */
 export const DEFAULT_QUEUE_SETTINGS: QueueSettings = { visibilityMs: 30_000, order: 'none', from: 'latest' };
 export const DEFAULT_MAX_DELIVERIES = 5;
 
 export const MAX_VISIBILITY_MS: number = 12 * 3_600_000;
-/** Kafka's protocol counts them in 16 bits. */
+/** Kafka's protocol encodes the delivery count in 16 bits. */
 export const MAX_DELIVERIES = 32_767;
 /** The name is part of each key, and a step may write a window's 2,000 records. */
 export const MAX_QUEUE_NAME_BYTES = 249;
@@ -29,7 +29,7 @@ export const MAX_QUEUE_NAME_BYTES = 249;
 /** @throws QUEUE_INVALID */
 export function checkQueueName(name: string): void {
   if (name === '' || /[\0\p{Surrogate}]/u.test(name) || Buffer.byteLength(name) > MAX_QUEUE_NAME_BYTES)
-    throw new RobustError('QUEUE_INVALID', `${JSON.stringify(name.slice(0, 300))} is no name of a queue`, {
+    throw new RobustError('QUEUE_INVALID', `${JSON.stringify(name.slice(0, 300))} is not a valid queue name`, {
       hint: `Use 1 to ${MAX_QUEUE_NAME_BYTES} bytes of text without U+0000`,
     });
 }

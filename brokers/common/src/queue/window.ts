@@ -1,15 +1,16 @@
 /**
- * What one queue has not finished of one shard. Pure.
+ * One queue's unfinished messages in one shard. No I/O.
  *
- *     available -> taken (until a time) -> done
- *     taken     -> given back, timed out, consumer gone -> available
- *     taken     -> the same in its last delivery, or rejected -> dying -> done, together with its dead letter
+ *     available -> taken (until a deadline) -> done
+ *     taken     -> released, timed out, consumer gone -> available
+ *     taken     -> the same on the last delivery, or rejected -> dying -> done, atomically with its dead letter
  *
- * Done is whatever lies below `next` and has no entry, so one stuck message holds back no other.
+ * `dying` means waiting to be dead-lettered. An offset below `next` without an entry is done, so one stuck message
+ * blocks no other.
  */
 import { PAGE } from './records.ts';
 
-/** Entries of a window: no further message is handed out until one of them is done. */
+/** Maximum entries in a window. When it is full, no new message is delivered until one is done. */
 export const WINDOW_SIZE = 2000;
 
 /** Why a message has become a dead letter. */
@@ -17,21 +18,21 @@ export type DeadReason = 'rejected' | 'released' | 'timed-out' | 'consumer-gone'
 
 export interface Entry {
   readonly offset: number;
-  /** `counted` and `dead` are of consumers that keep their own position, see {@link Window.count}. */
+  /** `counted` and `dead` are for consumers that keep their own position; see {@link Window.count}. */
   readonly state: 'available' | 'taken' | 'dying' | 'counted' | 'dead';
   readonly deliveries: number;
-  /** When a taken one is available again, or a counted or dead one forgotten. */
+  /** When a taken entry becomes available again, or a counted or dead one is removed. */
   readonly until?: number | undefined;
-  /** Of a taken one; missing while it sits out a delay. */
+  /** The consumer of a taken entry. Absent during a redelivery delay. */
   readonly consumer?: string | undefined;
-  /** A hash of its key, in a queue that keeps order by key. */
+  /** A hash of the message's key, in a queue that orders by key. */
   readonly key?: number | undefined;
-  /** It is not delivered again. */
+  /** This is the message's last delivery. */
   readonly isLast?: boolean | undefined;
   readonly reason?: DeadReason | undefined;
 }
 
-/** What the log holds from `from` up to `to`: at other offsets there is nothing to deliver. */
+/** The deliverable messages in the log from `from` up to `to`. Other offsets in that range have nothing to deliver. */
 export interface Stretch {
   readonly from: number;
   readonly to: number;
@@ -39,7 +40,7 @@ export interface Stretch {
   readonly messages: readonly { readonly offset: number; readonly key?: number; readonly isExpired?: boolean }[];
 }
 
-export interface Terms {
+export interface TakeTerms {
   readonly consumer: string;
   readonly max: number;
   readonly until: number;
@@ -53,10 +54,13 @@ export interface Taken {
 
 export type Outcome = 'accept' | 'release' | 'reject' | 'renew';
 
-/** What a dispatcher says of a message: it is done, has had so many deliveries, or is given up after them. */
+/**
+ * A dispatcher's report on a message: done (offset only), unfinished after some deliveries, or to be dead-lettered
+ * (with a reason).
+ */
 export type Change = readonly [offset: number, deliveries?: number, reason?: DeadReason];
 
-/** All from `from` up to `next` is done, but for what `changes` leaves unfinished. */
+/** Everything from `from` up to `next` is done, except what `changes` leaves unfinished. */
 export interface Advance {
   readonly from: number;
   readonly next: number;
@@ -64,9 +68,9 @@ export interface Advance {
 }
 
 export class Window {
-  /** The first offset that has never been looked at. */
+  /** The first offset that has never been examined. */
   next: number;
-  /** Those whose entries have changed, for whoever stores them. */
+  /** Pages whose entries have changed and need to be stored. */
   readonly changedPages: Set<number> = new Set();
   readonly #entries = new Map<number, Entry>();
 
@@ -78,14 +82,14 @@ export class Window {
     return this.#entries.size;
   }
 
-  /** Everything below it is done. */
+  /** The ack floor: everything below it is done. */
   get floor(): number {
     let floor = this.next;
     for (const offset of this.#entries.keys()) if (offset < floor) floor = offset;
     return floor;
   }
 
-  /** When {@link expire} has something to do. */
+  /** When to call {@link expire} next. */
   get due(): number {
     let due = Number.POSITIVE_INFINITY;
     for (const { until } of this.#entries.values()) if (until !== undefined && until < due) due = until;
@@ -117,14 +121,17 @@ export class Window {
     for (const entry of entries) this.#entries.set(entry.offset, entry);
   }
 
-  /** From where the log is to be read for {@link take}; undefined while nothing can be taken, whatever it holds. */
+  /** The offset to read from for {@link take}. Undefined while nothing can be taken, whatever the log holds. */
   wanted(): number | undefined {
-    for (const { offset } of this.#free()) return offset;
+    for (const { offset } of this.#deliverable()) return offset;
     return this.size < WINDOW_SIZE ? this.next : undefined;
   }
 
-  /** Hands out what is free of the stretch, oldest first. */
-  take({ from, to, messages }: Stretch, terms: Terms): { readonly taken: readonly Taken[]; readonly expired: number } {
+  /** Assigns the range's available messages to the consumer, oldest first. */
+  take(
+    { from, to, messages }: Stretch,
+    terms: TakeTerms,
+  ): { readonly taken: readonly Taken[]; readonly expired: number } {
     const byOffset = new Map(messages.map((message) => [message.offset, message]));
     let expired = 0;
     for (const { offset, state } of this.#entries.values()) {
@@ -140,8 +147,8 @@ export class Window {
       this.#put({ ...entry, state: 'taken', deliveries, until: terms.until, consumer: terms.consumer, isLast });
       taken.push({ offset: entry.offset, deliveries });
     };
-    for (const entry of this.#free()) if (taken.length < terms.max && byOffset.has(entry.offset)) hand(entry);
-    // it was read for a window that has been moved back since
+    for (const entry of this.#deliverable()) if (taken.length < terms.max && byOffset.has(entry.offset)) hand(entry);
+    // the window was rewound after this range was read
     if (from > this.next) return { taken, expired };
     const busy = new Set<number | undefined>([...this.#entries.values()].map(({ key }) => key));
     for (const { offset, key, isExpired } of messages) {
@@ -160,22 +167,28 @@ export class Window {
     return { taken, expired };
   }
 
-  /** `until`: the end of a renewed hold, or of the delay after a release. @returns false when the consumer does not hold the message */
+  /**
+   * `until`: the new deadline of a renewal, or the end of the delay after a release.
+   * @returns false if the consumer does not hold the message
+   */
   settle(consumer: string, offset: number, outcome: Outcome, until?: number): boolean {
     const entry = this.#entries.get(offset);
     if (entry?.state !== 'taken' || entry.consumer !== consumer) return false;
     if (outcome === 'accept') this.remove(offset);
-    else if (outcome === 'reject') this.#die(entry, 'rejected');
+    else if (outcome === 'reject') this.#markForDeadLetter(entry, 'rejected');
     else if (outcome === 'renew') this.#put({ ...entry, until: until ?? entry.until });
-    else if (until === undefined || entry.isLast === true) this.#giveBack(entry, 'released');
+    else if (until === undefined || entry.isLast === true) this.#release(entry, 'released');
     else this.#put({ ...entry, consumer: undefined, until });
     return true;
   }
 
-  /** In place of {@link take} and {@link settle}, for a dispatcher, which bounds the window itself. What is done or dying stays so. */
+  /**
+   * Replaces {@link take} and {@link settle} for a dispatcher, which bounds the window itself. Messages that are done
+   * or dying stay so.
+   */
   advance({ from, next, changes }: Advance): void {
     if (from < this.next) {
-      // another dispatcher was further, and has left entries of what this one has finished without a word
+      // another dispatcher got further, and left entries for messages that this one implicitly reports as done
       const named = new Set(changes.map(([offset]) => offset));
       for (const { offset } of this.entries('available'))
         if (offset >= from && offset < next && !named.has(offset)) this.remove(offset);
@@ -189,20 +202,21 @@ export class Window {
   }
 
   releaseAll(consumer: string): void {
-    for (const entry of this.#entries.values()) if (entry.consumer === consumer) this.#giveBack(entry, 'consumer-gone');
+    for (const entry of this.#entries.values()) if (entry.consumer === consumer) this.#release(entry, 'consumer-gone');
   }
 
   expire(now: number): void {
     for (const entry of this.#entries.values()) {
       if (entry.until === undefined || entry.until > now) continue;
-      if (entry.state === 'taken') this.#giveBack(entry, 'timed-out');
+      if (entry.state === 'taken') this.#release(entry, 'timed-out');
       else this.remove(entry.offset);
     }
   }
 
   /**
-   * Counts a failed delivery to consumers that keep their own position in the log: the window holds only what they gave back, and remembers it `until` then.
-   * @returns whether it is a dead letter now, or was one before; `full`: nothing was counted
+   * Counts a failed delivery to consumers that keep their own position in the log. The window then holds only their
+   * failed messages, each kept up to `until`.
+   * @returns whether the message is or already was a dead letter, or `full` if nothing was counted
    */
   count(offset: number, reason: DeadReason, maxDeliveries: number, until: number): boolean | 'full' {
     const known = this.#entries.get(offset);
@@ -214,13 +228,16 @@ export class Window {
     }
     const entry: Entry = { offset, state: 'counted', deliveries: (known?.deliveries ?? 0) + 1, until };
     const isDead = reason === 'rejected' || entry.deliveries >= maxDeliveries;
-    if (isDead) this.#die(entry, reason);
+    if (isDead) this.#markForDeadLetter(entry, reason);
     else this.#put(entry);
     return isDead;
   }
 
-  /** Its dead letter is written, or there is none to write. `until`: how long {@link count} is to know of it. */
-  buried(offset: number, until?: number): void {
+  /**
+   * Called when the dead letter is written, or there is none to write. `until`: how long {@link count} should remember
+   * the message.
+   */
+  deadLettered(offset: number, until?: number): void {
     const entry = this.#entries.get(offset);
     if (entry?.state !== 'dying') return;
     if (until === undefined) this.remove(offset);
@@ -232,7 +249,7 @@ export class Window {
   }
 
   /** Those that are available and the oldest of their key. */
-  *#free(): Generator<Entry> {
+  *#deliverable(): Generator<Entry> {
     const busy = new Set<number>();
     for (const entry of this.entries()) {
       const { state, key } = entry;
@@ -241,13 +258,13 @@ export class Window {
     }
   }
 
-  #giveBack(entry: Entry, reason: DeadReason): void {
+  #release(entry: Entry, reason: DeadReason): void {
     const { offset, deliveries, key, isLast } = entry;
-    if (isLast === true) this.#die(entry, reason);
+    if (isLast === true) this.#markForDeadLetter(entry, reason);
     else this.#put({ offset, state: 'available', deliveries, key });
   }
 
-  #die({ offset, deliveries, key }: Entry, reason: DeadReason): void {
+  #markForDeadLetter({ offset, deliveries, key }: Entry, reason: DeadReason): void {
     this.#put({ offset, state: 'dying', deliveries, key, reason });
   }
 

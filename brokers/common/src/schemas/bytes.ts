@@ -1,11 +1,11 @@
 import { isUtf8 } from 'node:buffer';
-import { Unfit } from './format.ts';
+import { PayloadMismatch } from './format.ts';
 
-/** Steps through a binary payload without building its values. Each method throws {@link Unfit}. */
+/** Steps through a binary payload without building its values. Each method throws {@link PayloadMismatch}. */
 export class Bytes {
   readonly #bytes: Uint8Array;
   #at = 0;
-  /** Of the varint read last: a number does not hold the low bit of a large one. */
+  /** The low bit of the last varint, which a large number loses. */
   #isOdd = false;
 
   constructor(bytes: Uint8Array) {
@@ -18,7 +18,7 @@ export class Bytes {
 
   byte(): number {
     const byte = this.#bytes[this.#at++];
-    if (byte === undefined) throw new Unfit('the payload ends too early');
+    if (byte === undefined) throw new PayloadMismatch('the payload ends too early');
     return byte;
   }
 
@@ -29,7 +29,7 @@ export class Bytes {
     let value = byte & 0x7f;
     for (let scale = 128; byte >= 0x80; scale *= 128) {
       byte = this.byte();
-      if (scale === 2 ** 63 && byte > 1) throw new Unfit('a number of more than 64 bits');
+      if (scale === 2 ** 63 && byte > 1) throw new PayloadMismatch('a number of more than 64 bits');
       value += (byte & 0x7f) * scale;
     }
     return value;
@@ -41,7 +41,8 @@ export class Bytes {
   }
 
   skip(length: number): void {
-    if (length < 0 || length > this.left) throw new Unfit(`a length of ${length}, with ${this.left} bytes left`);
+    if (length < 0 || length > this.left)
+      throw new PayloadMismatch(`a length of ${length}, with ${this.left} bytes left`);
     this.#at += length;
   }
 
@@ -51,6 +52,6 @@ export class Bytes {
   }
 
   text(length: number): void {
-    if (!isUtf8(this.take(length))) throw new Unfit('a string that is not UTF-8');
+    if (!isUtf8(this.take(length))) throw new PayloadMismatch('a string that is not UTF-8');
   }
 }

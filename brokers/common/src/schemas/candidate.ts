@@ -24,11 +24,11 @@ export interface CandidateContext {
 /** Keys of schemas without an id count down from 0. */
 let lastKey = 0;
 
-/** A schema that a client has sent, found valid. */
+/** A validated schema that a client has sent. */
 export class Candidate {
   readonly content: Omit<StoredSchema, 'id'>;
   readonly #keyed: Keyed;
-  /** Of the versions that it refers to. */
+  /** The schema ids of the versions that it references. */
   readonly #referencedIds: readonly (number | undefined)[];
   readonly #catalog: SchemaCatalog;
   readonly #context: CandidateContext;
@@ -68,17 +68,17 @@ export class Candidate {
     return new Candidate({ type, schema, references, guid, normal }, keyed, referencedIds, context);
   }
 
-  /** Whether the versions that it refers to are still those that it was compiled with. */
+  /** Whether the referenced versions are still those that it was compiled with. */
   get isCurrent(): boolean {
     return this.content.references.every((one, at) => liveIdOf(one, this.#catalog) === this.#referencedIds[at]);
   }
 
-  /** The version that is this schema. `normalize`: also one that is spelled differently. */
+  /** Finds the version that equals this schema. With `normalize`, also one that is written differently. */
   among(versions: readonly SubjectVersion[], normalize: boolean): SubjectVersion | undefined {
     const { type, schema, guid, normal } = this.content;
     const isAlike = (other: StoredSchema): boolean =>
       other.normal === normal &&
-      // a descriptor and a text can be compared in no other way
+      // a descriptor and a text can be compared only in normalized form
       (normalize || (type === 'PROTOBUF' && isSerialized(schema) !== isSerialized(other.schema)));
     return (
       versions.findLast(({ id }) => this.#catalog.find(id)?.guid === guid) ??
@@ -86,7 +86,10 @@ export class Candidate {
     );
   }
 
-  /** A transitive rule looks at all versions, another at the last. Told are those with the newest version that has any. */
+  /**
+   * A transitive rule checks all versions, and any other only the latest. Returns the conflicts with the newest version
+   * that has any.
+   */
   async conflicts(versions: readonly SubjectVersion[], rule: Compatibility): Promise<string[]> {
     if (rule === 'NONE') return [];
     const live = versionsIn({ name: '', versions });
@@ -132,6 +135,6 @@ function pinned({ name, subject, version }: SchemaReference, catalog: SchemaCata
   try {
     return { name, subject, version: catalog.version(subject, version === -1 ? 'latest' : version).version };
   } catch {
-    throw schemaInvalid(`it refers to version ${version} of ${subject}, which is not there`);
+    throw schemaInvalid(`it refers to version ${version} of ${subject}, which does not exist`);
   }
 }

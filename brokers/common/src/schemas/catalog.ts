@@ -15,12 +15,12 @@ import {
 import type { SchemaStore } from './store.ts';
 import type { Keyed } from './supervised-worker.ts';
 
-/** `deleted`: those that are deleted softly count, too. */
+/** `deleted`: include soft-deleted versions. */
 export interface Scope {
   readonly deleted?: boolean;
 }
 
-/** Questions to the registry, answered from this node's memory. */
+/** Read-only queries on the registry, answered from this node's memory. */
 export class SchemaCatalog {
   readonly #store: SchemaStore;
 
@@ -28,7 +28,7 @@ export class SchemaCatalog {
     this.#store = store;
   }
 
-  /** Of all subjects, also those without a version, sorted. */
+  /** The sorted names of all subjects, including those without a version. */
   names(): string[] {
     return this.#store.names.slice();
   }
@@ -60,7 +60,7 @@ export class SchemaCatalog {
     throw this.has(subject, scope) ? versionUnknown(subject, which) : subjectUnknown(subject);
   }
 
-  /** Also one that is deleted softly. */
+  /** Also finds a soft-deleted version. */
   findVersion(subject: string, version: number): SubjectVersion | undefined {
     const versions = this.#store.subjects.get(subject)?.versions ?? [];
     const found = versions[countWhile(versions.length, (at) => (versions[at]?.version ?? version) < version)];
@@ -79,7 +79,7 @@ export class SchemaCatalog {
     return found;
   }
 
-  /** Subjects with a version of this id, deleted softly or not. */
+  /** Subjects with a version that has this id, including soft-deleted versions. */
   subjectsWith(id: number): ReadonlySet<string> {
     return this.#store.subjectsWith(id);
   }
@@ -113,7 +113,7 @@ export class SchemaCatalog {
     return found;
   }
 
-  /** What is set for the subject itself, or without a subject as the default. */
+  /** The subject's own settings, or the global defaults if no subject is given. */
   ownSettings(subject?: string): SubjectSettings {
     return (subject === undefined ? this.#store.head : this.#store.subjects.get(subject)) ?? {};
   }
@@ -122,18 +122,18 @@ export class SchemaCatalog {
     return this.ownSettings(subject).normalize ?? this.#store.head.normalize;
   }
 
-  /** The mode in force. */
+  /** The effective mode. */
   mode(subject?: string): SchemaMode {
     const { mode = 'READWRITE' } = this.#store.head;
     return mode === 'READONLY_OVERRIDE' ? mode : (this.ownSettings(subject).mode ?? mode);
   }
 
-  /** What is set for the subject itself. */
+  /** The subject's own setting. */
   ownCompatibility(subject: string): Compatibility | undefined {
     return this.ownSettings(subject).compatibility;
   }
 
-  /** What is in force for the subject, or for those without a setting. */
+  /** The effective setting for the subject, or the default if no subject is given. */
   compatibility(subject?: string): Compatibility {
     return this.ownSettings(subject).compatibility ?? this.#store.head.compatibility ?? 'BACKWARD';
   }
@@ -142,7 +142,11 @@ export class SchemaCatalog {
     return { key: schema.id, source: () => this.sourceOf(schema) };
   }
 
-  /** With all that it refers to. References have no cycles: each names what was there before. @throws SCHEMA_INVALID */
+  /**
+   * The schema with everything that it references. There are no cycles, because a reference must name an existing
+   * version.
+   * @throws SCHEMA_INVALID
+   */
   sourceOf({ type, schema, references }: Schema): Source {
     const ids = new Map<string, number>();
     const imports: Source['imports'][number][] = [];
@@ -150,8 +154,9 @@ export class SchemaCatalog {
     const add = ({ name, subject, version }: SchemaReference): void => {
       const id = this.findVersion(subject, version)?.id;
       const target = id === undefined ? undefined : this.find(id);
-      if (target?.type !== type) throw schemaInvalid(`version ${version} of ${subject} is no ${type} schema`);
-      // of two with one name the first counts
+      if (target?.type !== type)
+        throw schemaInvalid(`version ${version} of ${subject} is not a schema of type ${type}`);
+      // the first of two references with the same name wins
       if (ids.has(name)) return;
       ids.set(name, target.id);
       bytes += target.schema.length;

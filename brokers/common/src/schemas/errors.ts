@@ -2,7 +2,7 @@ import { RobustError } from '@robustmq/core';
 
 export function subjectUnknown(subject: string): RobustError {
   return new RobustError('SUBJECT_UNKNOWN', `there is no subject ${subject}`, {
-    hint: 'robust-server schema ls shows those that are there',
+    hint: 'robust-server schema ls lists the subjects',
   });
 }
 
@@ -19,5 +19,5 @@ export function schemaInvalid(why: string): RobustError {
 }
 
 export function beyondLimit(what: string): RobustError {
-  return new RobustError('SCHEMA_LIMIT', what, { hint: 'Delete permanently what is no longer used' });
+  return new RobustError('SCHEMA_LIMIT', what, { hint: 'Permanently delete schemas that are no longer used' });
 }

@@ -1,24 +1,27 @@
 /** What each kind of schema provides. All of it runs in the thread of `worker.ts`. */
 import type { SchemaType } from './schema.ts';
 
-/** A schema with all that it refers to: nothing else is ever looked up, on a disk or in a network. */
+/** A schema with everything that it references. Nothing is ever looked up on disk or over the network. */
 export interface Source {
   readonly type: SchemaType;
   readonly schema: string;
-  /** Each behind those that it needs. */
+  /** In dependency order. */
   readonly imports: readonly { readonly name: string; readonly schema: string }[];
 }
 
 export interface Format<Compiled> {
-  /** @throws what is wrong with the schema */
+  /** @throws if the schema is invalid */
   compile(source: Source): Compiled;
-  /** `exact` leaves out only white space and comments, `normal` all that changes nothing for readers. */
+  /** `exact` omits only white space and comments; `normal` omits everything that makes no difference to readers. */
   forms(schema: Compiled): Forms;
-  /** Why the payload does not fit. `isFramed`: it stood behind a schema id. May throw {@link Unfit} instead. */
+  /**
+   * Why the payload does not match the schema. `isFramed`: it was preceded by a schema id. May throw
+   * {@link PayloadMismatch} instead.
+   */
   misfit(schema: Compiled, payload: Uint8Array, isFramed: boolean): string | undefined;
-  /** Why not everything that is written with the one can be read with the other; empty when it can. */
+  /** Why the reader's schema cannot read everything written with the writer's. Empty if they are compatible. */
   conflicts(schemas: { readonly reader: Compiled; readonly writer: Compiled }): string[];
-  /** For a kind that has two notations. */
+  /** For a schema type that has two notations. */
   render?(schema: Compiled, as: Notation): string;
 }
 
@@ -29,19 +32,22 @@ export interface Forms {
 
 export type Notation = 'text' | 'serialized';
 
-/** Thrown out of the depth of a payload. No Error: a stack for each bad record would cost more than its check. */
-export class Unfit {
+/**
+ * Thrown from deep inside a payload check. Not an Error, because a stack trace for each bad record would cost more than
+ * the check.
+ */
+export class PayloadMismatch {
   readonly what: string;
-  /** From the inside out. */
+  /** Innermost field first. */
   readonly path: string[] = [];
 
   constructor(what: string) {
     this.what = what;
   }
 
-  /** For `catch`: notes the field that it was thrown in. */
+  /** For `catch`: adds the enclosing field to the path. */
   static within(field: string, thrown: unknown): unknown {
-    if (thrown instanceof Unfit && thrown.path.length < 20) thrown.path.push(field);
+    if (thrown instanceof PayloadMismatch && thrown.path.length < 20) thrown.path.push(field);
     return thrown;
   }
 

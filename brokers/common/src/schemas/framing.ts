@@ -1,16 +1,16 @@
 /**
- * Confluent's wire format. Protobuf's body begins with the indexes of its message.
+ * Confluent's wire format. A Protobuf body begins with the indexes of its message.
  *
  *     0x00 | id int32 | body        or        0x01 | guid, 16 bytes | body
  *
- * Newer serializers can put all before the payload itself into a header of the record.
+ * Newer serializers can put everything before the payload itself into a record header.
  */
 import type { CheckedRecord } from '@robustmq/core';
 
 export type Side = 'key' | 'value';
 
 export interface Frame {
-  /** A text is a guid. */
+  /** A string is a guid. */
   readonly id: number | string;
   readonly body: Uint8Array;
 }
@@ -26,7 +26,7 @@ export function frameOf(payload: Uint8Array, side: Side, headers: CheckedRecord[
   return { id: length === 5 ? head.readUInt32BE() : guidOf(head.toString('hex')), body: bytes.subarray(length) };
 }
 
-/** Of 32 hexadecimal digits. */
+/** Formats 32 hexadecimal digits as a guid. */
 export function guidOf(hex: string): string {
   return hex.replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
 }

@@ -1,8 +1,11 @@
-/** Jobs in the order of their arrival for each client. Clients take turns. */
+/** A fair queue: FIFO for each client, and round-robin between clients. */
 export class JobQueue<Item> {
-  /** The next client is the first. */
+  /** The first entry is the next client to serve. */
   readonly #byClient = new Map<string, Item[]>();
-  /** Goes to the back only at the next `take`, behind the clients that arrived during its job. */
+  /**
+   * The client served last. It moves to the back only at the next `take`, behind the clients that arrived during its
+   * job.
+   */
   #served: string | undefined;
 
   add(client: string, item: Item): void {
@@ -21,7 +24,7 @@ export class JobQueue<Item> {
     return next?.[1].shift();
   }
 
-  /** Takes all jobs of a client. */
+  /** Removes and returns all jobs of a client. */
   remove(client: string): Item[] {
     const items = this.#byClient.get(client) ?? [];
     this.#byClient.delete(client);

@@ -1,13 +1,16 @@
-/** Messages between the main thread and a schema worker. Schemas are named by keys, and sent when the worker asks for them. */
+/**
+ * Messages between the main thread and a schema worker. Schemas are identified by keys, and sent when the worker asks
+ * for them.
+ */
 import type { MessagePort } from 'node:worker_threads';
 import type { Forms, Notation, Source } from './format.ts';
 
 export type Job =
-  /** Answered with digests. */
+  /** Returns digests. */
   | { readonly kind: 'forms'; readonly key: number }
   | { readonly kind: 'render'; readonly key: number; readonly as: Notation }
   | { readonly kind: 'conflicts'; readonly reader: number; readonly writer: number }
-  /** The payloads lie in `bytes`, one behind the other. */
+  /** The payloads are concatenated in `bytes`. */
   | { readonly kind: 'check'; readonly bytes: Uint8Array; readonly payloads: readonly PackedPayload[] };
 
 export interface PackedPayload {
@@ -20,13 +23,13 @@ export interface Results {
   readonly forms: Forms;
   readonly render: string;
   readonly conflicts: readonly string[];
-  /** For each payload, why it does not fit. */
+  /** For each payload, why it does not match. */
   readonly check: readonly (string | undefined)[];
 }
 
 export interface WorkerData {
   readonly port: MessagePort;
-  /** One shared number: the id of the job that runs, its negative while a schema is compiled for that job, else 0. */
+  /** One shared number: the id of the running job, negated while a schema is compiled for that job, or 0 when idle. */
   readonly activity: Int32Array;
   readonly keptSchemas: number;
 }
@@ -39,7 +42,7 @@ export interface JobRequest {
 
 export type Request =
   | JobRequest
-  /** Of the schema that the worker `needs`. */
+  /** The source of the schema that the worker `needs`. */
   | { readonly source: Source | undefined }
   /** The client whose waiting jobs are to be returned. */
   | { readonly recall: string };

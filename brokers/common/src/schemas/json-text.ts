@@ -4,7 +4,7 @@ import { SCHEMA_LIMITS } from './schema.ts';
 
 export type JsonObject = Readonly<Record<string, unknown>>;
 
-/** @throws an Error that says why not */
+/** @throws an Error if the text is not valid JSON or exceeds a limit */
 export function parseJson(text: string): unknown {
   let depth = 0;
   let values = 0;
@@ -33,7 +33,7 @@ export function jsonForms(json: unknown): Forms {
   return { exact: JSON.stringify(json), normal: normalJson(json) };
 }
 
-/** The same for equal values, in whatever order their properties are. */
+/** Canonical JSON: the same for equal values, whatever the order of their properties. */
 export function normalJson(json: unknown): string {
   const sorted = (_: string, value: unknown): unknown =>
     isObject(value) ? Object.fromEntries(Object.entries(value).toSorted(([a], [b]) => (a < b ? -1 : 1))) : value;

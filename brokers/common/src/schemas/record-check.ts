@@ -15,16 +15,16 @@ import { JobFailed } from './supervised-worker.ts';
 import { SchemaThread } from './thread.ts';
 import { subjectOf } from './topic-subjects.ts';
 
-/** A key or value, and the ways in which it may still fit. */
+/** A key or value, and the interpretations that remain to be tried. */
 interface Part {
   readonly index: number;
   readonly side: Side;
-  readonly readings: Reading[];
-  /** The first that was found. */
+  readonly readings: Interpretation[];
+  /** The first reason for a mismatch. */
   reason: string | undefined;
 }
 
-interface Reading {
+interface Interpretation {
   readonly schema: StoredSchema;
   readonly bytes: Uint8Array;
   readonly isFramed: boolean;
@@ -33,10 +33,10 @@ interface Reading {
 }
 
 const SIDES: readonly Side[] = ['key', 'value'];
-/** Of one job, unless one payload is larger. */
+/** Limits of one job. A single payload may be larger. */
 const JOB = { bytes: 1_048_576, payloads: 1000 };
 
-/** Holds records against the subjects that their topic names. */
+/** Validates records against the subjects configured for their topic. */
 export class RecordCheck {
   readonly #store: SchemaStore;
   readonly #catalog: SchemaCatalog;
@@ -55,11 +55,11 @@ export class RecordCheck {
   /** @throws SchemaMismatch; TIMEOUT, META_UNAVAILABLE, BACKPRESSURE, CLOSED */
   async check(topic: Topic, records: readonly CheckedRecord[], client?: SchemaClient): Promise<void> {
     const { revision } = this.#store;
-    let misfits = await this.#misfits(topic, records, client);
+    let misfits = await this.#mismatches(topic, records, client);
     if (misfits.length === 0) return;
     // the client may have registered its schema with another node a moment ago
     await this.#store.catchUp();
-    if (this.#store.revision !== revision) misfits = await this.#misfits(topic, records, client);
+    if (this.#store.revision !== revision) misfits = await this.#mismatches(topic, records, client);
     if (misfits.length > 0) throw new SchemaMismatch(topic.name, misfits);
   }
 
@@ -67,25 +67,25 @@ export class RecordCheck {
     await this.#thread.close();
   }
 
-  async #misfits(topic: Topic, records: readonly CheckedRecord[], client?: SchemaClient): Promise<Misfit[]> {
-    if (records.length <= JOB.payloads) return await this.#misfitsOfSlice(topic, records, client);
+  async #mismatches(topic: Topic, records: readonly CheckedRecord[], client?: SchemaClient): Promise<Misfit[]> {
+    if (records.length <= JOB.payloads) return await this.#mismatchesOfSlice(topic, records, client);
     const pace = new Pace(this.#clock);
     const misfits: Misfit[] = [];
     for (let first = 0; first < records.length; first += JOB.payloads) {
-      const found = await this.#misfitsOfSlice(topic, records.slice(first, first + JOB.payloads), client);
+      const found = await this.#mismatchesOfSlice(topic, records.slice(first, first + JOB.payloads), client);
       for (const { index, reason } of found) misfits.push({ index: first + index, reason });
       await pace.turn();
     }
     return misfits;
   }
 
-  async #misfitsOfSlice(topic: Topic, records: readonly CheckedRecord[], client?: SchemaClient): Promise<Misfit[]> {
+  async #mismatchesOfSlice(topic: Topic, records: readonly CheckedRecord[], client?: SchemaClient): Promise<Misfit[]> {
     const reasons = new Map<number, string>();
     let parts: Part[] = [];
     for (const side of SIDES) {
       const subject = subjectOf(topic, side);
       if (subject === undefined) continue;
-      // no key, or the deletion of one
+      // a missing key or a tombstone is not checked
       for (const [index, { [side]: payload, headers }] of records.entries())
         if (payload) parts.push({ index, side, ...this.#readingsOf(topic, subject, payload, side, headers) });
     }
@@ -113,7 +113,7 @@ export class RecordCheck {
     headers: CheckedRecord['headers'],
   ): Pick<Part, 'readings' | 'reason'> {
     const { versions, latest } = this.#liveOf(subject);
-    const readingOf = (schema: StoredSchema | undefined, bytes: Uint8Array, isFramed: boolean): Reading[] => {
+    const readingOf = (schema: StoredSchema | undefined, bytes: Uint8Array, isFramed: boolean): Interpretation[] => {
       const version = schema && versions.get(schema.id);
       return schema === undefined || version === undefined ? [] : [{ schema, bytes, isFramed, subject, version }];
     };
@@ -130,7 +130,7 @@ export class RecordCheck {
       schemaFraming === 'any' && plain[0]?.schema.type === 'AVRO' && frame.body.buffer === payload.buffer;
     return {
       readings: mayBePlain ? [...framed, ...plain] : framed,
-      reason: framed.length > 0 ? undefined : `has the schema id ${frame.id}, which is no version of ${subject}`,
+      reason: framed.length > 0 ? undefined : `has the schema id ${frame.id}, which is not a version of ${subject}`,
     };
   }
 
@@ -145,9 +145,9 @@ export class RecordCheck {
     return live;
   }
 
-  async #run(readings: readonly Reading[], client?: SchemaClient): Promise<readonly (string | undefined)[]> {
+  async #run(readings: readonly Interpretation[], client?: SchemaClient): Promise<readonly (string | undefined)[]> {
     const schemas = [...new Set(readings.map(({ schema }) => schema))];
-    // a view would take all of its buffer along to the thread
+    // copy, because sending a view to the thread would send its whole buffer
     const bytes = new Uint8Array(readings.reduce((sum, one) => sum + one.bytes.length, 0));
     let at = 0;
     const payloads = readings.map(({ schema, bytes: payload, isFramed }) => {
@@ -169,7 +169,7 @@ export class RecordCheck {
   }
 }
 
-function* jobsOf(readings: readonly Reading[]): Generator<readonly Reading[]> {
+function* jobsOf(readings: readonly Interpretation[]): Generator<readonly Interpretation[]> {
   let from = 0;
   let bytes = 0;
   for (const [at, reading] of readings.entries()) {

@@ -15,18 +15,18 @@ import {
   type SubjectSettings,
   type SubjectVersion,
 } from './schema.ts';
-import { type Change, REMOVED_AT_ONCE, SchemaStore, type StoreOptions } from './store.ts';
+import { type Change, MAX_REMOVED_PER_COMMIT, SchemaStore, type StoreOptions } from './store.ts';
 import { JobFailed } from './supervised-worker.ts';
 import { clientKey, SchemaThread } from './thread.ts';
 
 type SettingsChange = { readonly [Name in keyof SubjectSettings]?: SubjectSettings[Name] | undefined };
 
 export interface RegisterOptions {
-  /** A version that is only spelled differently counts as the same. */
+  /** A version that differs only in formatting counts as the same. */
   readonly normalize?: boolean;
-  /** Called when it would be a new version; throws or rejects to refuse that. */
+  /** Called before a new version is added. Throws or rejects to prevent it. */
   readonly beforeAdding?: () => unknown;
-  /** Clients take turns at the worker thread. */
+  /** Identifies the client for fair scheduling on the worker thread. */
   readonly client?: SchemaClient | undefined;
 }
 
@@ -35,21 +35,27 @@ interface Decision<Result> {
   readonly change?: Change;
 }
 
-/** How often a change is decided anew when other nodes were faster, and the longest pause before that. */
-const TRIES = 100;
-const PAUSE_MS = 50;
+/** Maximum attempts of a change that conflicts with other nodes, and the longest pause between them. */
+const MAX_ATTEMPTS = 100;
+const MAX_BACKOFF_MS = 50;
 
-/** Subjects, their versions and the schemas of these. Any node changes them; what a change has answered, all nodes answer from then on. */
+/**
+ * Subjects, their versions and their schemas. Any node can change them, and once a change is acknowledged every node's
+ * responses reflect it.
+ */
 export class SchemaRegistry {
   readonly records: RecordCheck;
   readonly #options: StoreOptions;
   readonly #store: SchemaStore;
   readonly #catalog: SchemaCatalog;
-  /** Not that of `records`: payloads do not wait for a large schema to be compared. */
+  /** Separate from the thread of `records`, so that payload checks do not wait for a large schema comparison. */
   readonly #thread: SchemaThread;
-  /** Changes of this node would only fail each other's guard. */
+  /** Serializes this node's changes, which would otherwise fail each other's guard. */
   readonly #changing = new Turns(1);
-  /** The last registration of each client in each subject: concurrent ones would only make each other start again. */
+  /**
+   * The last registration of each client in each subject. They run in sequence, because concurrent ones would force
+   * each other to retry.
+   */
   readonly #registering = new Map<string, Promise<unknown>>();
 
   private constructor(options: StoreOptions, store: SchemaStore) {
@@ -65,16 +71,22 @@ export class SchemaRegistry {
     return new SchemaRegistry(options, await SchemaStore.open(options));
   }
 
-  /** With all that any node has changed so far. `id`: if that schema is known Meta is not asked, so readers go on while it is away. */
+  /**
+   * The catalog, including every change that any node has made so far. If the schema `id` is already known, Meta is not
+   * consulted, so readers keep working while it is unavailable.
+   */
   async catalog(id?: number | string): Promise<SchemaCatalog> {
     if (id === undefined || this.#catalog.find(id) === undefined) await this.#store.catchUp();
     return this.#catalog;
   }
 
-  /** The version that this schema is, a new one if none was. @throws SCHEMA_INVALID, SCHEMA_INCOMPATIBLE, SCHEMA_LIMIT, SUBJECT_INVALID, SUBJECT_READ_ONLY, TIMEOUT */
+  /**
+   * Returns the version that equals this schema, adding one if there is none.
+   * @throws SCHEMA_INVALID, SCHEMA_INCOMPATIBLE, SCHEMA_LIMIT, SUBJECT_INVALID, SUBJECT_READ_ONLY, TIMEOUT
+   */
   async register(name: string, schema: Schema, options: RegisterOptions = {}): Promise<SubjectVersion> {
     const register = async (): Promise<SubjectVersion> => {
-      for (let tries = 0; tries < TRIES; tries++) {
+      for (let tries = 0; tries < MAX_ATTEMPTS; tries++) {
         const version = await this.#tryToRegister(name, schema, options);
         if (version !== undefined) return version;
       }
@@ -90,16 +102,19 @@ export class SchemaRegistry {
     }
   }
 
-  /** The version that this schema is, however it is spelled. @throws SUBJECT_UNKNOWN, SCHEMA_UNKNOWN, SCHEMA_INVALID */
+  /**
+   * Finds the version that equals this schema after normalization.
+   * @throws SUBJECT_UNKNOWN, SCHEMA_UNKNOWN, SCHEMA_INVALID
+   */
   async lookUp(name: string, schema: Schema, scope: Scope = {}, client?: SchemaClient): Promise<SubjectVersion> {
     const catalog = await this.catalog();
     catalog.versions(name, scope);
     const found = (await this.#candidate(schema, client)).among(catalog.versions(name, scope), true);
-    if (found === undefined) throw schemaUnknown(`no version of ${name} is this schema`);
+    if (found === undefined) throw schemaUnknown(`no version of ${name} matches this schema`);
     return found;
   }
 
-  /** What the subject's rule has against the schema: as the next version, or beside the one that is named. */
+  /** The schema's violations of the subject's compatibility rule, as the next version or against the given one. */
   async conflicts(name: string, schema: Schema, version?: number | 'latest', client?: SchemaClient): Promise<string[]> {
     const catalog = await this.catalog();
     const all = versionsIn(this.#store.subjects.get(name));
@@ -108,18 +123,20 @@ export class SchemaRegistry {
   }
 
   /**
-   * One version, or all. Permanently only what was deleted softly before; a schema that no subject has any more goes with it.
-   * @returns their numbers; @throws SUBJECT_UNKNOWN, SCHEMA_VERSION_UNKNOWN, SCHEMA_DELETED, SCHEMA_NOT_DELETED, SCHEMA_REFERENCED
+   * Deletes one version, or all. Permanent deletion requires a soft deletion first, and also removes schemas that no
+   * subject uses any more.
+   * @returns the version numbers;
+   * @throws SUBJECT_UNKNOWN, SCHEMA_VERSION_UNKNOWN, SCHEMA_DELETED, SCHEMA_NOT_DELETED, SCHEMA_REFERENCED
    */
   async delete(name: string, which: number | 'latest' | 'all', isPermanent: boolean): Promise<number[]> {
     const deleted: number[] = [];
     for (let isDone = false; !isDone; ) {
       const step = await this.#change(() => {
-        const doomed = this.#deletable(name, which, isPermanent);
+        const toDelete = this.#deletable(name, which, isPermanent);
         this.#refuseReadOnly(name);
         // the newest first: they may refer to older ones
-        const now = isPermanent ? doomed.slice(-REMOVED_AT_ONCE) : doomed;
-        const result = { versions: now.map(({ version }) => version), isLast: now.length === doomed.length };
+        const now = isPermanent ? toDelete.slice(-MAX_REMOVED_PER_COMMIT) : toDelete;
+        const result = { versions: now.map(({ version }) => version), isLast: now.length === toDelete.length };
         return { result, change: this.#without(this.#subject(name), new Set(now), isPermanent) };
       });
       deleted.unshift(...step.versions);
@@ -128,12 +145,15 @@ export class SchemaRegistry {
     return deleted;
   }
 
-  /** Of a subject, or of all that have none; undefined takes the setting away. */
+  /** Sets a subject's compatibility, or the default. Undefined removes the setting. */
   setCompatibility(name: string | undefined, compatibility: Compatibility | undefined): Promise<void> {
     return this.configure(name, { compatibility });
   }
 
-  /** Changes the given settings of a subject, or the defaults. One that is given as undefined is removed. @throws SUBJECT_READ_ONLY */
+  /**
+   * Changes the given settings of a subject, or the defaults. One that is given as undefined is removed.
+   * @throws SUBJECT_READ_ONLY
+   */
   configure(name: string | undefined, settings: SettingsChange): Promise<void> {
     return this.#change(() => {
       if (!('mode' in settings)) this.#refuseReadOnly(name);
@@ -145,7 +165,7 @@ export class SchemaRegistry {
     });
   }
 
-  /** Protobuf has two notations; the others come as they were registered. */
+  /** Protobuf has two notations; other types are returned as they were registered. */
   async render(stored: StoredSchema, as: Notation, client?: SchemaClient): Promise<string> {
     if (stored.type !== 'PROTOBUF' || isSerialized(stored.schema) === (as === 'serialized')) return stored.schema;
     const job = { kind: 'render', key: stored.id, as } as const;
@@ -164,7 +184,10 @@ export class SchemaRegistry {
     return Candidate.of(schema, { catalog: this.#catalog, thread: this.#thread, client });
   }
 
-  /** Compiles and compares outside of `#change`, so that a slow schema delays no other change. Undefined when the subject has changed meanwhile. */
+  /**
+   * Compiles and compares outside of `#change`, so that a slow schema delays no other change. Undefined when the
+   * subject has changed meanwhile.
+   */
   async #tryToRegister(name: string, schema: Schema, options: RegisterOptions): Promise<SubjectVersion | undefined> {
     const catalog = await this.catalog();
     const candidate = await this.#candidate(schema, options.client);
@@ -204,23 +227,25 @@ export class SchemaRegistry {
   #change<Result>(decide: () => Decision<Result>): Promise<Result> {
     const { clock, random } = this.#options;
     return this.#changing.run(async () => {
-      for (let tries = 0; tries < TRIES; tries++) {
+      for (let tries = 0; tries < MAX_ATTEMPTS; tries++) {
         await this.#store.catchUp();
         const { revision } = this.#store;
         const { result, change } = decide();
         if (change === undefined || (await this.#store.commit(change, revision))) return result;
-        await sleep({ clock }, random.next() * Math.min(PAUSE_MS, 2 ** tries));
+        await sleep({ clock }, random.next() * Math.min(MAX_BACKOFF_MS, 2 ** tries));
       }
-      throw new StorageError('META_UNAVAILABLE', 'other nodes change schemas all the time', { outcome: 'none' });
+      throw new StorageError('META_UNAVAILABLE', 'the change kept conflicting with schema changes on other nodes', {
+        outcome: 'none',
+      });
     });
   }
 
-  /** As it is, or a new one. */
+  /** The existing subject, or a new empty one. */
   #subject(name: string): Subject {
     const known = this.#store.subjects.get(name);
     if (known !== undefined) return known;
     if (name === '' || name.length > SCHEMA_LIMITS.subjectLength || /\p{C}/u.test(name))
-      throw new RobustError('SUBJECT_INVALID', `${JSON.stringify(name.slice(0, 50))} can't be the name of a subject`, {
+      throw new RobustError('SUBJECT_INVALID', `${JSON.stringify(name.slice(0, 50))} is not a valid subject name`, {
         hint: `Use 1 to ${SCHEMA_LIMITS.subjectLength} printable characters`,
       });
     if (this.#store.subjects.size >= SCHEMA_LIMITS.subjects)
@@ -246,12 +271,13 @@ export class SchemaRegistry {
     const what = which === 'all' ? `subject ${name}` : `version ${named[0]?.version} of ${name}`;
     const live = named.filter(({ deleted }) => deleted !== true);
     if (isPermanent && live.length > 0)
-      throw new RobustError('SCHEMA_NOT_DELETED', `${what} must be deleted softly before it is deleted permanently`);
-    if (!isPermanent && live.length === 0) throw new RobustError('SCHEMA_DELETED', `${what} is deleted already`);
-    const doomed = isPermanent ? named : live;
-    const numbers = doomed.map(({ version }) => version);
-    // what goes along with them does not count; what is deleted softly is still read, and so still needs its references
-    const going = new Set(doomed);
+      throw new RobustError('SCHEMA_NOT_DELETED', `${what} must be soft-deleted before it is deleted permanently`);
+    if (!isPermanent && live.length === 0) throw new RobustError('SCHEMA_DELETED', `${what} is already deleted`);
+    const toDelete = isPermanent ? named : live;
+    const numbers = toDelete.map(({ version }) => version);
+    // referrers that are deleted together with them do not count; soft-deleted schemas can still be read, so they still
+    // need their references
+    const going = new Set(toDelete);
     const staying = new Set(
       catalog.versions(name, { deleted: isPermanent }).flatMap((one) => (going.has(one) ? [] : one.id)),
     );
@@ -266,18 +292,18 @@ export class SchemaRegistry {
       throw new RobustError('SCHEMA_REFERENCED', `the schema with id ${referrer} refers to ${what}`, {
         hint: 'Delete that one first',
       });
-    return doomed;
+    return toDelete;
   }
 
-  #without(subject: Subject, doomed: ReadonlySet<SubjectVersion>, isPermanent: boolean): Change {
+  #without(subject: Subject, toDelete: ReadonlySet<SubjectVersion>, isPermanent: boolean): Change {
     if (!isPermanent) {
-      const versions = subject.versions.map((one) => (doomed.has(one) ? { ...one, deleted: true as const } : one));
+      const versions = subject.versions.map((one) => (toDelete.has(one) ? { ...one, deleted: true as const } : one));
       return { subject: { ...subject, versions } };
     }
-    const versions = subject.versions.filter((one) => !doomed.has(one));
+    const versions = subject.versions.filter((one) => !toDelete.has(one));
     const kept = new Set(versions.map(({ id }) => id));
-    const remove = [...doomed].flatMap(({ id }) => (kept.has(id) || this.#store.subjectsWith(id).size > 1 ? [] : id));
-    // the last version takes the subject's settings along
+    const remove = [...toDelete].flatMap(({ id }) => (kept.has(id) || this.#store.subjectsWith(id).size > 1 ? [] : id));
+    // deleting the last version also deletes the subject's settings
     return { subject: versions.length === 0 ? { name: subject.name, versions } : { ...subject, versions }, remove };
   }
 }

@@ -1,4 +1,4 @@
-/** The words of the registry, and its limits. docs/schemas.md states them. */
+/** The registry's types and limits, as documented in docs/schemas.md. */
 
 export type SchemaType = 'AVRO' | 'JSON' | 'PROTOBUF';
 export const SCHEMA_TYPES: readonly SchemaType[] = ['AVRO', 'JSON', 'PROTOBUF'];
@@ -14,38 +14,38 @@ export const COMPATIBILITIES = [
 ] as const;
 export type Compatibility = (typeof COMPATIBILITIES)[number];
 
-/** `READONLY_OVERRIDE` as the default mode also holds for subjects that have a mode of their own. */
+/** `READONLY_OVERRIDE` as the default mode also applies to subjects that have their own mode. */
 export const SCHEMA_MODES = ['READWRITE', 'READONLY', 'READONLY_OVERRIDE'] as const;
 export type SchemaMode = (typeof SCHEMA_MODES)[number];
 
-/** Of one subject, or the defaults of all. */
+/** The settings of one subject, or the defaults. */
 export interface SubjectSettings {
   readonly compatibility?: Compatibility;
-  /** A schema that differs from a version only in spelling is that version. */
+  /** A schema that differs from a version only in formatting counts as that version. */
   readonly normalize?: boolean;
   readonly mode?: SchemaMode;
 }
 
 export interface SchemaReference {
-  /** As the referring schema spells it: an import, a `$ref`, the full name of an Avro type. */
+  /** The name used in the referring schema: an import, a `$ref`, or the full name of an Avro type. */
   readonly name: string;
   readonly subject: string;
   /** In a request -1 stands for the latest. */
   readonly version: number;
 }
 
-/** As a client sends it. */
+/** A schema as a client sends it. */
 export interface Schema {
   readonly type: SchemaType;
   readonly schema: string;
   readonly references: readonly SchemaReference[];
 }
 
-/** Never changes. */
+/** Immutable. */
 export interface StoredSchema extends Schema {
-  /** Never given out twice. */
+  /** Never reused. */
   readonly id: number;
-  /** Follows from the content: the same schema has one id in all subjects. */
+  /** Derived from the content, so the same schema has one id in all subjects. */
   readonly guid: string;
   /** Digest of its normal form. */
   readonly normal: string;
@@ -54,7 +54,7 @@ export interface StoredSchema extends Schema {
 export interface SubjectVersion {
   readonly version: number;
   readonly id: number;
-  /** Softly: readers still get the schema by its id. */
+  /** Soft-deleted: readers can still get the schema by its id. */
   readonly deleted?: true;
 }
 
@@ -65,22 +65,22 @@ export interface Subject extends SubjectSettings {
 }
 
 export const SCHEMA_LIMITS = {
-  /** Of one schema, as a JSON string. */
+  /** Size of one schema, as a JSON string. */
   schemaBytes: 524_288,
-  /** Of all schemas: each node keeps them in memory. */
+  /** Size of all schemas, which each node keeps in memory. */
   totalBytes: 268_435_456,
   subjects: 100_000,
   subjectLength: 255,
   versions: 10_000,
-  /** Schemas that one refers to, directly or not, and their bytes. */
+  /** The number and total size of the schemas that one references, directly or indirectly. */
   references: 200,
   referencedBytes: 4_194_304,
   /** Levels of nesting, in a schema and in a payload. */
   depth: 200,
-  /** Values in a JSON payload: parsing makes an object of each, and can't be interrupted. */
+  /** Values in a JSON payload. Parsing allocates each of them, and can't be interrupted. */
   jsonValues: 1_000_000,
-  /** To read a schema, or to compare two. */
+  /** Timeout for compiling a schema or comparing two. */
   compileMs: 10_000,
-  /** To check up to 1 MiB of payloads. */
+  /** Timeout for checking up to 1 MiB of payloads. */
   checkMs: 2000,
 } as const;

@@ -13,7 +13,7 @@ import type { SchemaRegistry } from './registry.ts';
 import type { StoreOptions } from './store.ts';
 import { hasSchema } from './topic-subjects.ts';
 
-/** A node's way to the schemas. Nothing is loaded, read or watched before the first use. */
+/** A node's entry point to schemas. Nothing is loaded, read or watched before the first use. */
 export class Schemas implements SchemaCheck {
   readonly #options: StoreOptions;
   readonly #refused: Counter;
@@ -25,9 +25,9 @@ export class Schemas implements SchemaCheck {
     this.#options = options;
     this.#refused = options.metrics.counter(
       'robust_schema_refused_total',
-      'Records that did not fit the schema of their topic',
+      'Records that did not match the schema of their topic',
     );
-    this.#timeouts = options.metrics.counter('robust_schema_timeouts_total', 'Checks of records that ran out of time');
+    this.#timeouts = options.metrics.counter('robust_schema_timeouts_total', 'Schema checks of records that timed out');
   }
 
   /** @throws CLOSED, META_UNAVAILABLE */

@@ -1,6 +1,7 @@
 /**
- * The registry's rows in Meta: `schema/head`, `schema/id/<id>` and `schema/subject/<digest of the name>`. Every commit is guarded by the head and
- * writes it, so changes of all nodes are in one order, and each was decided on all before it.
+ * The registry's rows in Meta: `schema/head`, `schema/id/<id>` and `schema/subject/<digest of the name>`. Every commit
+ * is guarded by the head and rewrites it, so the changes of all nodes are totally ordered and each is based on all
+ * earlier ones.
  */
 import {
   type Clock,
@@ -23,21 +24,21 @@ export interface StoreOptions {
   readonly logger: Logger;
 }
 
-/** Its settings hold for subjects that have none of their own. */
+/** Its settings are the defaults for subjects without their own. */
 export interface Head extends SubjectSettings {
   readonly lastId: number;
 }
 
 export interface Change {
   readonly head?: Head;
-  /** One with neither versions nor a setting is deleted. */
+  /** A subject with no versions and no settings is deleted. */
   readonly subject?: Subject;
   readonly add?: StoredSchema;
-  /** Ids; at most {@link REMOVED_AT_ONCE}. */
+  /** Schema ids, at most {@link MAX_REMOVED_PER_COMMIT}. */
   readonly remove?: readonly number[];
 }
 
-export const REMOVED_AT_ONCE = 100;
+export const MAX_REMOVED_PER_COMMIT = 100;
 
 type Row = { readonly head: Head } | { readonly schema: StoredSchema } | { readonly subject: Subject };
 
@@ -67,8 +68,8 @@ export class SchemaStore {
   #headRevision = 0;
   #revision = 0;
   #bytes = 0;
-  #asking: Promise<unknown> = Promise.resolve();
-  #nextAsking: Promise<void> | undefined;
+  #catchingUp: Promise<unknown> = Promise.resolve();
+  #nextCatchUp: Promise<void> | undefined;
 
   private constructor(options: StoreOptions) {
     this.#options = options;
@@ -90,7 +91,7 @@ export class SchemaStore {
     return store;
   }
 
-  /** Of the newest commit that is in memory whole, with all before it. */
+  /** The revision of the latest commit that is fully in memory, along with all earlier ones. */
   get revision(): number {
     return this.#revision;
   }
@@ -107,12 +108,12 @@ export class SchemaStore {
     return this.#subjects;
   }
 
-  /** Of the subjects, sorted. */
+  /** The subjects' names, sorted. */
   get names(): readonly string[] {
     return this.#names ?? [];
   }
 
-  /** About what the schemas take in memory. */
+  /** Approximate memory used by the schemas. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -121,7 +122,7 @@ export class SchemaStore {
     return this.#byGuid.get(guid);
   }
 
-  /** Subjects with a version of this id, deleted softly or not. */
+  /** Subjects with a version that has this id, including soft-deleted versions. */
   subjectsWith(id: number): ReadonlySet<string> {
     return this.#holders.get(id) ?? new Set();
   }
@@ -136,19 +137,23 @@ export class SchemaStore {
     return [...(this.#referrers.get(subject) ?? [])];
   }
 
-  /** Resolves when all that any node had committed before the call is in memory. Callers share a question to Meta. @throws META_UNAVAILABLE */
+  /**
+   * Resolves when everything that any node committed before the call is in memory. Concurrent callers share one request
+   * to Meta.
+   * @throws META_UNAVAILABLE
+   */
   catchUp(): Promise<void> {
-    // one that is on its way may have been asked too early for this caller
-    this.#nextAsking ??= this.#asking.then(() => {
-      this.#nextAsking = undefined;
-      const asking = this.#waitForHead();
-      this.#asking = asking.catch(() => {});
-      return asking;
+    // a request already in flight may have been sent too early for this caller
+    this.#nextCatchUp ??= this.#catchingUp.then(() => {
+      this.#nextCatchUp = undefined;
+      const catchingUp = this.#waitForHead();
+      this.#catchingUp = catchingUp.catch(() => {});
+      return catchingUp;
     });
-    return this.#nextAsking;
+    return this.#nextCatchUp;
   }
 
-  /** @returns false when something was committed after `revision`, on which the change was decided */
+  /** @returns false if something was committed after `revision`, on which the change was based */
   async commit({ head = this.#head, subject, add, remove = [] }: Change, revision: number): Promise<boolean> {
     const rows = new Map<string, Row | undefined>([[HEAD, { head }]]);
     if (add !== undefined) rows.set(`id/${add.id}`, { schema: add });
@@ -165,7 +170,7 @@ export class SchemaStore {
       deletes: [...rows].flatMap(([key, row]) => (row ? [] : PREFIX + key)),
     });
     if (!result.ok) return false;
-    // the watch may have been faster, and have brought later commits, too
+    // the watch may already have delivered this commit and later ones
     if (this.#revision < result.revision) {
       for (const [key, row] of rows) this.#rows?.take(key, row, result.revision);
       this.#revision = result.revision;
@@ -184,7 +189,9 @@ export class SchemaStore {
     const { revision = 0 } = (await meta.get(PREFIX + HEAD)) ?? {};
     for (let tries = 0; this.#revision < revision; tries++) {
       if (tries === CATCH_UP.tries || signal.aborted)
-        throw new StorageError('META_UNAVAILABLE', 'this node is behind with the schemas', { outcome: 'none' });
+        throw new StorageError('META_UNAVAILABLE', 'this node has not caught up with the latest schema changes', {
+          outcome: 'none',
+        });
       await sleep({ clock, signal }, CATCH_UP.pauseMs);
     }
   }
@@ -215,7 +222,7 @@ export class SchemaStore {
     if ('schema' in row) {
       const { id, guid } = row.schema;
       this.#schemas.delete(id);
-      // registered anew, it has the same guid and another id
+      // a schema that is registered again has the same guid but a new id
       if (this.#byGuid.get(guid)?.id === id) this.#byGuid.delete(guid);
       this.#bytes -= bytesOf(row.schema);
       for (const { subject } of row.schema.references) deleteFrom(this.#referrers, subject, id);

@@ -4,7 +4,7 @@ import type { Source } from './format.ts';
 import type { Answer, Job, Request, WorkerData } from './jobs.ts';
 import { SCHEMA_LIMITS } from './schema.ts';
 
-/** A schema as a worker knows it. The key of a stored one is its id. */
+/** A schema as a worker identifies it. The key of a stored schema is its id. */
 export interface Keyed {
   readonly key: number;
   source(): Source;
@@ -12,7 +12,7 @@ export interface Keyed {
 
 export interface Task {
   readonly job: Job;
-  /** Asked for when the worker has not compiled them. */
+  /** The worker requests these if it has not compiled them. */
   readonly schemas: readonly Keyed[];
   readonly client: string;
   readonly limitMs: number;
@@ -27,7 +27,7 @@ export interface WorkerOptions {
   readonly clock: Clock;
   /** How many schemas stay compiled. */
   readonly keptSchemas: number;
-  /** A job of this client has used a tenth of its time limit, or all memory. */
+  /** Called when a job of this client has used a tenth of its time limit, or run out of memory. */
   readonly onSlow: (client: string) => void;
   /** Takes a task that was waiting when it was recalled, or when the worker was replaced. */
   readonly onReturned: (task: Task) => void;
@@ -46,8 +46,9 @@ const HEAP_MB = 512;
 const MAX_ID = 2 ** 31 - 1;
 
 /**
- * A worker thread that is terminated when a job takes too long: a pattern or a `$ref` can take for ever, and nothing else interrupts it. Only the
- * time in which the worker runs a job or compiles its schemas counts. The first job starts it, and it ends after a minute without one.
+ * A worker thread that is terminated when a job takes too long: a pattern or a `$ref` can run forever, and nothing else
+ * interrupts it. Only the time spent running a job or compiling its schemas counts. The thread starts with the first
+ * job, and exits after a minute without one.
  */
 export class SupervisedWorker {
   readonly #options: WorkerOptions;
@@ -94,7 +95,7 @@ export class SupervisedWorker {
         workerData,
         transferList: [port2],
         resourceLimits: { maxOldGenerationSizeMb: HEAP_MB },
-        // flags of the main thread (a test runner's, a debugger's) are not for it
+        // do not inherit the main thread's flags, such as a test runner's or a debugger's
         execArgv: [],
       },
     );
@@ -106,7 +107,7 @@ export class SupervisedWorker {
       if (culprit !== undefined && cause.code === 'ERR_WORKER_OUT_OF_MEMORY')
         return this.#replace(culprit, new JobFailed(`it takes more than ${HEAP_MB} MB of memory`));
       const details = { cause, outcome: 'none', retryable: true } as const;
-      void this.stop(new StorageError('IO_ERROR', `the thread for schemas has failed: ${cause.message}`, details));
+      void this.stop(new StorageError('IO_ERROR', `the schema worker thread failed: ${cause.message}`, details));
     });
     this.#running = running;
     this.#tick = this.#options.clock.timer(TICK_MS, () => this.#watch(running));
@@ -134,7 +135,7 @@ export class SupervisedWorker {
     this.#tick = this.#options.clock.timer(TICK_MS, () => this.#watch(running));
     const task = this.#tasks.get(Math.abs(activity));
     if (task === undefined) {
-      if (this.#unchangedMs >= IDLE_MS) void this.stop(timeout('the thread for schemas does not start'));
+      if (this.#unchangedMs >= IDLE_MS) void this.stop(timeout('the schema worker thread did not start'));
       return;
     }
     const limitMs = activity < 0 ? SCHEMA_LIMITS.compileMs : task.limitMs;
@@ -143,7 +144,7 @@ export class SupervisedWorker {
     else if (this.#unchangedMs >= limitMs / 10) this.#options.onSlow(task.client);
   }
 
-  /** Fails the running task. The others start again, those of its client last. */
+  /** Fails the running task and requeues the others, with those of the same client last. */
   #replace(culprit: Task, error: Error): void {
     const rest = [...this.#tasks.values()].filter((task) => task !== culprit);
     void this.#terminate();

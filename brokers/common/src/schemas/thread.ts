@@ -3,13 +3,15 @@ import { setNewest } from '../access/set-newest.ts';
 import type { Job, Results } from './jobs.ts';
 import { type Keyed, SupervisedWorker, type Task } from './supervised-worker.ts';
 
-/** Beyond this many waiting jobs, only clients that have none waiting are served. */
+/** Beyond this many waiting jobs, only clients with no waiting job are accepted. */
 const MAX_WAITING = 100_000;
 /** How long a client's jobs stay on the second worker after a slow one. */
 const SLOW_MS = 60_000;
 const MAX_SLOW_CLIENTS = 10_000;
 
-/** Runs jobs on users' schemas off the main thread. Clients take turns, and those with slow jobs share a second worker. */
+/**
+ * Runs jobs on users' schemas off the main thread. Clients take turns, and those with slow jobs share a second worker.
+ */
 export class SchemaThread {
   readonly #clock: Clock;
   readonly #worker: SupervisedWorker;
@@ -75,7 +77,7 @@ export class SchemaThread {
   }
 }
 
-/** More connections, or other client ids, give a client no more turns. */
+/** The key for fair scheduling. Extra connections or client ids do not increase a client's share. */
 export function clientKey(client: SchemaClient | undefined): string {
   return client === undefined ? '' : `${client.name}\n${client.host ?? ''}`;
 }

@@ -1,9 +1,9 @@
 import type { Topic } from '@robustmq/core';
 
-/** As a setting, it takes back what a rule or the defaults say. */
+/** This setting value overrides a schema set by a rule or the defaults. */
 const NO_SCHEMA = 'none';
 
-/** The subject that the topic's keys or values must fit. */
+/** The subject that the topic's keys or values must match. */
 export function subjectOf(
   { name, settings, internal }: Pick<Topic, 'name' | 'settings' | 'internal'>,
   side: 'key' | 'value',

@@ -1,4 +1,4 @@
-/** The thread in which users' schemas are read and run. The library of each kind is loaded with its first schema. */
+/** The worker thread that compiles and runs users' schemas. The library for each schema type is loaded on first use. */
 import { createHash } from 'node:crypto';
 import { receiveMessageOnPort, workerData } from 'node:worker_threads';
 import type { Format, Source } from './format.ts';
@@ -11,7 +11,7 @@ interface Loaded {
   readonly schema: unknown;
 }
 
-/** `characters`: of its source. */
+/** `characters`: the length of the source. */
 type Compiled = (Loaded | { readonly error: string }) & { readonly characters: number };
 
 const FORMATS: Readonly<Record<SchemaType, () => Promise<{ format: Format<unknown> }>>> = {
@@ -20,15 +20,15 @@ const FORMATS: Readonly<Record<SchemaType, () => Promise<{ format: Format<unknow
   PROTOBUF: () => import('./protobuf/format.ts'),
 };
 
-/** Messages quote users' text. */
+/** Messages are truncated, because they quote user input. */
 const MESSAGE_LENGTH = 400;
 const CONFLICTS = 10;
-/** Of the sources of the schemas that stay compiled. */
+/** Limit on the total source length of the schemas that stay compiled. */
 const KEPT_CHARACTERS = 8_388_608;
 
 const { port, activity, keptSchemas }: WorkerData = workerData;
 const queue = new JobQueue<JobRequest>();
-/** The last used is the last. */
+/** Least recently used first. */
 const schemas = new Map<number, Compiled>();
 let keptCharacters = 0;
 let onJob: (() => void) | undefined;
@@ -36,7 +36,7 @@ let onSource: ((source: Source | undefined) => void) | undefined;
 
 port.on('message', receive);
 for (;;) {
-  // all that has arrived takes part in the choice of the next job
+  // drain the port, so that every job that has arrived is considered
   for (let next = receiveMessageOnPort(port); next; next = receiveMessageOnPort(port)) receive(next.message);
   const request = queue.take();
   if (request !== undefined) await serve(request);

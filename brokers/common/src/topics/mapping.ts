@@ -13,9 +13,9 @@ export interface MappingRule {
   /** A topic filter: `sensors/#`. */
   readonly match: string;
   readonly topic: string;
-  /** Of the topic, if it is created by this rule. */
+  /** The topic's shard count, if this rule creates it. */
   readonly shards?: number;
-  /** The MQTT name, with the record's key where `{key}` stands; `{key}` alone unless said otherwise. */
+  /** The MQTT name, with `{key}` standing for the record's key. Defaults to `{key}`. */
   readonly template?: string;
 }
 
@@ -23,7 +23,7 @@ export interface MappingRule {
 export interface Destination {
   readonly topic: string;
   readonly key: string;
-  /** For the topic's creation. */
+  /** Used if the topic has to be created. */
   readonly shards: number | undefined;
 }
 
@@ -34,8 +34,8 @@ export interface NamedTopic {
 }
 
 /**
- * MQTT topic names, of which there is no end, onto topics, of which there are few, and back. In this order: the rules; a topic that
- * has exactly this name; the catch-all topic. Pure: it is told which topics exist.
+ * Maps the unbounded set of MQTT topic names onto a few topics, and back. It tries the rules, then a topic with exactly
+ * that name, then the catch-all topic. It does no I/O: the caller says which topics exist.
  */
 export class TopicMapping {
   readonly rules: readonly MappingRule[];
@@ -50,7 +50,7 @@ export class TopicMapping {
     this.#templates = rules.map((rule) => parseTemplate(rule.template ?? '{key}'));
   }
 
-  /** `exists` says whether there is a topic of this name that is not the system's own. */
+  /** `exists` says whether a non-internal topic with this name exists. */
   destination(name: string, exists: (topic: string) => boolean): Destination {
     for (const [at, rule] of this.rules.entries()) {
       const key = this.#keyIn(at, name);
@@ -61,7 +61,7 @@ export class TopicMapping {
     return { topic: this.catchAll, key: name, shards: undefined };
   }
 
-  /** The MQTT name of a record with this key, or `undefined` when it has none: then MQTT subscribers don't get it. */
+  /** The MQTT name of a record with this key. If it is `undefined`, MQTT subscribers don't get the record. */
   nameOf(topic: NamedTopic, key: string | undefined): string | undefined {
     if (topic.internal) return undefined;
     let ruled = false;
@@ -70,7 +70,7 @@ export class TopicMapping {
       ruled = true;
       if (key === undefined) continue;
       const name = render(this.#templates[at], key);
-      // the name must lead back to here, or its subscribers would listen elsewhere
+      // the name must map back to this rule, or its subscribers would read another topic
       if (topicNameProblem(name) === undefined && this.#ruleOf(name) === at) return name;
     }
     if (ruled) return undefined;
@@ -101,7 +101,7 @@ export class TopicMapping {
     return at < 0 ? undefined : at;
   }
 
-  /** The record's key if the rule takes this name. */
+  /** The record's key, if the rule matches this name. */
   #keyIn(at: number, name: string): string | undefined {
     const rule = this.rules[at];
     const template = this.#templates[at];
@@ -127,7 +127,7 @@ function render(template: Template | undefined, key: string): string {
   return template === undefined ? key : template.before + key + template.after;
 }
 
-/** Does the rule take every name its filter matches? */
+/** Whether the rule accepts every name that its filter matches. */
 function plain(rule: MappingRule): boolean {
   return rule.template === undefined || rule.template === '{key}';
 }
@@ -149,5 +149,8 @@ function checkRule(rule: MappingRule, at: number, catchAll: string): void {
     throw fail(`template "${rule.template}" must hold {key} once`, 'For example devices/{key}/state');
   const sample = rule.template.replace('{key}', 'k');
   if (hasWildcard(sample) || !filtersMeet(rule.match, sample))
-    throw fail(`template "${rule.template}" gives names that match does not take`, 'Make the two agree');
+    throw fail(
+      `template "${rule.template}" produces names that match does not accept`,
+      'Change template or match so that they agree',
+    );
 }

@@ -1,6 +1,6 @@
 /**
- * Topic names and topic filters of MQTT: levels split by `/`; in a filter `+` stands for one level, a last `#` for any number.
- * Both are kept as strings; the spec's rules on characters below them (valid UTF-8) are the decoder's business.
+ * MQTT topic names and topic filters. Levels are separated by `/`; in a filter `+` matches one level, and a final `#`
+ * any number. Both are kept as strings, and the decoder is responsible for validating their UTF-8.
  */
 
 /** Bytes of UTF-8 that a length prefix of the protocol can hold. */
@@ -38,7 +38,7 @@ export function hasWildcard(filter: string): boolean {
   return filter.includes('+') || filter.includes('#');
 }
 
-/** Does the filter match the name? The plain, slow truth: the trie is tested against it. */
+/** Whether the filter matches the name. This is the simple reference implementation that the trie is tested against. */
 export function filterMatches(filter: string, name: string): boolean {
   if (name.startsWith('$') && (filter.startsWith('+') || filter.startsWith('#'))) return false; // [MQTT-4.7.2-1]
   const pattern = filter.split('/');
@@ -50,7 +50,7 @@ export function filterMatches(filter: string, name: string): boolean {
   return pattern.length === levels.length;
 }
 
-/** Is there a name that both filters match? Errs towards yes at `$`. */
+/** Whether some name matches both filters. May give false positives for names that begin with `$`. */
 export function filtersMeet(a: string, b: string): boolean {
   const left = a.split('/');
   const right = b.split('/');

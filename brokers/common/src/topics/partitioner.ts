@@ -1,6 +1,6 @@
 /**
- * The shard of a key, by the function of Kafka's own clients (murmur2, made positive, modulo), so that a key lands in the same
- * shard whichever protocol wrote it, and its order holds across protocols.
+ * The shard of a key, by the function of Kafka's own clients (murmur2, made positive, modulo), so that a key lands in
+ * the same shard whichever protocol wrote it, and its order holds across protocols.
  */
 export function shardOf(key: Uint8Array, shards: number): number {
   return shards === 1 ? 0 : (murmur2(key) & 0x7fffffff) % shards;

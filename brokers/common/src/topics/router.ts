@@ -18,7 +18,7 @@ export interface Route {
   readonly topic: Topic;
 }
 
-/** Finds the topic behind an MQTT name, and brings it into being when the mapping names it and it is not there yet. */
+/** Finds the topic for an MQTT name, and creates it if the mapping names a topic that does not exist yet. */
 export class TopicRouter {
   readonly #storage: StorageAdapter;
   readonly #mapping: TopicMapping;
@@ -31,7 +31,10 @@ export class TopicRouter {
     this.#authorizer = authorizer;
   }
 
-  /** At once when the topic is there. @throws NOT_AUTHORIZED if `client` may not create it; as `createTopic` and `ensureTopic`. */
+  /**
+   * Synchronous if the topic exists.
+   * @throws NOT_AUTHORIZED if `client` may not create it; as `createTopic` and `ensureTopic`.
+   */
   route(name: string, client?: Principal): Route | Promise<Route> {
     const destination = this.#mapping.destination(name, (topic) => this.#storage.topic(topic)?.internal === false);
     const topic = this.#storage.topic(destination.topic);
@@ -69,7 +72,7 @@ export class TopicRouter {
       return await this.#storage.createTopic(name, { overrides: { shards } });
     } catch (error) {
       if (!isStorageError(error, 'TOPIC_EXISTS')) throw error;
-      return this.#storage.ensureTopic(name); // somebody was faster
+      return this.#storage.ensureTopic(name); // it was created concurrently
     }
   }
 }

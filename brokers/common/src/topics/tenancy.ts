@@ -1,8 +1,8 @@
 import { type Principal, RobustError } from '@robustmq/core';
 
 /**
- * The name of a topic as the storage layer knows it, for a name that a client of this principal used. There is one tenant so far; every
- * handler asks here all the same, so that a second one changes this file and no other.
+ * Translates a topic name used by this principal's client to its name in the storage layer. There is only one tenant so
+ * far, but every handler calls this, so that adding tenants changes only this file.
  */
 export function topicInTenant(principal: Principal, name: string): string {
   if (principal.tenant !== DEFAULT_TENANT)

@@ -1,13 +1,14 @@
 import { MAX_LEVELS } from './names.ts';
 
 /**
- * Subscriptions by topic filter: one node a level, so that matching a name costs its levels and not the number of subscriptions. Under
- * each filter, one value a subscriber. Memory is given back with the last subscription below a node.
+ * Subscriptions by topic filter, with one node per level, so that matching a name costs its levels rather than the
+ * number of subscriptions. Each filter holds one value per subscriber. A node is freed with the last subscription below
+ * it.
  */
 export class SubscriptionTrie<Subscriber, Value> {
   readonly #root = new Node<Subscriber, Value>();
   #size = 0;
-  /** Goes up with every change: until it does, a name matches what it did before. */
+  /** Incremented on every change, so that callers can cache matches. */
   changes = 0;
 
   /** Number of (filter, subscriber) pairs. */
@@ -15,7 +16,7 @@ export class SubscriptionTrie<Subscriber, Value> {
     return this.#size;
   }
 
-  /** @returns what this replaced [MQTT-3.8.4-3]. The filter must be valid. */
+  /** @returns the previous value [MQTT-3.8.4-3]. The filter must be valid. */
   set(filter: string, subscriber: Subscriber, value: Value): Value | undefined {
     let node = this.#root;
     this.changes++;
@@ -27,7 +28,7 @@ export class SubscriptionTrie<Subscriber, Value> {
     return before;
   }
 
-  /** @returns what was there. */
+  /** @returns the removed value. */
   delete(filter: string, subscriber: Subscriber): Value | undefined {
     const path = [this.#root];
     const levels = filter.split('/');
@@ -47,7 +48,10 @@ export class SubscriptionTrie<Subscriber, Value> {
     return before;
   }
 
-  /** Calls `visit` for each subscription whose filter matches `name`; once per filter, so a subscriber may come up several times. */
+  /**
+   * Calls `visit` for each subscription whose filter matches `name`; once per filter, so a subscriber may come up
+   * several times.
+   */
   match(name: string, visit: (subscriber: Subscriber, value: Value) => void): void {
     const levels = name.split('/', MAX_LEVELS + 1);
     // [MQTT-4.7.2-1] a leading wildcard does not match a name that begins with $
@@ -112,7 +116,8 @@ function walk<S, V>(
   wildcards: boolean,
   found: (values: Map<S, V>) => boolean,
 ): boolean {
-  if (wildcards && node.hash?.values !== undefined && found(node.hash.values)) return true; // `#` stands for none, one or more
+  // `#` matches zero or more levels
+  if (wildcards && node.hash?.values !== undefined && found(node.hash.values)) return true;
   const level = levels[at];
   if (level === undefined) return node.values !== undefined && found(node.values);
   const literal = node.literal?.get(level);

@@ -3,7 +3,10 @@ import { LocalNodes } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { Lanes } from '../../src/coordinator/lanes.ts';
 
-/** Two nodes; the one that is the owner runs what it is given, and notes it. Answers get lost on the way as `isLost` says. */
+/**
+ * Two nodes; the one that is the owner runs what it is given, and notes it. Answers get lost on the way as `isLost`
+ * says.
+ */
 function twoNodes(isLost = () => false) {
   const world = { owner: 2, ran: [], isLoading: false };
   const links = new LocalNodes(systemClock);

@@ -7,7 +7,10 @@ export const hasty = {
   timer: (ms, fire) => systemClock.timer(ms / 100, fire),
 };
 
-/** A time in which appends to the users' topic, to the coordinator's or to both fail, some after they were applied and some late. */
+/**
+ * A time in which appends to the users' topic, to the coordinator's or to both fail, some after they were applied and
+ * some late.
+ */
 export class Outage {
   #random;
   #until = 0;

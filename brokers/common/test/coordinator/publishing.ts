@@ -1,6 +1,9 @@
 import { counters } from './counters.ts';
 
-/** Counters whose every change goes with a message to each of some shards: `{ id, to }` counts one for `id`, and one for all. */
+/**
+ * Counters whose every change goes with a message to each of some shards: `{ id, to }` counts one for `id`, and one for
+ * all.
+ */
 export const publishing = {
   ...counters,
   handle: (state, command, nowMs) => {

@@ -2,8 +2,8 @@ import { readHeader, StorageError, silentLogger, systemClock } from '@robustmq/c
 import { VirtualClock } from '@robustmq/core/testing';
 import { afterEach, expect, it } from 'vitest';
 import { openNode } from '../../../../core/test/storage/harness.ts';
-import { AcrossShards } from '../../src/coordinator/across-shards.ts';
 import { withNotes } from '../../src/coordinator/target-notes.ts';
+import { TransactionalPublisher } from '../../src/coordinator/transactional-publisher.ts';
 import { seen } from './seen.ts';
 
 let node = null;
@@ -27,7 +27,7 @@ class Log {
 function ownerOf(log, decided, clock = systemClock) {
   const failures = [];
   const refused = [];
-  const across = new AcrossShards(
+  const across = new TransactionalPublisher(
     {
       storage: node.storage,
       clock,

@@ -22,7 +22,9 @@ export class World {
     worlds.push(this);
   }
 
-  /** A node with a coordinator. It dies at the step that `crashAt` names, of those it takes outside of its own memory. */
+  /**
+   * A node with a coordinator. It dies at the step that `crashAt` names, of those it takes outside of its own memory.
+   */
   async host({ crashAt, machine = counters, clock = systemClock, faults = {}, ...options } = {}) {
     this.#instance ??= await openInstanceOf(lastingMemory(), 'memory', this.meta);
     const steps = new Steps();
@@ -87,7 +89,10 @@ class Host {
     });
   }
 
-  /** What is stored, as the machine answers it when all that was given before is durable; undefined when the process dies over it. */
+  /**
+   * What is stored, as the machine answers it when all that was given before is durable; undefined when the process
+   * dies over it.
+   */
   async state() {
     const from = this.answers.length;
     await this.run({ all: true });
@@ -122,7 +127,10 @@ function withMethods(target, methods) {
   return new Proxy(target, { get: (_, name) => methods[name] ?? target[name] });
 }
 
-/** What an engine, or Meta, does for a shard; each may be the last thing that happens. Other calls fail after the crash, if they could. */
+/**
+ * What an engine, or Meta, does for a shard; each may be the last thing that happens. Other calls fail after the crash,
+ * if they could.
+ */
 const STEPS = new Set(['commit', 'create', 'recover', 'openReader', 'append', 'seal', 'read']);
 /** These give something that is taken in steps, too. */
 const MAKES = new Set(['create', 'openReader']);

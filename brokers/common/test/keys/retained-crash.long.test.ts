@@ -31,7 +31,9 @@ class Known {
   }
 }
 
-/** Clients publish until it is enough, or the node is dead; another one never sees an older value behind a newer one. */
+/**
+ * Clients publish until it is enough, or the node is dead; another one never sees an older value behind a newer one.
+ */
 async function play(host, retained, known, random, where) {
   let number = 0;
   let isOver = false;

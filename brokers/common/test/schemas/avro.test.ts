@@ -2,7 +2,7 @@ import avsc from 'avsc';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { format } from '../../src/schemas/avro/format.ts';
-import { Unfit } from '../../src/schemas/format.ts';
+import { PayloadMismatch } from '../../src/schemas/format.ts';
 
 const compile = (schema) => format.compile({ type: 'AVRO', schema: JSON.stringify(schema), imports: [] });
 const conflicts = (writer, reader) => format.conflicts({ reader: compile(reader), writer: compile(writer) });
@@ -15,7 +15,7 @@ function misfit(schema, bytes) {
   try {
     return format.misfit(schema, Buffer.from(bytes), false);
   } catch (thrown) {
-    if (!(thrown instanceof Unfit)) throw thrown;
+    if (!(thrown instanceof PayloadMismatch)) throw thrown;
     return `${thrown}`;
   }
 }
@@ -58,7 +58,7 @@ test('what a payload declares is not believed', () => {
   expect(misfit(compile('bytes'), huge)).toMatch(/a length of/);
   expect(misfit(compile(record({ name: 'self', type: 'R' })), [])).toMatch(/deeper than 200/);
   expect(misfit(compile({ type: 'array', items: 'int' }), [3, 4, 2, 2, 0])).toBeUndefined();
-  expect(misfit(compile({ type: 'array', items: 'int' }), [3, 2, 2, 2, 0])).toMatch(/not as long as it says/);
+  expect(misfit(compile({ type: 'array', items: 'int' }), [3, 2, 2, 2, 0])).toMatch(/does not have its declared size/);
   expect(misfit(compile('int'), [0x80, 0x80, 0x80, 0x80, 0x10])).toMatch(/can't be an int/);
   expect(misfit(compile('long'), [...Array(9).fill(0xff), 1])).toBeUndefined();
 });
@@ -81,7 +81,7 @@ test('what avsc writes fits; a damaged payload that still fits, avsc can read', 
       const bytes = theirs.toBuffer(Object.fromEntries(fields.map((value, index) => [`f${index}`, value])));
       expect(misfit(ours, bytes)).toBeUndefined();
       expect(misfit(ours, bytes.subarray(0, at % bytes.length))).toBeDefined();
-      expect(misfit(ours, [...bytes, byte])).toBe('1 bytes behind the value');
+      expect(misfit(ours, [...bytes, byte])).toBe('1 bytes after the value');
       bytes[at % bytes.length] = byte;
       if (misfit(ours, bytes) === undefined) theirs.fromBuffer(bytes);
     }),

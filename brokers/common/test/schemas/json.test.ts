@@ -26,7 +26,7 @@ test.each([
   ],
   ['a property taken from an open object', open({ a: string, b: number }), open({ a: string }), /#\/b: .* anything/],
   ['a property made optional', open({}, { required: ['a'] }), open({}), /requires a/],
-  ['one more value', { enum: ['a'] }, { enum: ['a', 'b'] }, /not take "b"/],
+  ['one more value', { enum: ['a'] }, { enum: ['a', 'b'] }, /not accept "b"/],
   ['a type for values', { enum: ['a'] }, string, /listed values/],
   ['a bound that includes', { exclusiveMinimum: 0 }, { minimum: 0 }, /minimum of 0/],
   ['a longer string', { maxLength: 3 }, { maxLength: 4 }, /maxLength of 3/],

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import protobuf from 'protobufjs';
 import { expect, test } from 'vitest';
-import { Unfit } from '../../src/schemas/format.ts';
+import { PayloadMismatch } from '../../src/schemas/format.ts';
 import { format } from '../../src/schemas/protobuf/format.ts';
 
 const compile = (schema, imports = {}) =>
@@ -17,7 +17,7 @@ function misfit(schema, bytes, isFramed = false) {
   try {
     return format.misfit(schema, Buffer.from(bytes), isFramed);
   } catch (thrown) {
-    if (!(thrown instanceof Unfit)) throw thrown;
+    if (!(thrown instanceof PayloadMismatch)) throw thrown;
     return `${thrown}`;
   }
 }
@@ -91,7 +91,7 @@ test('a payload is held against the message that its indexes name', () => {
   const schema = compile(RICH);
   const double = [0x09, ...Array(8).fill(0)];
   expect(misfit(schema, [4, 0, 0, ...double], true)).toBeUndefined();
-  expect(misfit(schema, [0, ...double], true)).toBe('s: wire type 1 is not that of string');
+  expect(misfit(schema, [0, ...double], true)).toBe('s: wire type 1 does not match string');
   expect(misfit(schema, [2, 2], true)).toMatch(/no message at index 1/);
   expect(misfit(schema, [0xfe, 0xff, 0xff, 0x7f], true)).toMatch(/message indexes/);
   expect(misfit(schema, [0x38, 1])).toBe('a.b.M has no field 7');

@@ -47,7 +47,10 @@ function limitsOf({ ops }: Entry): { -readonly [L in keyof QuotaUse]: number | u
   for (const { key, value, remove } of ops) {
     const limit = QUOTA_KEYS.get(key);
     if (limit === undefined)
-      return failure('INVALID_REQUEST', `there is no quota ${key} here: ${[...QUOTA_KEYS.keys()].join(' and ')} are`);
+      return failure(
+        'INVALID_REQUEST',
+        `unsupported quota ${key}: the supported quotas are ${[...QUOTA_KEYS.keys()].join(' and ')}`,
+      );
     if (!remove && !(value > 0)) return failure('INVALID_REQUEST', `${key} must be more than 0`);
     limits[limit] = remove ? undefined : value;
   }

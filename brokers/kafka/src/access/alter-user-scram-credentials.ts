@@ -1,6 +1,6 @@
 import { keysOfSalted, SCRAM_ITERATIONS } from '@robustmq/broker-common';
 import type { AccessControl, ScramKeys, ScramMechanism } from '@robustmq/core';
-import { type Api, CHANGES_AT_ONCE, defineApi, type RequestContext } from '../api/api.ts';
+import { type Api, defineApi, MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
 import { isFailure } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
@@ -19,11 +19,14 @@ type Request = Decoded<typeof alterUserScramCredentialsRequest>;
 
 interface Change {
   readonly mechanism: ScramMechanism;
-  /** Undefined: they go. */
+  /** Undefined deletes the credentials. */
   readonly keys: ScramKeys | undefined;
 }
 
-/** Passwords of users, which the client has salted itself. A new user has the role `none`: ACLs say what it may do. */
+/**
+ * Sets or deletes passwords that the client has already salted. A new user has the role `none`, so ACLs decide what it
+ * may do.
+ */
 export const alterUserScramCredentials: Api = defineApi({
   key: 51,
   name: 'AlterUserScramCredentials',
@@ -38,11 +41,11 @@ export const alterUserScramCredentials: Api = defineApi({
         ? { user, errorCode: ERRORS.NONE, errorMessage: null }
         : { user, errorCode: failed.code, errorMessage: failed.message };
     };
-    return { results: await context.pace.map(users, alter, CHANGES_AT_ONCE) };
+    return { results: await context.pace.map(users, alter, MAX_CONCURRENT_CHANGES) };
   },
 });
 
-/** All that the request has for this user, or nothing. */
+/** Validates all of the request's changes for this user before applying any of them. */
 async function alterUser(
   user: string,
   { deletions, upsertions }: Request,
@@ -71,10 +74,10 @@ async function alterUser(
 function deletion(control: AccessControl) {
   return ({ name, mechanism: code }: Request['deletions'][number]): Change | KafkaFailure => {
     const mechanism = SCRAM_MECHANISMS.get(code);
-    if (mechanism === undefined) return failure('UNSUPPORTED_SASL_MECHANISM', `there is no mechanism ${code}`);
+    if (mechanism === undefined) return failure('UNSUPPORTED_SASL_MECHANISM', `unknown SCRAM mechanism ${code}`);
     for (const user of control.users())
       if (user.name === name && user.scram[mechanism] !== undefined) return { mechanism, keys: undefined };
-    return failure('RESOURCE_NOT_FOUND', `there are no ${mechanism} credentials of ${name}`);
+    return failure('RESOURCE_NOT_FOUND', `${name} has no ${mechanism} credentials`);
   };
 }
 
@@ -82,11 +85,11 @@ function upsertion(wanted: Request['upsertions'][number]): Change | KafkaFailure
   const { name, iterations, salt, saltedPassword } = wanted;
   const mechanism = SCRAM_MECHANISMS.get(wanted.mechanism);
   if (mechanism === undefined)
-    return failure('UNSUPPORTED_SASL_MECHANISM', `there is no mechanism ${wanted.mechanism}`);
+    return failure('UNSUPPORTED_SASL_MECHANISM', `unknown SCRAM mechanism ${wanted.mechanism}`);
   if (name === '' || salt.length === 0 || saltedPassword.length === 0)
     return failure('UNACCEPTABLE_CREDENTIAL', 'a name, salt or password is missing');
   if (iterations < SCRAM_ITERATIONS || iterations > MAX_ITERATIONS)
-    return failure('UNACCEPTABLE_CREDENTIAL', `from ${SCRAM_ITERATIONS} to ${MAX_ITERATIONS} iterations are taken`);
-  // the request's buffer is used again
+    return failure('UNACCEPTABLE_CREDENTIAL', `iterations must be between ${SCRAM_ITERATIONS} and ${MAX_ITERATIONS}`);
+  // copy the salt, because the request buffer is reused
   return { mechanism, keys: keysOfSalted(mechanism, saltedPassword, { salt: Buffer.from(salt), iterations }) };
 }

@@ -1,9 +1,9 @@
-/** Rules of the cluster as Kafka's ACL bindings, and back. */
+/** Converts between the cluster's access rules and Kafka's ACL bindings. */
 import { type AccessControl, type AccessRule, isStorageError, RobustError, type RuleOperation } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
 import { failure, failureOf, type KafkaFailure } from '../storage-errors.ts';
 
-/** In all of Kafka's enumerations here. */
+/** The wildcard value in all of Kafka's ACL enums. */
 const ANY = 1;
 
 const RESOURCES = new Map<number, AccessRule['resource']>([
@@ -33,7 +33,7 @@ const MATCH = 2;
 const LITERAL = 3;
 const PREFIXED = 4;
 
-/** The one resource of its type. */
+/** The name of the only cluster resource. */
 const CLUSTER = 'kafka-cluster';
 const USER = 'User:';
 
@@ -47,7 +47,7 @@ export interface Binding {
   readonly permissionType: number;
 }
 
-/** Undefined for a rule that Kafka has no words for, such as one about names of MQTT. */
+/** Returns undefined for a rule that Kafka cannot express, such as one about MQTT topic names. */
 export function bindingOf({ effect, user, host, operation, resource, name }: AccessRule): Binding | undefined {
   const [resourceType, code, permissionType] = [
     keyOf(RESOURCES, resource),
@@ -71,8 +71,8 @@ export function ruleOf(binding: Binding): AccessRule | KafkaFailure {
   const operation = OPERATIONS.get(binding.operation);
   const effect = EFFECTS.get(binding.permissionType);
   if (resource === undefined) return invalid(`there are no ACLs for resources of type ${resourceType}`);
-  if (operation === undefined) return invalid(`there is no operation ${binding.operation}`);
-  if (effect === undefined) return invalid(`there is no permission ${binding.permissionType}`);
+  if (operation === undefined) return invalid(`unknown ACL operation ${binding.operation}`);
+  if (effect === undefined) return invalid(`unknown ACL permission type ${binding.permissionType}`);
   if (!principal.startsWith(USER) || principal === USER)
     return invalid(`the principal must look like ${USER}alice, not ${principal}`);
   if (patternType !== LITERAL && patternType !== PREFIXED)
@@ -80,7 +80,7 @@ export function ruleOf(binding: Binding): AccessRule | KafkaFailure {
   if (resourceName === '' || (resourceName.endsWith('*') && resourceName !== '*') || host === '')
     return invalid('a name or host is missing, or ends with *');
   if (resource === 'cluster' && (resourceName !== CLUSTER || patternType !== LITERAL))
-    return invalid(`the cluster is called ${CLUSTER}`);
+    return invalid(`the cluster resource must have the literal name ${CLUSTER}`);
   const name = resource === 'cluster' ? '' : patternType === PREFIXED ? `${resourceName}*` : resourceName;
   return { effect, user: principal.slice(USER.length), host, operation, resource, name };
 }
@@ -97,24 +97,24 @@ export interface BindingFilter {
 
 export function matches(filter: BindingFilter, binding: Binding): boolean {
   return (
-    isOne(filter.resourceTypeFilter, binding.resourceType) &&
-    isOne(filter.operation, binding.operation) &&
-    isOne(filter.permissionType, binding.permissionType) &&
+    matchesCode(filter.resourceTypeFilter, binding.resourceType) &&
+    matchesCode(filter.operation, binding.operation) &&
+    matchesCode(filter.permissionType, binding.permissionType) &&
     (filter.principalFilter === null || filter.principalFilter === binding.principal) &&
     (filter.hostFilter === null || filter.hostFilter === binding.host) &&
-    isNamed(filter, binding)
+    matchesName(filter, binding)
   );
 }
 
-function isOne(wanted: number, value: number): boolean {
+function matchesCode(wanted: number, value: number): boolean {
   return wanted === ANY || wanted === value;
 }
 
-/** A filter of type `MATCH` asks which ACLs hold for a name. */
-function isNamed({ resourceNameFilter: name, patternTypeFilter }: BindingFilter, binding: Binding): boolean {
+/** A `MATCH` filter selects every ACL that applies to the name. */
+function matchesName({ resourceNameFilter: name, patternTypeFilter }: BindingFilter, binding: Binding): boolean {
   const { patternType, resourceName } = binding;
   if (patternTypeFilter !== MATCH)
-    return isOne(patternTypeFilter, patternType) && (name === null || name === resourceName);
+    return matchesCode(patternTypeFilter, patternType) && (name === null || name === resourceName);
   if (name === null) return true;
   return patternType === PREFIXED ? name.startsWith(resourceName) : resourceName === name || resourceName === '*';
 }
@@ -124,7 +124,7 @@ function keyOf<Value>(map: ReadonlyMap<number, Value>, value: Value): number | u
   return undefined;
 }
 
-/** What a client is told when Meta, or a check behind it, refuses a change. */
+/** Maps the error to a Kafka failure when Meta or its validation rejects a change. */
 export function changeFailure({ logger }: RequestContext): (error: unknown) => KafkaFailure {
   return (error) =>
     error instanceof RobustError && !isStorageError(error)
@@ -132,7 +132,7 @@ export function changeFailure({ logger }: RequestContext): (error: unknown) => K
       : failureOf(error, logger);
 }
 
-/** Where the client may ask for it. */
+/** Returns the access control store if the client is authorized for `operation` on the cluster. */
 export function accessControl(
   { services, principal }: RequestContext,
   operation: 'describe' | 'alter',

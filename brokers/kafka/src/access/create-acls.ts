@@ -1,4 +1,4 @@
-import { type Api, CHANGES_AT_ONCE, defineApi } from '../api/api.ts';
+import { type Api, defineApi, MAX_CONCURRENT_CHANGES } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
 import { isFailure } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
@@ -15,13 +15,13 @@ export const createAcls: Api = defineApi({
     const create = async ({ resourcePatternType: patternType, ...binding }: (typeof creations)[number]) => {
       const rule = isFailure(control) ? control : ruleOf({ ...binding, patternType });
       if (isFailure(rule)) return { errorCode: rule.code, errorMessage: rule.message };
-      if (isFailure(control)) throw new Error('a rule without its store');
+      if (isFailure(control)) throw new Error('cannot add a rule without an access control store');
       const failed = await control.addRule(rule).then(() => undefined, changeFailure(context));
       if (failed === undefined) reportChange(context, 'alter', { type: 'cluster' }, 'CreateAcls', rule);
       return failed === undefined
         ? { errorCode: ERRORS.NONE, errorMessage: null }
         : { errorCode: failed.code, errorMessage: failed.message };
     };
-    return { results: await context.pace.map(creations, create, CHANGES_AT_ONCE) };
+    return { results: await context.pace.map(creations, create, MAX_CONCURRENT_CHANGES) };
   },
 });

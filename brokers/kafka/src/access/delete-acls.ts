@@ -1,4 +1,4 @@
-import { type Api, CHANGES_AT_ONCE, defineApi } from '../api/api.ts';
+import { type Api, defineApi, MAX_CONCURRENT_CHANGES } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
 import { isFailure } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
@@ -27,10 +27,10 @@ export const deleteAcls: Api = defineApi({
             reportChange(context, 'alter', { type: 'cluster' }, 'DeleteAcls', rule);
             return { ...binding, errorCode: ERRORS.NONE, errorMessage: null };
           }
-          const errorMessage = 'it stands in the configuration of the server';
+          const errorMessage = 'the ACL is defined in the server configuration and cannot be deleted';
           return { ...binding, errorCode: ERRORS.INVALID_REQUEST, errorMessage };
         },
-        CHANGES_AT_ONCE,
+        MAX_CONCURRENT_CHANGES,
       );
       return { errorCode: ERRORS.NONE, errorMessage: null, matchingAcls: deleted };
     });

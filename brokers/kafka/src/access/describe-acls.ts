@@ -22,7 +22,8 @@ export const describeAcls: Api = defineApi({
       else known.push(binding);
     }
     const resources = [...byResource.values()].map((acls) => {
-      const [{ resourceType, resourceName, patternType }] = acls as [Binding, ...Binding[]]; // none is empty
+      // every list has at least one binding
+      const [{ resourceType, resourceName, patternType }] = acls as [Binding, ...Binding[]];
       return { resourceType, resourceName, patternType, acls };
     });
     return { errorCode: ERRORS.NONE, errorMessage: null, resources };

@@ -5,7 +5,7 @@ import { describeClientQuotasRequest, describeClientQuotasResponse } from '../sc
 import { accessControl } from './binding.ts';
 import { type EntityPart, entityOf, QUOTA_KEYS } from './quota-entity.ts';
 
-/** How a component of the request has to fit. */
+/** Match types of a filter component. */
 const EXACT = 0;
 const DEFAULT = 1;
 
@@ -29,7 +29,7 @@ export const describeClientQuotas: Api = defineApi({
         const value = quota[limit];
         return value === undefined ? [] : [{ key, value }];
       });
-      // one for a protocol is none of Kafka's
+      // Kafka cannot express a protocol-specific quota
       if (values.length === 0 || entity.length === 0 || quota.protocol !== undefined) return [];
       if (strict && entity.length !== components.length) return [];
       return components.every((component) => entity.some((part) => fits(component, part))) ? [{ entity, values }] : [];

@@ -24,14 +24,14 @@ export const describeUserScramCredentials: Api = defineApi({
       });
       if (infos.length > 0) known.set(name, infos);
     }
-    // none named: all of them
+    // an empty list means all users
     const asked = users === null || users.length === 0 ? [...known.keys()] : users.map(({ name }) => name);
     const results = [...new Set(asked)].map((user) => {
       const credentialInfos = known.get(user) ?? [];
       const isKnown = credentialInfos.length > 0;
       return {
         ...{ user, credentialInfos, errorCode: isKnown ? ERRORS.NONE : ERRORS.RESOURCE_NOT_FOUND },
-        errorMessage: isKnown ? null : `there are no SCRAM credentials of ${user}`,
+        errorMessage: isKnown ? null : `${user} has no SCRAM credentials`,
       };
     });
     return { errorCode: ERRORS.NONE, errorMessage: null, results };

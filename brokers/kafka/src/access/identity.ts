@@ -5,18 +5,18 @@ import type { Authenticator, Clock, Login, Principal, QuotaMeter, QuotaUse, Rand
 export const MECHANISMS = ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'PLAIN', 'OAUTHBEARER'] as const;
 export type Mechanism = (typeof MECHANISMS)[number];
 
-/** What a step of SASL came to. */
+/** The result of one SASL step. */
 export type SaslStep =
   | { readonly is: 'going on' | 'done'; readonly answer: string }
-  /** `answer` where the mechanism has one for it. */
+  /** `answer` is set if the mechanism defines a failure message. */
   | { readonly is: 'refused'; readonly why: string; readonly answer?: string };
 
-/** Kafka's clients show this to people. */
-const WRONG = 'Authentication failed: wrong user or password';
+/** Kafka clients show this message to the user. */
+const INVALID_CREDENTIALS = 'Authentication failed: wrong user or password';
 
-/** Who is at the other end of one connection, which may find out by SASL, and again later. */
+/** The identity of a connection's client, which SASL authentication and re-authentication can set. */
 export class Identity {
-  /** Undefined: nobody may ask for anything before SASL. */
+  /** Undefined until SASL succeeds on a connection that requires authentication. */
   principal: Principal | undefined;
   readonly #login: Login;
   readonly #authenticator: Authenticator | undefined;
@@ -25,7 +25,7 @@ export class Identity {
   #isBare = false;
   #meter: { readonly principal: Principal; readonly clientId: string; readonly meter: QuotaMeter } | undefined;
   #exchange: ScramExchange | undefined;
-  /** Of SCRAM, whose last message has been taken. */
+  /** The failure to report once the client has acknowledged an OAUTHBEARER error. */
   #refused: string | undefined;
 
   constructor(
@@ -42,23 +42,23 @@ export class Identity {
     return this.#authenticator === undefined ? [] : MECHANISMS;
   }
 
-  /** The next frame is a token of SASL, and no request. */
+  /** Whether the next frame is a raw SASL token instead of a request. */
   get expectsBareToken(): boolean {
     return this.#isBare && this.#mechanism !== undefined;
   }
 
-  /** Why its connection ends when it asks for anything but a login, if so. */
+  /** Returns the reason to close the connection on any request other than a login, or undefined if there is none. */
   refusal(clock: Clock): string | undefined {
     if (this.principal === undefined) {
-      this.#missing();
+      this.#recordMissingLogin();
       return 'without authentication';
     }
-    // KIP-368: clients connect again with a new token, but give up when they hear that they are not authorized
+    // KIP-368: after a disconnect clients reconnect with a new token, but they give up on an authorization error
     const { until } = this.principal;
     return until !== undefined && until <= clock.wall() ? 'after its token has expired' : undefined;
   }
 
-  /** Begins anew. @returns whether there is such a mechanism */
+  /** Starts a new SASL exchange. @returns whether the mechanism is supported */
   choose(name: string, isBare = false): boolean {
     this.#isBare = isBare;
     this.#exchange = undefined;
@@ -67,12 +67,12 @@ export class Identity {
     return this.#mechanism !== undefined;
   }
 
-  /** The client asks for something without having said who it is: that is written down as a refused login. */
-  #missing(): void {
+  /** Records a request from an unauthenticated client as a failed login. */
+  #recordMissingLogin(): void {
     void this.#authenticator?.login(this.#login);
   }
 
-  /** Counts what the client uses. @returns ms that it has to wait */
+  /** Charges usage to the client's quota. @returns the throttle time in ms */
   charge(clientId: string, use: QuotaUse): number {
     const { principal } = this;
     if (this.#authenticator?.meter === undefined || principal === undefined) return 0;
@@ -84,38 +84,38 @@ export class Identity {
     return this.#meter.meter.take(use);
   }
 
-  /** @returns undefined where no mechanism was chosen */
-  async take(message: Buffer): Promise<SaslStep | undefined> {
+  /** Processes one SASL message. @returns undefined if no mechanism was chosen */
+  async step(message: Buffer): Promise<SaslStep | undefined> {
     const mechanism = this.#mechanism;
     const authenticator = this.#authenticator;
     if (mechanism === undefined || authenticator === undefined) return undefined;
-    const step = await this.#take(mechanism, authenticator, message);
+    const step = await this.#step(mechanism, authenticator, message);
     if (step.is !== 'going on') this.#mechanism = undefined;
     return step;
   }
 
-  #take(mechanism: Mechanism, authenticator: Authenticator, message: Buffer): Promise<SaslStep> {
+  #step(mechanism: Mechanism, authenticator: Authenticator, message: Buffer): Promise<SaslStep> {
     if (mechanism === 'PLAIN') return this.#plain(authenticator, message);
     if (mechanism === 'OAUTHBEARER') return this.#token(authenticator, message);
     return this.#scram(mechanism, authenticator, message.toString());
   }
 
-  /** RFC 4616: as whom to act, who it is, the password. */
+  /** RFC 4616: the message holds the authorization identity, the user name and the password. */
   async #plain(authenticator: Authenticator, message: Buffer): Promise<SaslStep> {
     const [actAs, user, password, ...rest] = message.toString().split('\0');
     if (user === undefined || password === undefined || rest.length > 0)
-      return { is: 'refused', why: 'Authentication failed: not a message of PLAIN' };
+      return { is: 'refused', why: 'Authentication failed: malformed PLAIN message' };
     if (actAs !== '' && actAs !== user)
-      return { is: 'refused', why: 'Authentication failed: nobody may act in the name of another user' };
+      return { is: 'refused', why: 'Authentication failed: the authorization identity must match the user name' };
     return this.#settle(await authenticator.login({ ...this.#login, user, password }), '');
   }
 
-  /** RFC 7628. What is wrong is told in JSON, which the client acknowledges before it hears that it failed. */
+  /** RFC 7628. The error is sent as JSON, and the client must acknowledge it before the exchange fails. */
   async #token(authenticator: Authenticator, message: Buffer): Promise<SaslStep> {
     if (this.#refused !== undefined) return { is: 'refused', why: this.#refused };
     const fields = message.toString().split('\x01');
     const token = fields.find((field) => /^auth=bearer /i.test(field))?.slice('auth=bearer '.length);
-    if (token === undefined) return { is: 'refused', why: 'Authentication failed: not a message of OAUTHBEARER' };
+    if (token === undefined) return { is: 'refused', why: 'Authentication failed: malformed OAUTHBEARER message' };
     const principal = await authenticator.login({ ...this.#login, token });
     if (principal !== undefined) return this.#settle(principal, '');
     this.#refused = 'Authentication failed: the token is not valid here';
@@ -123,7 +123,7 @@ export class Identity {
   }
 
   async #scram(mechanism: string, authenticator: Authenticator, message: string): Promise<SaslStep> {
-    if (!isScramMechanism(mechanism)) throw new Error(`${mechanism} is not served`);
+    if (!isScramMechanism(mechanism)) throw new Error(`${mechanism} is not supported`);
     try {
       if (this.#exchange === undefined) {
         this.#exchange = new ScramExchange({
@@ -142,7 +142,7 @@ export class Identity {
   }
 
   #settle(principal: Principal | undefined, answer: string): SaslStep {
-    if (principal === undefined) return { is: 'refused', why: WRONG, answer };
+    if (principal === undefined) return { is: 'refused', why: INVALID_CREDENTIALS, answer };
     this.principal = principal;
     return { is: 'done', answer };
   }

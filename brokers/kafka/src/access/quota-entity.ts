@@ -1,8 +1,8 @@
-/** Quotas of the cluster as Kafka's clients know them. */
+/** Converts between the cluster's quotas and Kafka's quota entities. */
 import type { Quota, QuotaUse } from '@robustmq/core';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 
-/** Without a name it is the default of its type. */
+/** A null name means the default entity of the type. */
 export interface EntityPart {
   readonly entityType: string;
   readonly entityName: string | null;
@@ -18,25 +18,25 @@ export const QUOTA_KEYS: ReadonlyMap<string, keyof QuotaUse> = new Map([
   ['producer_byte_rate', 'bytesIn'],
   ['consumer_byte_rate', 'bytesOut'],
 ]);
-const EACH = '*';
+const WILDCARD = '*';
 
 export function namesOf(entity: readonly EntityPart[]): Names | KafkaFailure {
   const names: { user?: string; clientId?: string } = {};
   for (const { entityType, entityName } of entity) {
     const type = TYPES.get(entityType);
-    if (type === undefined || names[type] !== undefined || entityName === '' || entityName === EACH)
+    if (type === undefined || names[type] !== undefined || entityName === '' || entityName === WILDCARD)
       return failure(
         'INVALID_REQUEST',
         `quotas are for a user, a client-id or both, not for ${entityType} ${entityName}`,
       );
-    names[type] = entityName ?? EACH;
+    names[type] = entityName ?? WILDCARD;
   }
-  return entity.length === 0 ? failure('INVALID_REQUEST', 'a quota for nobody') : names;
+  return entity.length === 0 ? failure('INVALID_REQUEST', 'the quota entity is empty') : names;
 }
 
 export function entityOf(names: Names): EntityPart[] {
   return [...TYPES].flatMap(([entityType, type]) => {
     const name = names[type];
-    return name === undefined ? [] : [{ entityType, entityName: name === EACH ? null : name }];
+    return name === undefined ? [] : [{ entityType, entityName: name === WILDCARD ? null : name }];
   });
 }

@@ -4,7 +4,7 @@ import { saslAuthenticateRequest, saslAuthenticateResponse } from '../schema/sas
 
 const NOTHING = new Uint8Array(0);
 
-/** One step of the mechanism that was chosen. Nothing else of this connection is looked at until it is done. */
+/** Runs one step of the chosen mechanism. No other request on the connection is processed until the step finishes. */
 export const saslAuthenticate: Api = defineApi({
   key: 36,
   name: 'SaslAuthenticate',
@@ -14,11 +14,11 @@ export const saslAuthenticate: Api = defineApi({
     const { identity, services, logger } = context;
     const release = context.hold();
     try {
-      const step = await identity.take(Buffer.from(authBytes));
+      const step = await identity.step(Buffer.from(authBytes));
       if (step === undefined)
         return {
           errorCode: ERRORS.ILLEGAL_SASL_STATE,
-          errorMessage: 'SaslHandshake comes first',
+          errorMessage: 'send SaslHandshake before SaslAuthenticate',
           authBytes: NOTHING,
         };
       const bytes = Buffer.from(step.answer ?? '');
@@ -37,7 +37,7 @@ export const saslAuthenticate: Api = defineApi({
   },
 });
 
-/** 0: for good. */
+/** The session lifetime in ms, or 0 for unlimited. */
 function lifetime(until: number | undefined, now: number): number {
   return until === undefined ? 0 : Math.max(1, Math.floor(until - now));
 }

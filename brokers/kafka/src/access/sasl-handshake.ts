@@ -2,7 +2,10 @@ import { type Api, defineApi } from '../api/api.ts';
 import { ERRORS } from '../error-codes.ts';
 import { saslHandshakeRequest, saslHandshakeResponse } from '../schema/sasl-handshake.ts';
 
-/** Chooses how the client will say who it is. `SaslAuthenticate` goes on; after version 0 tokens come without a request around them. */
+/**
+ * Selects the SASL mechanism. The exchange continues with `SaslAuthenticate`, or with raw tokens if the handshake used
+ * version 0.
+ */
 export const saslHandshake: Api = defineApi({
   key: 17,
   name: 'SaslHandshake',

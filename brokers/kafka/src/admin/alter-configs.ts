@@ -7,8 +7,8 @@ import { TOPIC_CONFIGS } from './topic-config-table.ts';
 import type { ConfigChange } from './topic-configs.ts';
 
 /**
- * The older of the two ways: what a request names is all that the topic has set afterwards, every other config goes back to its default. But for
- * the engine: clients that have never heard of it must not move a topic.
+ * The legacy, non-incremental API: every config that the request omits is reset to its default. The engine is the
+ * exception, so that clients unaware of that config do not move a topic.
  */
 export const alterConfigs: Api = defineApi({
   key: 33,

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Topic } from '@robustmq/core';
-import { type Api, CHANGES_AT_ONCE, defineApi, type RequestContext } from '../api/api.ts';
+import { type Api, defineApi, MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
 import { isFailure, topicFor } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
@@ -14,9 +14,12 @@ import { ZERO_UUID } from '../wire/uuid.ts';
 import { NominalReplicas, withFactor } from './nominal-replicas.ts';
 import { checkReplication, factorOfAssignments } from './replication.ts';
 
-type Wanted = Decoded<typeof alterPartitionReassignmentsRequest>['topics'][number];
+type TopicRequest = Decoded<typeof alterPartitionReassignmentsRequest>['topics'][number];
 
-/** Changes the replication factor of a topic. It moves nothing: the cluster places partitions itself. All partitions of a topic get the same answer. */
+/**
+ * Changes the replication factor of a topic. It moves nothing: the cluster places partitions itself. All partitions of
+ * a topic get the same answer.
+ */
 export const alterPartitionReassignments: Api = defineApi({
   key: 45,
   name: 'AlterPartitionReassignments',
@@ -29,7 +32,7 @@ export const alterPartitionReassignments: Api = defineApi({
       services.metrics.error(errorCode);
       return { errorCode, errorMessage: `${principal.name} may not alter the cluster`, responses: [] };
     }
-    const answer = async (wanted: Wanted) => {
+    const answer = async (wanted: TopicRequest) => {
       const refused = await reassign(wanted, allowReplicationFactorChange, context).catch((error: unknown) =>
         failureOf(error, context.logger),
       );
@@ -38,20 +41,20 @@ export const alterPartitionReassignments: Api = defineApi({
       const partitions = wanted.partitions.map(({ partitionIndex }) => ({ partitionIndex, ...result }));
       return { name: wanted.name, partitions };
     };
-    const responses = await pace.map(topics, answer, CHANGES_AT_ONCE);
+    const responses = await pace.map(topics, answer, MAX_CONCURRENT_CHANGES);
     return { allowReplicationFactorChange, errorCode: ERRORS.NONE, errorMessage: null, responses };
   },
 });
 
 async function reassign(
-  { name, partitions }: Wanted,
+  { name, partitions }: TopicRequest,
   mayChangeFactor: boolean,
   context: RequestContext,
 ): Promise<KafkaFailure | undefined> {
   const { services } = context;
   const topic = topicFor(context, 'describe', { name, topicId: ZERO_UUID });
   if (isFailure(topic)) return topic;
-  if (topic.internal) return failure('INVALID_TOPIC_EXCEPTION', `the broker keeps its own state in ${name}`);
+  if (topic.internal) return failure('INVALID_TOPIC_EXCEPTION', `${name} is an internal topic`);
   if (partitions.some(({ partitionIndex }) => partitionIndex < 0 || partitionIndex >= topic.shards))
     return failure('UNKNOWN_TOPIC_OR_PARTITION', `${name} has ${topic.shards} partitions`);
   if (partitions.some(({ replicas }) => replicas === null))
@@ -77,7 +80,7 @@ async function reassign(
 
 function refuseMoves(
   topic: Topic,
-  partitions: Wanted['partitions'],
+  partitions: TopicRequest['partitions'],
   current: NominalReplicas,
   { services }: RequestContext,
 ): KafkaFailure | undefined {

@@ -1,16 +1,16 @@
 import type { Topic, TopicOverrides } from '@robustmq/core';
-import { CHANGES_AT_ONCE, type RequestContext } from '../api/api.ts';
+import { MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
 import { isFailure } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
 import { alterGroupConfigs } from '../share/group-configs.ts';
 import { failure, failureOf, type KafkaFailure } from '../storage-errors.ts';
-import { refusedBrokerConfig } from './broker-configs.ts';
+import { validateBrokerConfigs } from './broker-configs.ts';
 import { type ConfigResource, RESOURCE_TYPES, resourceFor } from './config-resource.ts';
 import { checkReplication } from './replication.ts';
 import { type ConfigChange, overridesOf, withinBatchLimit } from './topic-configs.ts';
 
-/** What a request asks of one resource; what a change comes to may depend on what the topic has now. */
+/** The requested changes to one resource. Their result may depend on the topic's current settings. */
 export interface Alteration extends ConfigResource {
   readonly configs: readonly { readonly name: string }[];
   /** `topic` is undefined for a broker or a group. */
@@ -44,7 +44,7 @@ export async function alterResources(
         errorMessage: refused?.message ?? null,
       };
     },
-    CHANGES_AT_ONCE,
+    MAX_CONCURRENT_CHANGES,
   );
   return { responses };
 }
@@ -69,15 +69,15 @@ async function alter(
   const { topic } = found;
   const changes = alteration.changes(topic);
   if (isFailure(changes)) return changes;
-  if (topic === undefined) return refusedBrokerConfig(changes, context);
+  if (topic === undefined) return validateBrokerConfigs(changes, context);
   const requested = overridesOf(changes);
   if (isFailure(requested)) return requested;
   try {
     const { storage } = context.services;
     const validate = (some: TopicOverrides) => storage.alterTopic(topic.name, some, { validateOnly: true });
     const overrides = await withinBatchLimit(requested, validate, storage);
-    const asItWouldBe = () => validate(overrides);
-    const refused = await checkReplication({ replicationFactor: -1, configs: changes }, asItWouldBe, context);
+    const previewTopic = () => validate(overrides);
+    const refused = await checkReplication({ replicationFactor: -1, configs: changes }, previewTopic, context);
     if (refused !== undefined) return refused;
     await storage.alterTopic(topic.name, overrides, { validateOnly });
     if (!validateOnly)
@@ -88,9 +88,9 @@ async function alter(
   }
 }
 
-/** The store has one code for names and settings, Kafka has two. */
+/** Storage uses one error code for invalid names and invalid settings, while Kafka has two. */
 export function settingsFailure(error: unknown, { logger }: RequestContext): KafkaFailure {
-  const told = failureOf(error, logger);
-  const { error: name, message } = told;
-  return name === 'INVALID_TOPIC_EXCEPTION' || name === 'INVALID_REQUEST' ? failure('INVALID_CONFIG', message) : told;
+  const failed = failureOf(error, logger);
+  const { error: name, message } = failed;
+  return name === 'INVALID_TOPIC_EXCEPTION' || name === 'INVALID_REQUEST' ? failure('INVALID_CONFIG', message) : failed;
 }

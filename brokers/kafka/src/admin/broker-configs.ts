@@ -1,4 +1,7 @@
-/** Kafka's broker configs that have a meaning here. They are read from the configuration file, so clients can only look at them. */
+/**
+ * The Kafka broker configs that apply to this broker. They come from the configuration file, so they are read-only for
+ * clients.
+ */
 
 import type { RequestContext } from '../api/api.ts';
 import { DEFAULT_SETTINGS } from '../settings.ts';
@@ -26,8 +29,8 @@ export function brokerConfigs(context: RequestContext): readonly ShownConfig[] {
   });
 }
 
-/** Takes what holds anyway. @returns why not, for the first that does not */
-export function refusedBrokerConfig(
+/** Accepts only values that are already in effect. @returns the failure for the first value that is not */
+export function validateBrokerConfigs(
   changes: readonly ConfigChange[],
   context: RequestContext,
 ): KafkaFailure | undefined {
@@ -36,8 +39,8 @@ export function refusedBrokerConfig(
     if (value === null || inForce.get(name) === value.trim()) continue;
     const known = inForce.get(name);
     return known === undefined
-      ? failure('INVALID_CONFIG', `${name} has no meaning for this broker`)
-      : failure('INVALID_REQUEST', `${name} is ${known}; only the configuration file of the node changes it`);
+      ? failure('INVALID_CONFIG', `${name} is not supported by this broker`)
+      : failure('INVALID_REQUEST', `${name} is ${known}; it can only be changed in the configuration file of the node`);
   }
   return undefined;
 }
@@ -46,20 +49,20 @@ function listener({ endpoint }: RequestContext): string {
   return `PLAINTEXT://${endpoint.host.includes(':') ? `[${endpoint.host}]` : endpoint.host}:${endpoint.port}`;
 }
 
-function one(
+function brokerConfig(
   name: string,
   type: ConfigType,
   about: string,
   value: (context: RequestContext) => string | number | boolean,
 ): BrokerConfig {
-  // `never` in the configuration is more than an int can hold
+  // `never` in the configuration does not fit in an int
   const fit = (given: ReturnType<typeof value>): ReturnType<typeof value> =>
     type === 'int' && typeof given === 'number' ? Math.min(given, 2 ** 31 - 1) : given;
   return { name, type, about, value: (context) => String(fit(value(context))) };
 }
 
-/** What topics have that say nothing themselves. */
-const DEFAULTS_OF_TOPICS: readonly BrokerConfig[] = TOPIC_CONFIGS.flatMap(({ broker, type, about, means }) => {
+/** Defaults for topics that do not override them. */
+const TOPIC_DEFAULTS: readonly BrokerConfig[] = TOPIC_CONFIGS.flatMap(({ broker, type, about, means }) => {
   if (broker === undefined) return [];
   const value = ({ services }: RequestContext): string =>
     isSetting(means) ? means.show(services.storage.topicDefaults.settings) : means.always;
@@ -67,67 +70,100 @@ const DEFAULTS_OF_TOPICS: readonly BrokerConfig[] = TOPIC_CONFIGS.flatMap(({ bro
 });
 
 const BROKER_CONFIGS: readonly BrokerConfig[] = [
-  ...DEFAULTS_OF_TOPICS,
-  one('advertised.listeners', 'string', 'Where clients are told to connect', listener),
-  one('authorizer.class.name', 'string', 'No class of Kafka’s decides what clients may do', () => ''),
-  one('auto.create.topics.enable', 'boolean', 'Create a topic when a client first uses it', (context) => {
+  ...TOPIC_DEFAULTS,
+  brokerConfig('advertised.listeners', 'string', 'Address that clients are told to connect to', listener),
+  brokerConfig('authorizer.class.name', 'string', 'Always empty: no Kafka authorizer class is used', () => ''),
+  brokerConfig('auto.create.topics.enable', 'boolean', 'Create a topic when a client first uses it', (context) => {
     return context.services.storage.topicDefaults.autoCreate;
   }),
-  one(
+  brokerConfig(
     'transaction.max.timeout.ms',
     'int',
-    'Longest time-out of a transaction',
+    'Maximum transaction timeout',
     ({ services }) => services.settings.transactionMaxTimeoutMs ?? DEFAULT_SETTINGS.transactionMaxTimeoutMs,
   ),
-  one(
+  brokerConfig(
     'transactional.id.expiration.ms',
     'int',
-    'An idle transactional id is forgotten after this long',
+    'Time after which an idle transactional id expires',
     ({ services }) => services.settings.transactionalIdExpiryMs ?? DEFAULT_SETTINGS.transactionalIdExpiryMs,
   ),
-  one('broker.id', 'int', 'Number of this node', ({ services }) => services.node.id),
-  one('connections.max.idle.ms', 'long', 'A connection on which nothing has moved for so long is closed', (context) => {
+  brokerConfig('broker.id', 'int', 'Id of this node', ({ services }) => services.node.id),
+  brokerConfig('connections.max.idle.ms', 'long', 'Time after which an idle connection is closed', (context) => {
     return context.services.settings.idleTimeoutMs;
   }),
-  one('default.replication.factor', 'int', 'Follows the default engine', ({ services }) => factorOf(services)),
-  one('delete.topic.enable', 'boolean', 'Topics can be deleted', () => true),
-  one('fetch.max.bytes', 'int', 'Largest Fetch response', ({ services }) => services.settings.maxFetchBytes),
-  one('group.initial.rebalance.delay.ms', 'int', 'How long the first member of a group waits for others', (context) => {
-    return context.services.settings.groupInitialRebalanceDelayMs;
-  }),
-  one('group.max.session.timeout.ms', 'int', 'Longest session time-out of a group member', (context) => {
+  brokerConfig('default.replication.factor', 'int', 'Follows the default engine', ({ services }) => factorOf(services)),
+  brokerConfig('delete.topic.enable', 'boolean', 'Topics can be deleted', () => true),
+  brokerConfig(
+    'fetch.max.bytes',
+    'int',
+    'Maximum size of a Fetch response',
+    ({ services }) => services.settings.maxFetchBytes,
+  ),
+  brokerConfig(
+    'group.initial.rebalance.delay.ms',
+    'int',
+    'How long the first member of a group waits for others',
+    (context) => {
+      return context.services.settings.groupInitialRebalanceDelayMs;
+    },
+  ),
+  brokerConfig('group.max.session.timeout.ms', 'int', 'Maximum session timeout of a group member', (context) => {
     return context.services.settings.groupMaxSessionTimeoutMs;
   }),
-  one('group.max.size', 'int', 'Most members of a group', ({ services }) => services.settings.groupMaxMembers),
-  one('group.min.session.timeout.ms', 'int', 'Shortest session time-out of a group member', (context) => {
+  brokerConfig(
+    'group.max.size',
+    'int',
+    'Maximum number of members in a group',
+    ({ services }) => services.settings.groupMaxMembers,
+  ),
+  brokerConfig('group.min.session.timeout.ms', 'int', 'Minimum session timeout of a group member', (context) => {
     return context.services.settings.groupMinSessionTimeoutMs;
   }),
-  one('listeners', 'string', 'Where this client is connected', listener),
-  one('log.cleaner.enable', 'boolean', 'Compacted topics are compacted', () => true),
-  one('max.connections', 'int', 'Connections beyond it are closed at once', ({ services }) => {
+  brokerConfig('listeners', 'string', 'The listener that this client is connected to', listener),
+  brokerConfig('log.cleaner.enable', 'boolean', 'Log compaction is always enabled', () => true),
+  brokerConfig('max.connections', 'int', 'Connections above this limit are closed immediately', ({ services }) => {
     return services.settings.maxConnections;
   }),
-  one('node.id', 'int', 'Number of this node', ({ services }) => services.node.id),
-  one('num.partitions', 'int', 'Partitions of a topic that is created without a number', ({ services }) => {
+  brokerConfig('node.id', 'int', 'Id of this node', ({ services }) => services.node.id),
+  brokerConfig('num.partitions', 'int', 'Default number of partitions for a new topic', ({ services }) => {
     return services.storage.topicDefaults.settings.shards;
   }),
-  one('offset.metadata.max.bytes', 'int', 'Longest note that may go with a committed offset', ({ services }) => {
-    return services.settings.offsetMetadataMaxBytes;
-  }),
-  one('offsets.retention.minutes', 'int', 'How long the offsets of a group without members are kept', (context) => {
-    return Math.floor(context.services.settings.offsetsRetentionMs / 60_000);
-  }),
-  one('offsets.topic.replication.factor', 'short', 'Follows the engine of __groups', ({ services }) =>
+  brokerConfig(
+    'offset.metadata.max.bytes',
+    'int',
+    'Maximum size of the metadata of a committed offset',
+    ({ services }) => {
+      return services.settings.offsetMetadataMaxBytes;
+    },
+  ),
+  brokerConfig(
+    'offsets.retention.minutes',
+    'int',
+    'How long the offsets of a group without members are kept',
+    (context) => {
+      return Math.floor(context.services.settings.offsetsRetentionMs / 60_000);
+    },
+  ),
+  brokerConfig('offsets.topic.replication.factor', 'short', 'Follows the engine of __groups', ({ services }) =>
     factorOf(services, '__groups'),
   ),
-  one('process.roles', 'list', 'This node does both', () => 'broker,controller'),
-  one('socket.request.max.bytes', 'int', 'Largest request', ({ services }) => services.settings.maxRequestBytes),
-  one('transaction.state.log.replication.factor', 'short', 'Follows the engine of __transactions', ({ services }) =>
-    factorOf(services, '__transactions'),
+  brokerConfig('process.roles', 'list', 'This node is both broker and controller', () => 'broker,controller'),
+  brokerConfig(
+    'socket.request.max.bytes',
+    'int',
+    'Maximum size of a request',
+    ({ services }) => services.settings.maxRequestBytes,
+  ),
+  brokerConfig(
+    'transaction.state.log.replication.factor',
+    'short',
+    'Follows the engine of __transactions',
+    ({ services }) => factorOf(services, '__transactions'),
   ),
 ].toSorted((a, b) => (a.name < b.name ? -1 : 1));
 
-/** Of an internal topic, or that of a new topic while there is none. */
+/** The replication factor of an internal topic, or the default for new topics if it does not exist yet. */
 function factorOf(services: RequestContext['services'], name?: string): number {
   const { storage } = services;
   return new NominalReplicas((name === undefined ? undefined : storage.topic(name)) ?? storage.topicDefaults, services)

@@ -4,7 +4,7 @@ import { isFailure, topicOrOffsetsFor } from '../api/partition.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 
-/** Kafka's numbers of what has configs. */
+/** Kafka's config resource type codes. */
 export const RESOURCE_TYPES = { topic: 2, broker: 4, group: 32 } as const;
 
 export interface ConfigResource {
@@ -12,7 +12,10 @@ export interface ConfigResource {
   readonly resourceName: string;
 }
 
-/** The topic of a resource, or none for this node or all nodes, if the client may do `operation` on it. */
+/**
+ * Authorizes `operation` and resolves the resource to its topic. `topic` is undefined for this broker or the
+ * cluster-wide broker default.
+ */
 export function resourceFor(
   context: RequestContext,
   operation: Operation,
@@ -23,11 +26,11 @@ export function resourceFor(
     if (resourceName === '' && operation === 'alter-configs')
       return failure('INVALID_REQUEST', 'configs cannot be altered for all topics at once');
     if (!TOPIC_NAME.test(resourceName))
-      return failure('INVALID_TOPIC_EXCEPTION', `${JSON.stringify(resourceName)} is no topic name`);
+      return failure('INVALID_TOPIC_EXCEPTION', `${JSON.stringify(resourceName)} is not a valid topic name`);
     const topic = topicOrOffsetsFor(context, operation, { name: resourceName, topicId: ZERO_UUID });
     if (isFailure(topic)) return topic;
     return topic.internal && operation === 'alter-configs'
-      ? failure('INVALID_TOPIC_EXCEPTION', `the broker keeps its own state in ${resourceName}`)
+      ? failure('INVALID_TOPIC_EXCEPTION', `${resourceName} is an internal topic`)
       : { topic };
   }
   if (!services.authorizer.authorize(principal, operation, { type: 'cluster' }))
@@ -36,8 +39,8 @@ export function resourceFor(
     return failure('INVALID_REQUEST', `resource ${resourceName} of type ${resourceType} has no configs here`);
   const { id } = services.node;
   if (resourceName === '' || resourceName === String(id)) return { topic: undefined };
-  return failure('INVALID_REQUEST', `broker ${resourceName} was asked for, this is ${id}`);
+  return failure('INVALID_REQUEST', `the request is for broker ${resourceName}, but this is broker ${id}`);
 }
 
-/** Kafka's rule, and the store's. */
+/** Kafka and the storage layer use the same rule. */
 const TOPIC_NAME = /^(?!\.{1,2}$)[A-Za-z0-9._-]{1,249}$/;

@@ -1,4 +1,4 @@
-import { type Api, CHANGES_AT_ONCE, defineApi, type RequestContext } from '../api/api.ts';
+import { type Api, defineApi, MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
 import { isFailure, topicFor } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
@@ -9,7 +9,7 @@ import { ZERO_UUID } from '../wire/uuid.ts';
 import { NominalReplicas } from './nominal-replicas.ts';
 import { factorOfAssignments } from './replication.ts';
 
-type Wanted = Decoded<typeof createPartitionsRequest>['topics'][number];
+type TopicRequest = Decoded<typeof createPartitionsRequest>['topics'][number];
 
 export const createPartitions: Api = defineApi({
   key: 37,
@@ -29,26 +29,32 @@ export const createPartitions: Api = defineApi({
         context.services.metrics.error(refused.code);
         return { name, errorCode: refused.code, errorMessage: refused.message };
       },
-      CHANGES_AT_ONCE,
+      MAX_CONCURRENT_CHANGES,
     );
     return { results };
   },
 });
 
 async function grow(
-  { name, count, assignments }: Wanted,
+  { name, count, assignments }: TopicRequest,
   validateOnly: boolean,
   context: RequestContext,
 ): Promise<KafkaFailure | undefined> {
   const { services, logger } = context;
   const topic = topicFor(context, 'alter', { name, topicId: ZERO_UUID });
   if (isFailure(topic)) return topic;
-  if (topic.internal) return failure('INVALID_TOPIC_EXCEPTION', `the broker keeps its own state in ${name}`);
+  if (topic.internal) return failure('INVALID_TOPIC_EXCEPTION', `${name} is an internal topic`);
   if (count <= topic.shards)
-    return failure('INVALID_PARTITIONS', `${name} has ${topic.shards} partitions, ${count} would not be more`);
+    return failure(
+      'INVALID_PARTITIONS',
+      `${name} has ${topic.shards} partitions; the new count ${count} must be higher`,
+    );
   const added = count - topic.shards;
   if (assignments !== null && assignments.length !== added)
-    return failure('INVALID_REPLICA_ASSIGNMENT', `${added} partitions are new, ${assignments.length} are assigned`);
+    return failure(
+      'INVALID_REPLICA_ASSIGNMENT',
+      `the request adds ${added} partitions but has ${assignments.length} assignments`,
+    );
   const { factor, ids } = new NominalReplicas(topic, services);
   const assigned = assignments === null ? factor : factorOfAssignments(assignments, ids);
   if (typeof assigned === 'object') return assigned;
@@ -59,7 +65,7 @@ async function grow(
     if (!validateOnly) reportChange(context, 'alter', { type: 'topic', name }, 'CreatePartitions', { count });
     return undefined;
   } catch (error) {
-    const told = failureOf(error, logger);
-    return told.error === 'INVALID_TOPIC_EXCEPTION' ? failure('INVALID_PARTITIONS', told.message) : told;
+    const failed = failureOf(error, logger);
+    return failed.error === 'INVALID_TOPIC_EXCEPTION' ? failure('INVALID_PARTITIONS', failed.message) : failed;
   }
 }

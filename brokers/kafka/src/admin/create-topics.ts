@@ -1,6 +1,6 @@
 import { topicInTenant } from '@robustmq/broker-common';
 import { isStorageError, type Topic, type TopicOverrides } from '@robustmq/core';
-import { type Api, CHANGES_AT_ONCE, defineApi, type RequestContext } from '../api/api.ts';
+import { type Api, defineApi, MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
 import { clusterBrokers } from '../api/cluster-brokers.ts';
 import { isFailure } from '../api/partition.ts';
@@ -17,7 +17,7 @@ import { NominalReplicas, withFactor } from './nominal-replicas.ts';
 import { checkReplication, factorOfAssignments } from './replication.ts';
 import { overridesOf, shownConfigs, withinBatchLimit } from './topic-configs.ts';
 
-type Wanted = Decoded<typeof createTopicsRequest>['topics'][number];
+type TopicRequest = Decoded<typeof createTopicsRequest>['topics'][number];
 
 export const createTopics: Api = defineApi({
   key: 19,
@@ -27,17 +27,21 @@ export const createTopics: Api = defineApi({
   async handle({ topics, validateOnly }, context) {
     const byName = new Map(topics.map((wanted) => [wanted.name, wanted]));
     const twice = new Set(topics.filter((wanted) => byName.get(wanted.name) !== wanted).map(({ name }) => name));
-    const answer = async ([name, wanted]: [string, Wanted]) => {
+    const answer = async ([name, wanted]: [string, TopicRequest]) => {
       const result = twice.has(name)
         ? failure('INVALID_REQUEST', `the request names ${name} more than once`)
         : await create(wanted, validateOnly, context);
       return isFailure(result) ? refusal(name, result, context) : created(name, result, validateOnly, context);
     };
-    return { topics: await context.pace.map([...byName], answer, CHANGES_AT_ONCE) };
+    return { topics: await context.pace.map([...byName], answer, MAX_CONCURRENT_CHANGES) };
   },
 });
 
-async function create(wanted: Wanted, validateOnly: boolean, context: RequestContext): Promise<Topic | KafkaFailure> {
+async function create(
+  wanted: TopicRequest,
+  validateOnly: boolean,
+  context: RequestContext,
+): Promise<Topic | KafkaFailure> {
   const { services, principal, logger } = context;
   const { storage } = services;
   if (!services.authorizer.authorize(principal, 'create', { type: 'topic', name: wanted.name }))
@@ -70,7 +74,8 @@ async function create(wanted: Wanted, validateOnly: boolean, context: RequestCon
     return topic;
   } catch (error) {
     if (!isStorageError(error, 'TOPIC_INVALID', 'NOT_SUPPORTED')) return failureOf(error, logger);
-    // the store has one code for names and settings, Kafka has two: a name that is refused without any settings is to blame itself
+    // Storage uses one error code for invalid names and invalid settings, while Kafka has two. If the topic is also
+    // rejected without settings, the name is the cause.
     return storage.createTopic(name, { validateOnly: true }).then(
       () => settingsFailure(error, context),
       (alone: unknown) => failureOf(alone, logger),
@@ -79,22 +84,25 @@ async function create(wanted: Wanted, validateOnly: boolean, context: RequestCon
 }
 
 /** @returns undefined for the default */
-function partitionCount(wanted: Wanted): number | undefined | KafkaFailure {
+function partitionCount(wanted: TopicRequest): number | undefined | KafkaFailure {
   const { numPartitions, replicationFactor, assignments } = wanted;
   if (assignments.length > 0) {
     if (numPartitions !== -1 || replicationFactor !== -1)
-      return failure('INVALID_REQUEST', 'with assignments, the numbers of partitions and replicas have to be -1');
+      return failure(
+        'INVALID_REQUEST',
+        'the partition count and replication factor must be -1 when assignments are given',
+      );
     const asked = assignments.toSorted((a, b) => a.partitionIndex - b.partitionIndex);
     if (asked.every(({ partitionIndex }, i) => partitionIndex === i)) return assignments.length;
-    return failure('INVALID_REPLICA_ASSIGNMENT', 'each partition from 0 on has to be assigned once');
+    return failure('INVALID_REPLICA_ASSIGNMENT', 'assignments must list each partition exactly once, starting at 0');
   }
   if (numPartitions === -1) return undefined;
   return numPartitions > 0 ? numPartitions : failure('INVALID_PARTITIONS', `${numPartitions} partitions`);
 }
 
-function refusal(name: string, told: KafkaFailure, { services }: RequestContext) {
-  services.metrics.error(told.code);
-  return { name, topicId: ZERO_UUID, errorCode: told.code, errorMessage: told.message, configs: [] };
+function refusal(name: string, failed: KafkaFailure, { services }: RequestContext) {
+  services.metrics.error(failed.code);
+  return { name, topicId: ZERO_UUID, errorCode: failed.code, errorMessage: failed.message, configs: [] };
 }
 
 function created(name: string, topic: Topic, validateOnly: boolean, { services }: RequestContext) {

@@ -12,7 +12,7 @@ const HIGH_WATERMARK = -1;
 
 type Partition = Decoded<typeof deleteRecordsRequest>['topics'][number]['partitions'][number];
 
-/** Moves the beginning of partitions up. */
+/** Advances the log start offset of partitions. */
 export const deleteRecords: Api = defineApi({
   key: 21,
   name: 'DeleteRecords',
@@ -37,7 +37,7 @@ export const deleteRecords: Api = defineApi({
 function topicToTrim(name: string, context: RequestContext): Topic | KafkaFailure {
   const topic = topicFor(context, 'delete', { name, topicId: ZERO_UUID });
   if (isFailure(topic)) return topic;
-  return topic.internal ? failure('INVALID_TOPIC_EXCEPTION', `the broker keeps its own state in ${name}`) : topic;
+  return topic.internal ? failure('INVALID_TOPIC_EXCEPTION', `${name} is an internal topic`) : topic;
 }
 
 /** @returns the low watermark */
@@ -51,7 +51,7 @@ async function trim(
   if (isFailure(shard)) return shard;
   // trimming could remove the newest record of a key
   if (topic.settings.cleanup === 'compact') return failure('POLICY_VIOLATION', `${topic.name} is compacted`);
-  if (offset < HIGH_WATERMARK) return failure('OFFSET_OUT_OF_RANGE', `${offset} is no offset`);
+  if (offset < HIGH_WATERMARK) return failure('OFFSET_OUT_OF_RANGE', `${offset} is not a valid offset`);
   try {
     const lowWatermark = await shard.trim(offset === HIGH_WATERMARK ? (await shard.offsets()).committed : offset);
     reportChange(context, 'delete', { type: 'topic', name: topic.name }, 'DeleteRecords', {

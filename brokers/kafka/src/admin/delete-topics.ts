@@ -1,4 +1,4 @@
-import { type Api, CHANGES_AT_ONCE, defineApi, type RequestContext } from '../api/api.ts';
+import { type Api, defineApi, MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
 import { isFailure, type TopicRef, topicFor } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
@@ -17,28 +17,29 @@ export const deleteTopics: Api = defineApi({
       ...request.topics,
       ...request.topicNames.map((name) => ({ name, topicId: ZERO_UUID })),
     ];
-    // what is named twice stays, and is answered once
+    // a topic listed twice is not deleted and gets one error response
     const once = new Map(refs.map((ref) => [`${ref.name} ${ref.topicId}`, ref]));
     const kept = new Set(once.values());
     const twice = new Set(refs.filter((ref) => !kept.has(ref)).map((ref) => `${ref.name} ${ref.topicId}`));
     const answer = ([id, ref]: [string, TopicRef]) => {
-      const unclear = twice.has(id) ? 'the topic is named twice' : whatIsUnclear(ref);
+      const unclear = twice.has(id) ? 'the topic is named twice' : validateTopicRef(ref);
       return unclear === undefined ? remove(ref, context) : refusal(ref, failure('INVALID_REQUEST', unclear), context);
     };
-    return { responses: await context.pace.map([...once], answer, CHANGES_AT_ONCE) };
+    return { responses: await context.pace.map([...once], answer, MAX_CONCURRENT_CHANGES) };
   },
 });
 
-function whatIsUnclear({ name, topicId }: TopicRef): string | undefined {
-  if (topicId === ZERO_UUID) return typeof name === 'string' ? undefined : 'neither a name nor an id';
-  return typeof name === 'string' ? 'both a name and an id' : undefined;
+function validateTopicRef({ name, topicId }: TopicRef): string | undefined {
+  if (topicId === ZERO_UUID) return typeof name === 'string' ? undefined : 'specify a topic name or a topic id';
+  return typeof name === 'string' ? 'specify a topic name or a topic id, not both' : undefined;
 }
 
 async function remove(ref: TopicRef, context: RequestContext) {
   const { services, principal, logger } = context;
   const topic = topicFor(context, 'delete', ref);
   if (isFailure(topic)) return refusal(ref, topic, context);
-  if (topic.internal) return refusal(ref, failure('INVALID_TOPIC_EXCEPTION', 'the system needs this topic'), context);
+  if (topic.internal)
+    return refusal(ref, failure('INVALID_TOPIC_EXCEPTION', 'an internal topic cannot be deleted'), context);
   try {
     await services.storage.deleteTopic(topic.name);
     reportChange(context, 'delete', { type: 'topic', name: topic.name }, 'DeleteTopics');
@@ -48,8 +49,8 @@ async function remove(ref: TopicRef, context: RequestContext) {
   return { name: clientName(principal, topic) ?? null, topicId: topic.id, errorCode: ERRORS.NONE };
 }
 
-function refusal({ name, topicId }: TopicRef, told: KafkaFailure, { services, version }: RequestContext) {
-  services.metrics.error(told.code);
+function refusal({ name, topicId }: TopicRef, failed: KafkaFailure, { services, version }: RequestContext) {
+  services.metrics.error(failed.code);
   const shownName = version < 6 ? (name ?? '') : (name ?? null);
-  return { name: shownName, topicId, errorCode: told.code, errorMessage: told.message };
+  return { name: shownName, topicId, errorCode: failed.code, errorMessage: failed.message };
 }

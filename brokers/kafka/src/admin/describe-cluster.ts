@@ -7,7 +7,10 @@ import { describeClusterRequest, describeClusterResponse } from '../schema/descr
 const BROKERS = 1;
 const CONTROLLERS = 2;
 
-/** Needs no permission, as in Kafka: Metadata tells the same, and programs ask for the cluster's id when they start. */
+/**
+ * Requires no permission, as in Kafka: Metadata returns the same information, and applications request the cluster id
+ * at startup.
+ */
 export const describeCluster: Api = defineApi({
   key: 60,
   name: 'DescribeCluster',
@@ -21,7 +24,7 @@ export const describeCluster: Api = defineApi({
         ...shown,
         errorCode:
           request.endpointType === CONTROLLERS ? ERRORS.MISMATCHED_ENDPOINT_TYPE : ERRORS.UNSUPPORTED_ENDPOINT_TYPE,
-        errorMessage: 'only brokers are described here',
+        errorMessage: 'only the broker endpoint type is supported',
         brokers: [],
       };
     return {

@@ -12,7 +12,7 @@ import { type ShownConfig, SOURCES, shownConfigs } from './topic-configs.ts';
 type Request = Decoded<typeof describeConfigsRequest>;
 type Resource = Request['resources'][number];
 
-/** The answer for one resource takes several kilobytes. */
+/** The response for one resource takes several kilobytes. */
 const MAX_RESOURCES = 20_000;
 const TOO_MANY = failure('INVALID_REQUEST', `a request can describe at most ${MAX_RESOURCES} resources`);
 
@@ -40,7 +40,7 @@ async function describe(resource: Resource, request: Request, context: RequestCo
     resourceName,
     errorCode: ERRORS.NONE,
     errorMessage: null,
-    // made when it is encoded: those of thousands of topics are never in memory together
+    // built lazily during encoding, so the configs of thousands of topics are never in memory at once
     get configs() {
       return all()
         .filter(({ name }) => wanted?.has(name) ?? true)
@@ -66,6 +66,6 @@ async function configsOf(
   if (isFailure(found)) return found;
   const { topic } = found;
   if (topic !== undefined) return () => shownConfigs(topic, context.services.storage.topicDefaults.settings);
-  // without a number what is meant are settings that were changed for all brokers while they run: there are none
+  // an empty name requests the dynamic cluster-wide broker configs, and there are none
   return () => (resource.resourceName === '' ? [] : brokerConfigs(context));
 }

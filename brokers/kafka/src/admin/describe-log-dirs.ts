@@ -11,8 +11,8 @@ import { ZERO_UUID } from '../wire/uuid.ts';
 type Request = Decoded<typeof describeLogDirsRequest>;
 
 /**
- * An engine instance is a log dir, and has its name. A partition stands in each that has some of its segments, so that the sum over all is what the
- * partition takes. An engine can't tell how large it may grow.
+ * Each engine instance is reported as a log dir of the same name. A partition is listed under every instance that holds
+ * some of its segments, so the sum is its total size. Engines do not report their capacity.
  */
 export const describeLogDirs: Api = defineApi({
   key: 35,
@@ -31,14 +31,17 @@ export const describeLogDirs: Api = defineApi({
       await context.pace.turn();
       return { results: stored.map((dir) => describe(dir, partitions, context)) };
     } catch (error) {
-      const told = failureOf(error, logger);
-      services.metrics.error(told.code);
-      return { errorCode: told.code, results: [] };
+      const failed = failureOf(error, logger);
+      services.metrics.error(failed.code);
+      return { errorCode: failed.code, results: [] };
     }
   },
 });
 
-/** Topics with the partitions that are asked for, `undefined` for all of them. What does not exist is left out, as Kafka does. */
+/**
+ * Maps each topic to its requested partitions, or to `undefined` for all of them. Unknown topics are omitted, as in
+ * Kafka.
+ */
 function wanted({ topics }: Request, context: RequestContext): Map<Topic, ReadonlySet<number> | undefined> {
   const { storage } = context.services;
   if (topics === null) return new Map([...storage.topics()].map((topic) => [topic, undefined]));
@@ -62,7 +65,7 @@ function describe(
     const name = clientName(principal, topic);
     if (name === undefined || wantedPartitions.get(topic)?.has(shard) === false) continue;
     if (services.storage.topicById(topic.id) === undefined) continue; // deleted meanwhile
-    // tools add up what all brokers say
+    // only the owner reports a partition, because tools sum the sizes from all brokers
     if (services.storage.ownerOf(topic, shard).node !== services.node.id) continue;
     const partitions = topics.get(name) ?? [];
     topics.set(name, partitions);

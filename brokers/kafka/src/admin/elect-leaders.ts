@@ -12,7 +12,10 @@ import { ZERO_UUID } from '../wire/uuid.ts';
 const PREFERRED = 0;
 const UNCLEAN = 1;
 
-/** The owner of a partition is always its preferred leader, and the cluster replaces one that fails. So an election is either not needed or not possible. */
+/**
+ * The owner of a partition is always its preferred leader, and the cluster replaces one that fails. So an election is
+ * either not needed or not possible.
+ */
 export const electLeaders: Api = defineApi({
   key: 43,
   name: 'ElectLeaders',
@@ -40,10 +43,10 @@ function refuse(electionType: number, { services, principal }: RequestContext): 
   if (!services.authorizer.authorize(principal, 'alter', { type: 'cluster' }))
     return failure('CLUSTER_AUTHORIZATION_FAILED', `${principal.name} may not alter the cluster`);
   if (electionType === PREFERRED || electionType === UNCLEAN) return undefined;
-  return failure('INVALID_REQUEST', `there is no election type ${electionType}`);
+  return failure('INVALID_REQUEST', `unknown election type ${electionType}`);
 }
 
-/** Asked about all partitions, Kafka leaves out those that need no election. */
+/** When a request covers all partitions, Kafka omits those that need no election. */
 async function leaderless({ services, principal, pace }: RequestContext) {
   const { storage, authorizer } = services;
   const found = await pace.map(storage.topics(), (topic) => {

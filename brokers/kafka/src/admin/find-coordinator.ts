@@ -1,17 +1,17 @@
-import { type Api, defineApi, NO_RESPONSE, QUESTIONS_AT_ONCE, type RequestContext } from '../api/api.ts';
+import { type Api, defineApi, MAX_CONCURRENT_CALLS, NO_RESPONSE, type RequestContext } from '../api/api.ts';
 import { clusterBrokers } from '../api/cluster-brokers.ts';
 import { isFailure } from '../api/partition.ts';
 import { coordinatorFailure } from '../coordinator/failure.ts';
 import { ERRORS } from '../error-codes.ts';
-import { groupFor } from '../groups/ask.ts';
+import { groupFor } from '../groups/call-group.ts';
 import { findCoordinatorRequest, findCoordinatorResponse } from '../schema/find-coordinator.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
-import { transactionFor } from '../transactions/ask.ts';
+import { transactionFor } from '../transactions/change-transaction.ts';
 
 const GROUP = 0;
 const TRANSACTION = 1;
 
-/** Tells which node answers for a group or a transactional id. */
+/** Returns the coordinator of a group or a transactional id. */
 export const findCoordinator: Api = defineApi({
   key: 10,
   name: 'FindCoordinator',
@@ -27,7 +27,7 @@ export const findCoordinator: Api = defineApi({
     if (context.version < 4) return { ...(await find(key)), coordinators: [] };
     return {
       ...shown(context.services.node.id, context),
-      coordinators: await context.pace.map(coordinatorKeys, find, QUESTIONS_AT_ONCE),
+      coordinators: await context.pace.map(coordinatorKeys, find, MAX_CONCURRENT_CALLS),
     };
   },
 });
@@ -41,7 +41,7 @@ function shown(found: number | KafkaFailure, context: RequestContext) {
   return { nodeId: -1, host: '', port: -1, errorCode: refusal.code, errorMessage: refusal.message };
 }
 
-/** The node that answers for it, or why nobody does. */
+/** Returns the coordinator's node id, or the reason why there is none. */
 async function coordinatorOf(key: string, keyType: number, context: RequestContext): Promise<number | KafkaFailure> {
   if (keyType !== GROUP && keyType !== TRANSACTION)
     return failure('INVALID_REQUEST', `coordinator type ${keyType} is not supported`);

@@ -34,13 +34,13 @@ export const incrementalAlterConfigs: Api = defineApi({
 function changesOf(configs: readonly Change[], topic: Topic | undefined): readonly ConfigChange[] | KafkaFailure {
   const changes: ConfigChange[] = [];
   for (const { name, configOperation, value } of configs) {
-    // what can't be there is gone, whatever it was
+    // deleting an unsupported config is a no-op
     if (configOperation === DELETE && topic !== undefined && isFailure(topicConfig(name))) continue;
     if (configOperation === DELETE) changes.push({ name, value: null });
     else if (value === null) return failure('INVALID_REQUEST', `${name} has no value`);
     else if (configOperation === SET) changes.push({ name, value });
     else if (configOperation !== APPEND && configOperation !== SUBTRACT)
-      return failure('INVALID_REQUEST', `there is no operation ${configOperation} on a config`);
+      return failure('INVALID_REQUEST', `unknown config operation ${configOperation}`);
     else {
       const list = changedList(name, value, configOperation === APPEND, topic);
       if (typeof list !== 'string') return list;
@@ -50,12 +50,13 @@ function changesOf(configs: readonly Change[], topic: Topic | undefined): readon
   return changes;
 }
 
-/** What a config that is a list has after something was added to it or taken from it. */
+/** Returns the value of a list config after an append or subtract. */
 function changedList(name: string, value: string, isAdded: boolean, topic: Topic | undefined): string | KafkaFailure {
   if (topic === undefined) return failure('INVALID_REQUEST', `${name} can't be changed while the broker runs`);
   const config = topicConfig(name);
   if (isFailure(config)) return config;
-  if (config.type !== 'list') return failure('INVALID_CONFIG', `${name} is no list, it can only be set or deleted`);
+  if (config.type !== 'list')
+    return failure('INVALID_CONFIG', `${name} is not a list, so it can only be set or deleted`);
   const before = listFrom(shownValue(config, topic) ?? '');
   const named = listFrom(value);
   const after = isAdded ? [...new Set([...before, ...named])] : before.filter((part) => !named.includes(part));

@@ -7,10 +7,12 @@ import { listConfigResourcesRequest, listConfigResourcesResponse } from '../sche
 import { clientName } from '../tenant.ts';
 import { type ConfigResource, RESOURCE_TYPES } from './config-resource.ts';
 
-/** Kafka has configs of three more kinds, of which none are listed here: loggers, client metrics, groups. */
+/**
+ * Kafka's other three resource types (loggers, client metrics and groups) are accepted, but nothing is listed for them.
+ */
 const KINDS: ReadonlySet<number> = new Set([RESOURCE_TYPES.topic, RESOURCE_TYPES.broker, 8, 16, 32]);
 
-/** What DescribeConfigs can be asked for. Version 0 asks for client metrics alone. */
+/** Lists the resources that DescribeConfigs accepts. Version 0 lists only client metrics. */
 export const listConfigResources: Api = defineApi({
   key: 74,
   name: 'ListConfigResources',

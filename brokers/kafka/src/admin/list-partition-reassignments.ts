@@ -5,7 +5,9 @@ import {
   listPartitionReassignmentsResponse,
 } from '../schema/list-partition-reassignments.ts';
 
-/** Tools ask before they change a topic. None is ever under way: a partition changes its owner in one step. */
+/**
+ * Tools call this before they change a topic. The list is always empty, because a partition changes owner in one step.
+ */
 export const listPartitionReassignments: Api = defineApi({
   key: 46,
   name: 'ListPartitionReassignments',

@@ -1,7 +1,7 @@
 import { filteredName, topicInTenant } from '@robustmq/broker-common';
 import { isStorageError, type Topic } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
-import { type Api, CHANGES_AT_ONCE, defineApi, NO_RESPONSE, type RequestContext } from '../api/api.ts';
+import { type Api, defineApi, MAX_CONCURRENT_CHANGES, NO_RESPONSE, type RequestContext } from '../api/api.ts';
 import { authorizedOperations } from '../api/authorized-operations.ts';
 import { autoCreate } from '../api/changes.ts';
 import { clusterBrokers } from '../api/cluster-brokers.ts';
@@ -21,7 +21,7 @@ import { NominalReplicas } from './nominal-replicas.ts';
 
 type Request = Decoded<typeof metadataRequest>;
 
-const NOT_TOLD = -2147483648;
+const OPERATIONS_OMITTED = -2147483648;
 
 export const metadata: Api = defineApi({
   key: 3,
@@ -41,7 +41,7 @@ export const metadata: Api = defineApi({
       topics: await (isForAll(request, context) ? all : named)(request, context),
       clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
         ? authorizedOperations(context, { type: 'cluster' })
-        : NOT_TOLD,
+        : OPERATIONS_OMITTED,
       errorCode: ERRORS.NONE,
     };
   },
@@ -51,7 +51,10 @@ function isForAll({ topics }: Request, { version }: RequestContext): boolean {
   return topics === null || (version === 0 && topics.length === 0);
 }
 
-/** Whether the request covers a topic whose shards may have moved, or that may have been created, without an isolated node knowing. */
+/**
+ * Whether the request covers a topic whose shards may have moved, or that may have been created, without an isolated
+ * node knowing.
+ */
 function needsCluster(request: Request, context: RequestContext): boolean {
   const { storage } = context.services;
   const canMove = (topic: Topic): boolean => storage.outlivesNode?.(topic) === true;
@@ -74,7 +77,7 @@ async function all(request: Request, context: RequestContext) {
 }
 
 async function named(request: Request, context: RequestContext) {
-  const learning = context.services.filtered.learn(request.topics ?? []);
+  const learning = context.services.filtered.resolveIds(request.topics ?? []);
   if (learning !== undefined) await learning;
   const answer = async (ref: TopicRef) => {
     const found = await findOrCreate(ref, request, context);
@@ -82,17 +85,17 @@ async function named(request: Request, context: RequestContext) {
   };
   const once = new Map<string, TopicRef>();
   await context.pace.map(request.topics ?? [], (ref) => void once.set(`${ref.topicId}/${ref.name}`, ref));
-  return context.pace.map([...once.values()], answer, CHANGES_AT_ONCE);
+  return context.pace.map([...once.values()], answer, MAX_CONCURRENT_CHANGES);
 }
 
 async function findOrCreate(ref: TopicRef, request: Request, context: RequestContext): Promise<Topic | KafkaFailure> {
   if (context.version < 12 && ref.topicId !== ZERO_UUID)
-    return failure('INVALID_REQUEST', 'Metadata finds topics by id from version 12 on');
+    return failure('INVALID_REQUEST', 'looking up topics by id requires Metadata version 12 or later');
   const found = readableTopic(context, 'describe', ref);
   if (!isFailure(found) || found.error !== 'UNKNOWN_TOPIC_OR_PARTITION') return found;
   const { services, principal, logger } = context;
   const name = ref.name ?? '';
-  // a reader through a filter creates nothing, and waits for its topic
+  // a filtered topic name never auto-creates the topic; the consumer waits for it
   if (filteredName(name) !== undefined) return found;
   if (name === OFFSETS_TOPIC) return request.allowAutoTopicCreation ? createOffsetsTopic(ref, context) : found;
   if (!request.allowAutoTopicCreation) {
@@ -111,7 +114,9 @@ async function findOrCreate(ref: TopicRef, request: Request, context: RequestCon
   }
 }
 
-/** A lag monitor may start before the first group. It needs no permission to create topics, just as that group does not. */
+/**
+ * A lag monitor may start before the first group. It needs no permission to create topics, just as that group does not.
+ */
 function createOffsetsTopic(ref: TopicRef, context: RequestContext): Promise<Topic | KafkaFailure> {
   return context.services.storage.internalTopic(GROUPS_TOPIC).then(
     () => readableTopic(context, 'describe', ref),
@@ -120,9 +125,9 @@ function createOffsetsTopic(ref: TopicRef, context: RequestContext): Promise<Top
 }
 
 function creationFailure(error: unknown, { logger }: RequestContext): KafkaFailure {
-  const told = failureOf(error, logger);
-  // a client asks again for a topic without a leader, and gives up on most other codes
-  return RETRIED.has(told.error) ? failure('LEADER_NOT_AVAILABLE', told.message) : told;
+  const failed = failureOf(error, logger);
+  // clients retry a topic without a leader, but give up on most other error codes
+  return RETRIED.has(failed.error) ? failure('LEADER_NOT_AVAILABLE', failed.message) : failed;
 }
 
 const RETRIED: ReadonlySet<string> = new Set([
@@ -132,14 +137,14 @@ const RETRIED: ReadonlySet<string> = new Set([
   'NOT_LEADER_OR_FOLLOWER',
 ]);
 
-function refusal({ name, topicId }: TopicRef, told: KafkaFailure, { services, version }: RequestContext) {
-  services.metrics.error(told.code);
-  // a topic that was asked for by an unknown id has no name, which versions before 12 can't say
+function refusal({ name, topicId }: TopicRef, failed: KafkaFailure, { services, version }: RequestContext) {
+  services.metrics.error(failed.code);
+  // a topic requested by an unknown id has a null name, which versions before 12 cannot express
   const shownName = topicId === ZERO_UUID || version < 12 ? (name ?? '') : null;
-  return { errorCode: told.code, name: shownName, topicId, partitions: [] };
+  return { errorCode: failed.code, name: shownName, topicId, partitions: [] };
 }
 
-/** Nothing of a shard is looked at for this but what is in memory: a topic may have thousands that nobody uses. */
+/** Uses only in-memory state and opens no shard, because a topic may have thousands of unused ones. */
 function describe(found: Topic, request: Request, context: RequestContext) {
   const topic = unfiltered(found);
   const name = clientName(context.principal, isFiltered(found) ? topic : found) ?? '';
@@ -152,7 +157,7 @@ function describe(found: Topic, request: Request, context: RequestContext) {
     partitions: listOf(topic.shards, (index) => partition(topic, index, replicas, context)),
     topicAuthorizedOperations: request.includeTopicAuthorizedOperations
       ? authorizedOperations(context, { type: 'topic', name })
-      : NOT_TOLD,
+      : OPERATIONS_OMITTED,
   };
 }
 
@@ -171,7 +176,10 @@ function partition(topic: Topic, partitionIndex: number, replicas: NominalReplic
     : { errorCode: ERRORS.LEADER_NOT_AVAILABLE, leaderId: -1, isrNodes: [], offlineReplicas: replicaNodes, ...rest };
 }
 
-/** An isolated node cannot confirm other owners. But a shard on another node's own disk stays there, so clients can still be sent to it. */
+/**
+ * An isolated node cannot confirm other owners. But a shard on another node's own disk stays there, so clients can
+ * still be sent to it.
+ */
 function staysWithOtherNode(topic: Topic, owner: number, { storage, node }: RequestContext['services']): boolean {
   if (owner === node.id || storage.isIsolated?.() !== true || storage.outlivesNode?.(topic) === true) return false;
   return storage.nodes?.().some(({ id }) => id === owner) === true;

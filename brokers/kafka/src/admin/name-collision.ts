@@ -3,8 +3,8 @@ import { flatName, type Topic } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
 
 /**
- * The topic beside which a client may not create one of this name: Kafka refuses names that differ only by `.` for `_`, since its metrics can't tell them
- * apart. Topics that are there already go on as they are.
+ * Returns the existing topic that a new name collides with. Kafka rejects names that differ only in `.` versus `_`,
+ * because its metrics cannot tell them apart. Existing topics are not affected.
  */
 export function collidingTopic(name: string, { services, principal }: RequestContext): Topic | undefined {
   const own = topicInTenant(principal, name);

@@ -1,6 +1,7 @@
 /**
- * Engines replicate by segment, or leave it to S3 or HDFS, so a partition has no fixed replicas. Tools still compare the replicas in Metadata with the
- * factor they asked for, and recreate the topic when they differ. They get nominal ids: the counts mean something, the ids after the leader do not.
+ * Engines replicate by segment, or leave it to S3 or HDFS, so a partition has no fixed replicas. Tools still compare
+ * the replicas in Metadata with the factor they asked for, and recreate the topic when they differ. They get nominal
+ * ids: the counts mean something, the ids after the leader do not.
  */
 import type { Topic, TopicOverrides } from '@robustmq/core';
 import type { Services } from '../services.ts';
@@ -14,7 +15,7 @@ export function withFactor(overrides: TopicOverrides, factor: number): TopicOver
 }
 
 export class NominalReplicas {
-  /** As requested, or else the engine's. */
+  /** The requested factor, or the engine's if none was requested. */
   readonly factor: number;
   /** The brokers, followed by unused ids where there are fewer than `factor`. */
   readonly ids: readonly number[];
@@ -35,7 +36,10 @@ export class NominalReplicas {
     this.#down = brokers.filter((id) => id !== node.id && up?.some((one) => one.id === id) === false);
   }
 
-  /** The owner comes first, as Kafka's preferred leader does. A new owner changes at most one of the ids. @param owner negative: none */
+  /**
+   * The owner comes first, as Kafka's preferred leader does. A new owner changes at most one of the ids.
+   * @param owner negative: none
+   */
   of(partition: number, owner: number): number[] {
     const { ids, factor } = this;
     if (factor === 1 && owner >= 0) return [owner];
@@ -44,7 +48,7 @@ export class NominalReplicas {
     return (owner < 0 ? others : [owner, ...others]).slice(0, factor);
   }
 
-  /** Of a partition that has a leader. Brokers that are down drop out first, then unused ids. */
+  /** The ISR of a partition that has a leader. Brokers that are down drop out first, then unused ids. */
   inSync(replicas: readonly number[]): readonly number[] {
     if (replicas.length <= this.#inSyncCount) return replicas;
     const rank = (id: number): number => (this.#down.includes(id) ? 2 : this.#brokers.includes(id) ? 0 : 1);

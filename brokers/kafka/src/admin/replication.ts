@@ -1,6 +1,6 @@
 /**
- * The engine decides how many copies there are. Programs ask for three replicas, two of them in sync, by default: they mean
- * that one machine may be lost. That is granted where the topic's engine promises it, and never pretended.
+ * The engine decides how many copies exist. Applications commonly request three replicas with two in sync, meaning that
+ * the data must survive the loss of one machine. Such a request is accepted only if the topic's engine guarantees that.
  */
 
 import type { Topic } from '@robustmq/core';
@@ -15,10 +15,10 @@ export interface Replication {
   readonly configs: readonly ConfigChange[];
 }
 
-/** `asItWouldBe` is called only where more than one copy is asked for. @throws what that throws */
+/** Calls `previewTopic` only if more than one copy is requested. @throws whatever `previewTopic` throws */
 export async function checkReplication(
   { replicationFactor: factor, configs }: Replication,
-  asItWouldBe: () => Promise<Topic>,
+  previewTopic: () => Promise<Topic>,
   { services }: RequestContext,
 ): Promise<KafkaFailure | undefined> {
   if (factor === 0 || factor < -1 || factor > MAX_FACTOR)
@@ -28,7 +28,7 @@ export async function checkReplication(
     );
   if (factor <= 1 && !configs.some(({ name, value }) => name === 'min.insync.replicas' && Number(value) > 1))
     return undefined;
-  const topic = await asItWouldBe();
+  const topic = await previewTopic();
   if (services.storage.outlivesNode?.(topic) === true) return undefined;
   const why = `a partition has one replica on engine ${topic.settings.engine}; use 1, or the journal of a cluster, S3 or HDFS`;
   return factor > 1
@@ -36,7 +36,10 @@ export async function checkReplication(
     : failure('INVALID_CONFIG', `min.insync.replicas can't be above 1: ${why}`);
 }
 
-/** An assignment counts as so many replicas. Its brokers have to be there, but the cluster places partitions itself, and moves them later. */
+/**
+ * Derives the replication factor from an assignment. The brokers must exist, but the cluster places and moves
+ * partitions itself.
+ */
 export function factorOfAssignments(
   assignments: readonly { readonly brokerIds: readonly number[] }[],
   known: readonly number[],

@@ -1,39 +1,40 @@
 /**
- * Every topic config that Kafka knows, and what becomes of it here. In alphabetical order, as tools show them.
+ * Every Kafka topic config and how this broker handles it, in the alphabetical order that tools show.
  *
- * - `setting`: it is a setting of the topic's, under another name.
- * - `always`: what it is about is the same for every topic. Values that ask for that, or only tune Kafka's storage, are taken, and kept for tools that compare what they have set with
- *   what is there; any other is refused with the reason. Those about timestamps are kept in the same way, and Produce goes by them.
+ * - `Setting`: the config maps to a topic setting with a different name.
+ * - `FixedConfig`: the behavior is the same for every topic. Values that request that behavior, or only tune Kafka's
+ *   storage, are accepted and stored for tools that compare what they set with what they read back. Other values are
+ *   rejected with a reason. Timestamp configs are stored the same way, and Produce enforces them.
  */
 import type { TopicOverrides, TopicSettings } from '@robustmq/core';
-import { type ConfigType, LONGEST, listFrom, wholeFrom, wholeToText } from './config-value.ts';
+import { type ConfigType, formatInteger, LONG_MAX, listFrom, parseInteger } from './config-value.ts';
 
 export interface TopicConfig {
   readonly name: string;
   readonly type: ConfigType;
   readonly about: string;
-  /** Kafka's name of the broker config that gives the default. */
+  /** The Kafka broker config that provides the default. */
   readonly broker?: string;
-  /** Only shown where somebody has set it: Kafka 4 has it no more, clients and mirrors of older clusters still send it. */
+  /** Shown only if set. Kafka 4 removed the config, but clients and mirrors of older clusters still send it. */
   readonly retired?: true;
-  readonly means: Setting | Always;
+  readonly means: Setting | FixedConfig;
 }
 
-/** A setting of the topic's. */
+/** A config that maps to a topic setting. */
 export interface Setting {
-  /** Where its origin is kept. */
+  /** The setting's key in `Topic.origins`. */
   readonly path: string;
-  /** @returns what to set, or what is wrong with the value */
+  /** @returns the overrides to apply, or an error message */
   parse(value: string): TopicOverrides | string;
-  /** Takes it off the topic. */
+  /** The overrides that reset the setting to its default. */
   readonly reset: TopicOverrides;
   show(settings: TopicSettings): string;
 }
 
-export interface Always {
+export interface FixedConfig {
   readonly always: string;
   takes(value: string): boolean;
-  /** Why no other value is taken. */
+  /** The error message for a value that is not accepted. */
   readonly because: string;
 }
 
@@ -45,7 +46,8 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
     about: 'delete: delete old segments; compact: keep the newest record of each key; both with a comma',
     means: {
       path: 'cleanup',
-      parse: (value) => CLEANUP[listFrom(value).toSorted().join(',')] ?? 'it is delete, compact, or both with a comma',
+      parse: (value) =>
+        CLEANUP[listFrom(value).toSorted().join(',')] ?? 'expected delete, compact, or both with a comma',
       reset: { cleanup: null },
       show: (settings) => settings.cleanup,
     },
@@ -57,10 +59,10 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
     name: 'compression.type',
     type: 'string',
     broker: 'compression.type',
-    about: 'Batches are stored and handed out as the producer compressed them, whatever this says',
+    about: 'No effect: batches are stored and served with the compression that the producer used',
     means: oneOf('producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'),
   },
-  whole('delete.retention.ms', 'long', 0, 'How long a compacted topic keeps a tombstone', {
+  integerSetting('delete.retention.ms', 'long', 0, 'How long a compacted topic keeps a tombstone', {
     broker: 'log.cleaner.delete.retention.ms',
     path: 'deleteRetentionMs',
     set: (deleteRetentionMs) => ({ deleteRetentionMs }),
@@ -70,8 +72,8 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
     name: 'file.delete.delay.ms',
     type: 'long',
     broker: 'log.segment.delete.delay.ms',
-    about: 'Without effect: storage.deleteGraceMs of the node says how long a dropped segment stays',
-    means: anyWhole('60000', 'long', 0),
+    about: 'No effect: the node setting storage.deleteGraceMs controls how long a dropped segment is kept',
+    means: anyInteger('60000', 'long', 0),
   },
   flush('flush.messages', 'log.flush.interval.messages', 1),
   flush('flush.ms', 'log.flush.interval.ms', 0),
@@ -80,19 +82,25 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
     name: 'index.interval.bytes',
     type: 'int',
     broker: 'log.index.interval.bytes',
-    about: 'Indexes are the business of the engine; no value changes what clients see',
-    means: anyWhole('4096', 'int', 0),
+    about: 'No effect: the engine manages its own indexes',
+    means: anyInteger('4096', 'int', 0),
   },
   throttled('leader.replication.throttled.replicas'),
-  tiered('local.retention.bytes', 'long', anyWhole('-2', 'long', -2), 'log.local.retention.bytes'),
-  tiered('local.retention.ms', 'long', anyWhole('-2', 'long', -2), 'log.local.retention.ms'),
-  whole('max.compaction.lag.ms', 'long', 1, 'Compact once a record has waited this long, however little is new', {
-    broker: 'log.cleaner.max.compaction.lag.ms',
-    path: 'maxCompactionLagMs',
-    set: (maxCompactionLagMs) => ({ maxCompactionLagMs }),
-    get: (settings) => settings.maxCompactionLagMs ?? Number.MAX_SAFE_INTEGER,
-  }),
-  whole('max.message.bytes', 'int', 0, 'Largest batch, as the producer sends it', {
+  tiered('local.retention.bytes', 'long', anyInteger('-2', 'long', -2), 'log.local.retention.bytes'),
+  tiered('local.retention.ms', 'long', anyInteger('-2', 'long', -2), 'log.local.retention.ms'),
+  integerSetting(
+    'max.compaction.lag.ms',
+    'long',
+    1,
+    'Compact once a record has waited this long, regardless of the dirty ratio',
+    {
+      broker: 'log.cleaner.max.compaction.lag.ms',
+      path: 'maxCompactionLagMs',
+      set: (maxCompactionLagMs) => ({ maxCompactionLagMs }),
+      get: (settings) => settings.maxCompactionLagMs ?? Number.MAX_SAFE_INTEGER,
+    },
+  ),
+  integerSetting('max.message.bytes', 'int', 0, 'Maximum batch size, as sent by the producer', {
     broker: 'message.max.bytes',
     path: 'maxMessageBytes',
     set: (maxMessageBytes) => ({ maxMessageBytes }),
@@ -113,7 +121,7 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
     means: {
       always: '3.0-IV1',
       takes: (value) => /^(0\.11|[1-9]\d*\.\d+)/.test(value),
-      because: 'there is one message format, version 2, which begins with 0.11',
+      because: 'only message format 2 is supported, which requires 0.11 or later',
     },
   },
   timestampLimit('message.timestamp.after.max.ms', 'log.message.timestamp.after.max.ms'),
@@ -123,11 +131,11 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
     name: 'message.timestamp.type',
     type: 'string',
     broker: 'log.message.timestamp.type',
-    about: 'CreateTime: records keep the time that their producer gave them; LogAppendTime: they get that of the node',
+    about: 'CreateTime: records keep the timestamp set by the producer; LogAppendTime: the node sets the timestamp',
     means: {
       always: 'CreateTime',
       takes: (value) => value === 'CreateTime' || value === 'LogAppendTime',
-      because: 'it is CreateTime or LogAppendTime',
+      because: 'expected CreateTime or LogAppendTime',
     },
   },
   {
@@ -139,33 +147,39 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
       path: 'minDirtyRatio',
       parse(value) {
         const minDirtyRatio = /^\d*\.?\d+(e-?\d+)?$/i.test(value) ? Number(value) : Number.NaN;
-        return minDirtyRatio >= 0 && minDirtyRatio <= 1 ? { minDirtyRatio } : 'it is a number from 0 to 1';
+        return minDirtyRatio >= 0 && minDirtyRatio <= 1 ? { minDirtyRatio } : 'expected a number from 0 to 1';
       },
       reset: { minDirtyRatio: null },
       show: (settings) => String(settings.minDirtyRatio),
     },
   },
-  whole('min.compaction.lag.ms', 'long', 0, 'Keep each record at least this long before compaction may drop it', {
-    broker: 'log.cleaner.min.compaction.lag.ms',
-    path: 'minCompactionLagMs',
-    set: (minCompactionLagMs) => ({ minCompactionLagMs }),
-    get: (settings) => settings.minCompactionLagMs,
-  }),
+  integerSetting(
+    'min.compaction.lag.ms',
+    'long',
+    0,
+    'Keep each record at least this long before compaction may drop it',
+    {
+      broker: 'log.cleaner.min.compaction.lag.ms',
+      path: 'minCompactionLagMs',
+      set: (minCompactionLagMs) => ({ minCompactionLagMs }),
+      get: (settings) => settings.minCompactionLagMs,
+    },
+  ),
   {
     name: 'min.insync.replicas',
     type: 'int',
     broker: 'min.insync.replicas',
-    about: 'The engine of the topic decides what an acknowledgement is worth; 2 is taken where it outlives a node',
+    about: 'Durability depends on the engine of the topic; 2 is accepted if the engine survives the loss of a node',
     means: {
-      ...anyWhole('1', 'int', 1, 2),
-      because: 'it is 1 or 2; a larger quorum is a setting of the topic’s engine',
+      ...anyInteger('1', 'int', 1, 2),
+      because: 'expected 1 or 2; a larger quorum is a setting of the topic’s engine',
     },
   },
   {
     name: 'preallocate',
     type: 'boolean',
     broker: 'log.preallocate',
-    about: 'Files are laid out by the engine',
+    about: 'No effect: the engine manages its own files',
     means: oneOf('false', 'true'),
   },
   tiered('remote.log.copy.disable', 'boolean', oneOf('false', 'true')),
@@ -175,13 +189,13 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
     'boolean',
     only('false', 'old segments are moved by the topic’s archive: robust-server topic alter --archive-to'),
   ),
-  whole('retention.bytes', 'long', -1, 'How many bytes a partition may keep; -1: no limit', {
+  integerSetting('retention.bytes', 'long', -1, 'How many bytes a partition may keep; -1: no limit', {
     broker: 'log.retention.bytes',
     path: 'retention.bytes',
     set: (bytes) => ({ retention: { bytes } }),
     get: (settings) => settings.retention.bytes,
   }),
-  whole('retention.ms', 'long', -1, 'How long records are kept; -1: for ever', {
+  integerSetting('retention.ms', 'long', -1, 'How long records are kept; -1: forever', {
     broker: 'log.retention.ms',
     path: 'retention.ms',
     set: (ms) => ({ retention: { ms } }),
@@ -193,17 +207,23 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
     about: 'Engine instance for new segments',
     means: {
       path: 'engine',
-      parse: (value) => (value === '' ? 'it names an engine instance' : { engine: value }),
+      parse: (value) => (value === '' ? 'expected the name of an engine instance' : { engine: value }),
       reset: { engine: null },
       show: (settings) => settings.engine,
     },
   },
-  whole('robustmq.message.ttl.ms', 'long', -1, 'A record without an expiry of its own expires after this; -1: never', {
-    path: 'messageTtlMs',
-    set: (messageTtlMs) => ({ messageTtlMs }),
-    get: (settings) => settings.messageTtlMs ?? -1,
-  }),
-  whole('segment.bytes', 'int', 1, 'Size at which a segment is sealed', {
+  integerSetting(
+    'robustmq.message.ttl.ms',
+    'long',
+    -1,
+    'Time to live of records that have no expiry of their own; -1: never expire',
+    {
+      path: 'messageTtlMs',
+      set: (messageTtlMs) => ({ messageTtlMs }),
+      get: (settings) => settings.messageTtlMs ?? -1,
+    },
+  ),
+  integerSetting('segment.bytes', 'int', 1, 'Size at which a segment is sealed', {
     broker: 'log.segment.bytes',
     path: 'segment.bytes',
     set: (bytes) => ({ segment: { bytes } }),
@@ -213,17 +233,17 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
     name: 'segment.index.bytes',
     type: 'int',
     broker: 'log.index.size.max.bytes',
-    about: 'Indexes are the business of the engine; no value changes what clients see',
-    means: anyWhole('10485760', 'int', 4),
+    about: 'No effect: the engine manages its own indexes',
+    means: anyInteger('10485760', 'int', 4),
   },
   {
     name: 'segment.jitter.ms',
     type: 'long',
     broker: 'log.roll.jitter.ms',
-    about: 'At most so much earlier than segment.ms says a segment is sealed; here it is never earlier',
-    means: anyWhole('0', 'long', 0),
+    about: 'No effect: no jitter is subtracted from segment.ms',
+    means: anyInteger('0', 'long', 0),
   },
-  whole('segment.ms', 'long', 1, 'Age at which a segment is sealed', {
+  integerSetting('segment.ms', 'long', 1, 'Age at which a segment is sealed', {
     broker: 'log.roll.ms',
     path: 'segment.ms',
     set: (ms) => ({ segment: { ms } }),
@@ -233,7 +253,8 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
     name: 'unclean.leader.election.enable',
     type: 'boolean',
     broker: 'unclean.leader.election.enable',
-    about: 'No partition is ever served with less than what was acknowledged, unless the operator gives up the rest',
+    about:
+      'No effect: a partition that lacks acknowledged records is never served, unless the operator accepts the loss',
     means: oneOf('false', 'true'),
   },
 ];
@@ -244,11 +265,11 @@ const CLEANUP: Readonly<Record<string, TopicOverrides>> = {
   'compact,delete': { cleanup: 'compact,delete' },
 };
 
-export function isSetting(means: Setting | Always): means is Setting {
+export function isSetting(means: Setting | FixedConfig): means is Setting {
   return 'path' in means;
 }
 
-function whole(
+function integerSetting(
   name: string,
   type: 'int' | 'long',
   least: number,
@@ -261,40 +282,39 @@ function whole(
   },
 ): TopicConfig {
   const parse = (text: string): TopicOverrides | string => {
-    const value = wholeFrom(type, text, least);
+    const value = parseInteger(type, text, least);
     return typeof value === 'string' ? value : at.set(value);
   };
-  const show = (settings: TopicSettings): string => wholeToText(at.get(settings));
+  const show = (settings: TopicSettings): string => formatInteger(at.get(settings));
   const means = { path: at.path, parse, reset: at.set(null), show };
   return { name, type, about, ...(at.broker === undefined ? {} : { broker: at.broker }), means };
 }
 
-function only(always: string, because: string): Always {
+function only(always: string, because: string): FixedConfig {
   return { always, because, takes: (value) => value === always };
 }
 
-function oneOf(always: string, ...others: readonly string[]): Always {
+function oneOf(always: string, ...others: readonly string[]): FixedConfig {
   const all = [always, ...others];
-  return { always, because: `it is one of ${all.join(', ')}`, takes: (value) => all.includes(value) };
+  return { always, because: `expected one of ${all.join(', ')}`, takes: (value) => all.includes(value) };
 }
 
-function anyWhole(always: string, type: 'int' | 'long', least: number, most = Number.POSITIVE_INFINITY): Always {
+function anyInteger(always: string, type: 'int' | 'long', least: number, most = Number.POSITIVE_INFINITY): FixedConfig {
   const takes = (text: string): boolean => {
-    const value = wholeFrom(type, text, least);
+    const value = parseInteger(type, text, least);
     return typeof value === 'number' && value <= most;
   };
-  return { always, takes, because: `it is a whole number of at least ${least}` };
+  return { always, takes, because: `expected a whole number of at least ${least}` };
 }
 
 function level(name: string, always: string, [least, most]: readonly [number, number]): TopicConfig {
-  const about = 'Only of use to a broker that compresses: here batches stay as the producer compressed them';
-  return { name, type: 'int', broker: name, about, means: anyWhole(always, 'int', least, most) };
+  const about = 'No effect: the broker does not recompress batches';
+  return { name, type: 'int', broker: name, about, means: anyInteger(always, 'int', least, most) };
 }
 
 function flush(name: string, broker: string, least: number): TopicConfig {
-  const about =
-    'A record is acknowledged once it is as durable as the topic’s engine makes it; nothing is left to flush';
-  return { name, type: 'long', broker, about, means: anyWhole(LONGEST, 'long', least) };
+  const about = 'No effect: a record is acknowledged only once it is as durable as the topic’s engine makes it';
+  return { name, type: 'long', broker, about, means: anyInteger(LONG_MAX, 'long', least) };
 }
 
 function throttled(name: string): TopicConfig {
@@ -305,12 +325,12 @@ function throttled(name: string): TopicConfig {
     means: {
       always: '',
       takes: (value) => /^(\*|(\d+:\d+(,\d+:\d+)*)?)$/.test(value),
-      because: 'it is * or a list of partition:broker',
+      because: 'expected * or a list of partition:broker',
     },
   };
 }
 
-function tiered(name: string, type: ConfigType, means: Always, broker?: string): TopicConfig {
+function tiered(name: string, type: ConfigType, means: FixedConfig, broker?: string): TopicConfig {
   return {
     name,
     type,
@@ -325,7 +345,7 @@ function timestampLimit(name: string, broker?: string): TopicConfig {
     name,
     type: 'long',
     ...(broker === undefined ? {} : { broker }),
-    about: 'A batch is refused when the time of a record is further than this from the clock of the node',
-    means: anyWhole(LONGEST, 'long', 0),
+    about: 'A batch is rejected if a record timestamp differs from the clock of the node by more than this',
+    means: anyInteger(LONG_MAX, 'long', 0),
   };
 }

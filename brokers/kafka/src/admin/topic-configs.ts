@@ -6,27 +6,27 @@ import { CONFIG_TYPES, type ConfigType, listFrom } from './config-value.ts';
 import { isSetting, TOPIC_CONFIGS, type TopicConfig } from './topic-config-table.ts';
 
 const BY_NAME: ReadonlyMap<string, TopicConfig> = new Map(TOPIC_CONFIGS.map((config) => [config.name, config]));
-/** Before the name of a config that is kept on the topic as an annotation. */
-const KEPT = 'kafka.';
+/** Prefix of the topic annotations that store Kafka configs. */
+const ANNOTATION_PREFIX = 'kafka.';
 const TIMESTAMP_LIMITS = {
-  before: `${KEPT}message.timestamp.before.max.ms`,
-  after: `${KEPT}message.timestamp.after.max.ms`,
+  before: `${ANNOTATION_PREFIX}message.timestamp.before.max.ms`,
+  after: `${ANNOTATION_PREFIX}message.timestamp.after.max.ms`,
 };
-const BOTH_LIMITS = `${KEPT}message.timestamp.difference.max.ms`;
+const BOTH_LIMITS = `${ANNOTATION_PREFIX}message.timestamp.difference.max.ms`;
 
 export function topicConfig(name: string): TopicConfig | KafkaFailure {
   return BY_NAME.get(name) ?? failure('INVALID_CONFIG', `Kafka has no topic config ${name}`);
 }
 
 export function hasLogAppendTime(topic: Topic): boolean {
-  return topic.annotations?.[`${KEPT}message.timestamp.type`] === 'LogAppendTime';
+  return topic.annotations?.[`${ANNOTATION_PREFIX}message.timestamp.type`] === 'LogAppendTime';
 }
 
 export function minInSyncReplicas(topic: Pick<Topic, 'annotations'>): number {
-  return Number(topic.annotations?.[`${KEPT}min.insync.replicas`] ?? 1);
+  return Number(topic.annotations?.[`${ANNOTATION_PREFIX}min.insync.replicas`] ?? 1);
 }
 
-/** How far the time of a record may be from now. */
+/** The maximum difference between a record's timestamp and the current time. */
 export function timestampLimitMs({ annotations }: Topic, side: 'before' | 'after'): number {
   const limit = annotations?.[TIMESTAMP_LIMITS[side]] ?? annotations?.[BOTH_LIMITS];
   return limit === undefined ? Number.POSITIVE_INFINITY : Number(limit);
@@ -38,7 +38,7 @@ export interface ConfigChange {
   readonly value: string | null;
 }
 
-/** What the changes come to as settings of a topic. */
+/** Converts config changes to topic overrides. */
 export function overridesOf(changes: readonly ConfigChange[]): TopicOverrides | KafkaFailure {
   let overrides: TopicOverrides = {};
   for (const change of changes) {
@@ -53,8 +53,10 @@ export function overridesOf(changes: readonly ConfigChange[]): TopicOverrides | 
 }
 
 /**
- * Lowers a `max.message.bytes` that the topic's engine cannot honor. Refusing it would cost the topic the other configs of the request.
- * @param validate the topic as it would be with some overrides @throws what that throws
+ * Lowers a `max.message.bytes` that the topic's engine cannot honor. Rejecting it would also discard the request's
+ * other configs.
+ * @param validate returns the topic as it would be with the given overrides
+ * @throws whatever `validate` throws
  */
 export async function withinBatchLimit(
   overrides: TopicOverrides,
@@ -72,14 +74,20 @@ function overridesOfOne({ name, type, means }: TopicConfig, given: string | null
   if (isSetting(means)) {
     const overrides = given === null ? means.reset : means.parse(given);
     if (typeof overrides === 'string') return overrides;
-    return { ...overrides, annotations: { [KEPT + name]: given === null ? null : spellingOf(type, given) } };
+    return {
+      ...overrides,
+      annotations: { [ANNOTATION_PREFIX + name]: given === null ? null : spellingOf(type, given) },
+    };
   }
   const value = type === 'boolean' ? (given?.toLowerCase() ?? null) : given;
   if (value !== null && !means.takes(value)) return means.because;
-  return { annotations: { [KEPT + name]: value } };
+  return { annotations: { [ANNOTATION_PREFIX + name]: value } };
 }
 
-/** Tools compare texts, so keep what a setting would lose: the order of a list, `1.0`, or the digits of a long beyond 2^53. */
+/**
+ * Tools compare strings, so keep the spelling that parsing would lose: the order of a list, `1.0`, or the digits of a
+ * long beyond 2^53.
+ */
 function spellingOf(type: ConfigType, given: string): string | null {
   if (type === 'list') return listFrom(given).join(',');
   return type === 'double' || (type === 'long' && !Number.isSafeInteger(Number(given))) ? given : null;
@@ -95,9 +103,9 @@ function merged(before: TopicOverrides, more: TopicOverrides): TopicOverrides {
   };
 }
 
-/** What a topic has under this name now; undefined for a retired config that it has not set. */
+/** Returns the topic's current value for the config, or undefined for a retired config that is not set. */
 export function shownValue({ name, retired, means }: TopicConfig, topic: Topic): string | undefined {
-  const kept = topic.annotations?.[KEPT + name];
+  const kept = topic.annotations?.[ANNOTATION_PREFIX + name];
   if (!isSetting(means)) return kept ?? (retired ? undefined : means.always);
   const requested = name === 'max.message.bytes' ? requestedMessageBytes(topic) : undefined;
   const value = requested?.toString() ?? means.show(topic.settings);
@@ -113,14 +121,14 @@ export interface ShownConfig {
   readonly isSensitive: boolean;
   readonly configType: number;
   readonly documentation: string;
-  /** The value in force first, then what would be without it. */
+  /** The effective value first, then the default. */
   readonly synonyms: readonly { readonly name: string; readonly value: string; readonly source: number }[];
 }
 
-/** Kafka's numbers for where a value comes from. */
+/** Kafka's config source codes. */
 export const SOURCES = { topic: 1, file: 4, default: 5 } as const;
 
-/** All of them, as `DescribeConfigs` tells them. */
+/** Returns all configs of a topic as `DescribeConfigs` reports them. */
 export function shownConfigs(topic: Topic, defaults: TopicSettings): readonly ShownConfig[] {
   return TOPIC_CONFIGS.flatMap((config) => {
     const value = shownValue(config, topic);
@@ -140,7 +148,8 @@ export function shownConfigs(topic: Topic, defaults: TopicSettings): readonly Sh
 }
 
 function sourceOf({ name, means }: TopicConfig, topic: Topic): number {
-  if (!isSetting(means)) return topic.annotations?.[KEPT + name] === undefined ? SOURCES.default : SOURCES.topic;
+  if (!isSetting(means))
+    return topic.annotations?.[ANNOTATION_PREFIX + name] === undefined ? SOURCES.default : SOURCES.topic;
   const origin = topic.origins[means.path] ?? 'default';
   return origin === 'topic' ? SOURCES.topic : origin === 'default' ? SOURCES.default : SOURCES.file;
 }

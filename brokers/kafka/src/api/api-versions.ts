@@ -23,7 +23,7 @@ export const apiVersions: Api = defineApi({
   },
 });
 
-/** The answer to a version from the future, in version 0. */
+/** The response to an unsupported ApiVersions version, encoded as version 0. */
 export function unsupportedApiVersions(header: RequestHeader, apis: ServedVersions): readonly Uint8Array[] {
   const message = {
     errorCode: ERRORS.UNSUPPORTED_VERSION,

@@ -3,60 +3,65 @@ import type { Identity } from '../access/identity.ts';
 import type { Decoded, Encodable, MessageTable } from '../schema/table.ts';
 import type { Endpoint, Services } from '../services.ts';
 
-/** A request's surroundings. */
+/** The context that a request handler runs in. */
 export interface RequestContext {
   readonly services: Services;
   readonly principal: Principal;
-  /** Who that is may change by SASL. */
+  /** The connection's identity, which SASL can change. */
   readonly identity: Identity;
   readonly version: number;
   readonly clientId: string | null;
-  /** Where it connects from. */
+  /** The client's address. */
   readonly clientHost: string;
   readonly logger: Logger;
   /** Where this client reaches this node. */
   readonly endpoint: Endpoint;
-  /** The setting of the port at which it has connected: on other nodes it should use the same one. */
+  /** The name of the port setting that the client connected to. It should use the same listener on other nodes. */
   readonly listener: string | undefined;
-  /** Aborted when nothing is worth waiting for any more: the connection is gone, or the node stops. */
+  /** Aborted when the connection closes or the node shuts down. */
   readonly signal: AbortSignal;
-  /** What may name thousands of partitions works at this pace, so that nobody else waits for it. */
+  /**
+   * Lets a request that names thousands of partitions yield to the event loop, so that it does not block other clients.
+   */
   readonly pace: Pace;
   /**
-   * Takes no further request of this connection until the returned function is called. For whoever has to wait *before* it
-   * does what must happen in the order of the requests, such as an append.
+   * Pauses further requests on this connection until the returned function is called. Use it to wait *before* an action
+   * that must happen in request order, such as an append.
    */
   hold(): () => void;
   /**
-   * Closes the connection without an answer, because this node is isolated. After an error code, librdkafka and kafkajs ask the node that they are connected to
-   * again; after a closed connection they try another one.
+   * Closes the connection without an answer, because this node is isolated. After an error code, librdkafka and kafkajs
+   * ask the node that they are connected to again; after a closed connection they try another one.
    */
   disconnectIsolated(): void;
-  /** Books record bytes that go into the response; they are given back when they have left the process. */
+  /** Accounts for record bytes in the response. They are released once they have left the process. */
   holdOutput(bytes: number): void;
-  /** Books records that came or go out, for quotas. */
+  /** Counts produced or fetched records for quotas. */
   countRecords(records: number): void;
   /**
-   * Says that nobody has a view of the request's bytes any more, once it is answered: another request may be written over them. Without it they are left to the
-   * garbage collector.
+   * Declares that nothing references the request buffer after the response, so it can be reused for another request.
+   * Otherwise it is left to the garbage collector.
    */
   freeFrame(): void;
 }
 
-/** Topics, or their settings, that one request changes at a time: enough for a disk, few enough for everybody else. */
-export const CHANGES_AT_ONCE = 16;
+/**
+ * How many topics or settings one request changes concurrently: enough to keep a disk busy without starving other
+ * clients.
+ */
+export const MAX_CONCURRENT_CHANGES = 16;
 
-/** Groups or transactions that one request asks their coordinators about at a time. */
-export const QUESTIONS_AT_ONCE = 64;
+/** How many coordinator calls for groups or transactions one request makes concurrently. */
+export const MAX_CONCURRENT_CALLS = 64;
 
-/** The client wants no answer. */
+/** The client expects no response. */
 export const NO_RESPONSE: unique symbol = Symbol('no response');
-/** The client wants no answer, and learns of the failure by the end of its connection. */
+/** The client expects no response, so the failure is signalled by closing the connection. */
 export const CLOSE_CONNECTION: unique symbol = Symbol('close connection');
 
 export type Answer<T extends MessageTable> = Encodable<T> | typeof NO_RESPONSE | typeof CLOSE_CONNECTION;
 
-/** One API of the protocol: its tables and what is done about a request. */
+/** One Kafka API: its request and response schemas and its handler. */
 export interface Api<Request extends MessageTable = MessageTable, Response extends MessageTable = MessageTable> {
   readonly key: number;
   readonly name: string;
@@ -65,10 +70,10 @@ export interface Api<Request extends MessageTable = MessageTable, Response exten
   handle(request: Decoded<Request>, context: RequestContext): Answer<Response> | Promise<Answer<Response>>;
 }
 
-/** Types the handler by its tables, and forgets them, so that all APIs fit one list. */
+/** Type-checks the handler against its schemas, then erases the types so that all APIs fit in one list. */
 export function defineApi<Request extends MessageTable, Response extends MessageTable>(
   api: Api<Request, Response>,
 ): Api {
-  // the connection decodes with `request` and encodes with `response`, so the handler gets and gives what it says
+  // safe because the connection decodes with `request` and encodes with `response`
   return api as unknown as Api;
 }

@@ -2,7 +2,7 @@ import type { Operation, Resource } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
 import type { RequestContext } from './api.ts';
 
-/** What of ours stands behind each of Kafka's operations, by its bit. */
+/** Maps each Kafka ACL operation bit to our operation. */
 const OPERATIONS: ReadonlyMap<number, Operation> = new Map([
   [3, 'read'],
   [4, 'write'],
@@ -10,22 +10,22 @@ const OPERATIONS: ReadonlyMap<number, Operation> = new Map([
   [6, 'delete'],
   [7, 'alter'],
   [8, 'describe'],
-  // what brokers do among themselves
+  // CLUSTER_ACTION
   [9, 'alter'],
   [10, 'describe-configs'],
   [11, 'alter-configs'],
-  // as an idempotent producer
+  // IDEMPOTENT_WRITE
   [12, 'write'],
 ]);
 
-/** Those that there are for a resource. */
+/** The operation bits that apply to each resource type. */
 const BITS: { readonly [R in 'topic' | 'group' | 'cluster']: readonly number[] } = {
   topic: [3, 4, 5, 6, 7, 8, 10, 11],
   group: [3, 6, 8, 10, 11],
   cluster: [5, 7, 8, 9, 10, 11, 12],
 };
 
-/** What the client may do, as KIP-430 tells it. */
+/** Returns the client's authorized operations as a KIP-430 bit field. */
 export function authorizedOperations(
   { services, principal }: RequestContext,
   resource: Resource & { readonly type: keyof typeof BITS },

@@ -8,17 +8,18 @@ interface KnownBroker extends Endpoint {
 }
 
 /** The listener at which nodes reach each other. */
-const BETWEEN_NODES = 'cluster.port';
+const CLUSTER_LISTENER = 'cluster.port';
 
-/** The nodes that this client can go to, this one first. */
+/** The nodes that this client can connect to, starting with this one. */
 export function clusterBrokers({ services, endpoint, listener = '' }: RequestContext): KnownBroker[] {
   const { node, storage } = services;
   const nodes = storage.nodes?.() ?? [];
   const others = nodes.flatMap(({ id, listeners, zone }) => {
     const there = listeners[listener];
     if (id === node.id || there === undefined) return [];
-    // to a client 0.0.0.0 is its own machine. A node that names no address at all is reached by its peers only on this one
-    const named = [there, listeners[BETWEEN_NODES]].find((one) => one !== undefined && !isWildcardHost(one.host));
+    // A client would take 0.0.0.0 to mean its own machine. A node with only wildcard addresses must be on this machine,
+    // or its peers could not reach it.
+    const named = [there, listeners[CLUSTER_LISTENER]].find((one) => one !== undefined && !isWildcardHost(one.host));
     return [{ nodeId: id, host: (named ?? endpoint).host, port: there.port, rack: zone ?? null }];
   });
   return [{ nodeId: node.id, ...endpoint, rack: nodes.find(({ id }) => id === node.id)?.zone ?? null }, ...others];

@@ -9,18 +9,23 @@ import { ZERO_UUID } from '../wire/uuid.ts';
 import type { RequestContext } from './api.ts';
 
 export interface TopicRef {
-  /** Versions that name topics by id have no name here. */
+  /** Absent in versions that identify topics by id. */
   readonly name?: string | null;
   readonly topicId: string;
 }
 
-/** The topic that a request names, if the client may do `operation` on it. Names are authorized before they are looked up. */
+/**
+ * The topic that a request names, if the client may do `operation` on it. Names are authorized before they are looked
+ * up.
+ */
 export function topicFor(context: RequestContext, operation: Operation, ref: TopicRef): Topic | KafkaFailure {
   const found = topicOrOffsetsFor(context, operation, ref);
   return isView(found) ? failure('INVALID_TOPIC_EXCEPTION', `${found.name} is internal, and can only be read`) : found;
 }
 
-/** As {@link topicFor}, for requests that also serve `__consumer_offsets`. Its shards are those of the view's source. */
+/**
+ * As {@link topicFor}, for requests that also serve `__consumer_offsets`. Its shards are those of the view's source.
+ */
 export function topicOrOffsetsFor(context: RequestContext, operation: Operation, ref: TopicRef): Topic | KafkaFailure {
   const { services, principal } = context;
   const byId = ref.topicId !== ZERO_UUID;
@@ -32,23 +37,29 @@ export function topicOrOffsetsFor(context: RequestContext, operation: Operation,
   if (filteredName((byId ? services.filtered.nameOf(ref.topicId) : ref.name) ?? '') !== undefined)
     return failure('INVALID_TOPIC_EXCEPTION', 'a topic with a filter in its name can only be read');
   return byId
-    ? failure('UNKNOWN_TOPIC_ID', `no topic has the id ${ref.topicId}`)
+    ? failure('UNKNOWN_TOPIC_ID', `unknown topic id ${ref.topicId}`)
     : failure('UNKNOWN_TOPIC_OR_PARTITION', `no topic is named ${ref.name}`);
 }
 
-/** For a topic that was found before a wait. A filtered topic has the permissions of its source. */
-export function refusalToRead({ services, principal }: RequestContext, found: Topic): KafkaFailure | undefined {
+/**
+ * Rechecks read permission for a topic that was resolved before a wait. A filtered topic has the permissions of its
+ * source.
+ */
+export function authorizeRead({ services, principal }: RequestContext, found: Topic): KafkaFailure | undefined {
   const topic = isFiltered(found) ? found.source : found;
   const name = clientName(principal, topic) ?? topic.name;
   if (services.authorizer.authorize(principal, 'read', { type: 'topic', name })) return undefined;
   return failure('TOPIC_AUTHORIZATION_FAILED', `${principal.name} may not read topic ${name}`);
 }
 
-/** A partition of that topic, if this node can serve it now. */
+/** Returns the partition's shard if this node can serve it now. */
 export function shardFor(context: RequestContext, topic: Topic, index: number): Shard | KafkaFailure {
   const { services, logger } = context;
   if (index < 0 || index >= topic.shards)
-    return failure('UNKNOWN_TOPIC_OR_PARTITION', `${topic.name} has ${topic.shards} partitions, there is no ${index}`);
+    return failure(
+      'UNKNOWN_TOPIC_OR_PARTITION',
+      `partition ${index} does not exist: ${topic.name} has ${topic.shards} partitions`,
+    );
   if (services.storage.isIsolated?.() === true && services.storage.outlivesNode?.(topic) === true) {
     context.disconnectIsolated();
     return failure('NOT_LEADER_OR_FOLLOWER', 'this node is isolated from its cluster');
@@ -57,7 +68,7 @@ export function shardFor(context: RequestContext, topic: Topic, index: number): 
   try {
     shard = services.storage.shard(topic, index);
   } catch (error) {
-    // the topic was deleted since it was found: requests that are worked on in pieces take their time
+    // the topic was deleted after the lookup, which can happen while a large request yields
     return failureOf(error, logger);
   }
   if (shard.unavailable !== undefined) return failureOf(shard.unavailable, logger);
@@ -66,21 +77,21 @@ export function shardFor(context: RequestContext, topic: Topic, index: number): 
   return shard;
 }
 
-/** Topics and partitions that need no piecework. */
-const FEW = 100;
-/** Partitions that are opened or waited for at a time on behalf of one request: others get theirs in between. */
-const AT_A_TIME = 16;
+/** Requests with up to this many topics and partitions are processed without yielding. */
+const MAX_UNPACED_ITEMS = 100;
+/** How many partitions one request opens or waits for concurrently, so that other requests can interleave. */
+const MAX_CONCURRENT_PARTITIONS = 16;
 
-/** How a request that names partitions by topic is answered. */
+/** Callbacks that answer a request whose partitions are grouped by topic. */
 interface ByPartition<Named, Asked, Answer, Response> {
   partitionsOf(topic: Named): readonly Asked[];
   find(topic: Named): Topic | KafkaFailure;
   answer(asked: Asked, found: Topic | KafkaFailure): Answer | Promise<Answer>;
-  /** Puts the answers together, which are in the order of the request. */
+  /** Builds the topic's response from its partition results, which are in request order. */
   respond(topic: Named, answers: readonly Answer[]): Response;
 }
 
-/** Answers each partition that a request names: a few at once, thousands in pieces. */
+/** Answers each partition in a request. Small requests are processed in one go, and large ones in chunks. */
 export function byPartition<Named, Asked, Answer, Response>(
   { pace }: RequestContext,
   topics: readonly Named[],
@@ -88,21 +99,21 @@ export function byPartition<Named, Asked, Answer, Response>(
 ): readonly Response[] | Promise<readonly Response[]> {
   let count = topics.length;
   for (const topic of topics) count += how.partitionsOf(topic).length;
-  if (count > FEW) return inPieces(pace, topics, how);
+  if (count > MAX_UNPACED_ITEMS) return inChunks(pace, topics, how);
   const answers = topics.map((topic) => {
     const found = how.find(topic);
     return how.partitionsOf(topic).map((asked) => how.answer(asked, found));
   });
   const respond = (all: readonly (readonly Answer[])[]): Response[] =>
     topics.map((topic, i) => how.respond(topic, all[i] ?? []));
-  return areThere(answers) ? respond(answers) : Promise.all(answers.map((own) => Promise.all(own))).then(respond);
+  return allResolved(answers) ? respond(answers) : Promise.all(answers.map((own) => Promise.all(own))).then(respond);
 }
 
-export function areThere<Answer>(answers: (Answer | Promise<Answer>)[][]): answers is Answer[][] {
+export function allResolved<Answer>(answers: (Answer | Promise<Answer>)[][]): answers is Answer[][] {
   return answers.every((own) => !own.some((answer) => answer instanceof Promise));
 }
 
-async function inPieces<Named, Asked, Answer, Response>(
+async function inChunks<Named, Asked, Answer, Response>(
   pace: Pace,
   topics: readonly Named[],
   { partitionsOf, find, answer, respond }: ByPartition<Named, Asked, Answer, Response>,
@@ -111,7 +122,7 @@ async function inPieces<Named, Asked, Answer, Response>(
   function* all() {
     for (const { topic, target } of found) for (const asked of partitionsOf(topic)) yield { asked, target };
   }
-  const answers = await pace.map(all(), ({ asked, target }) => answer(asked, target), AT_A_TIME);
+  const answers = await pace.map(all(), ({ asked, target }) => answer(asked, target), MAX_CONCURRENT_PARTITIONS);
   let from = 0;
   return pace.map(topics, (topic) => {
     const to = from + partitionsOf(topic).length;

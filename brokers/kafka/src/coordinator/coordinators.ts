@@ -5,8 +5,8 @@ import { type GroupCommand, groupMachine } from '../groups/group-machine.ts';
 import type { KafkaSettings } from '../settings.ts';
 import { TransactionHost } from '../transactions/transaction-host.ts';
 
-/** Between two rounds that forget what no group needs any more. */
-const TIDY_MS = 60_000;
+/** The interval between cleanups of expired group state. */
+const CLEANUP_INTERVAL_MS = 60_000;
 
 interface Options extends HostOptions {
   readonly settings: KafkaSettings;
@@ -23,7 +23,10 @@ export class Coordinators {
   #timer: Timer | undefined;
   #users = 0;
 
-  /** All Kafka brokers of a node get the same, with the settings of the first: two machines on one log would not know of each other. Each releases it once. */
+  /**
+   * All Kafka brokers on a node share one instance, with the settings of the first, because two state machines on one
+   * log would not see each other's changes. Each caller must release it once.
+   */
   static acquire(options: Options): Coordinators {
     const coordinators = shared.get(options.storage) ?? new Coordinators(options);
     shared.set(options.storage, coordinators);
@@ -38,9 +41,11 @@ export class Coordinators {
     this.queues = Queues.acquire(options);
   }
 
-  /** Time-outs have to run also when no client ever comes to this node: after a restart, or when it takes another one's place. */
+  /**
+   * Opens the coordinators without waiting for a client, because timeouts must also run after a restart or a failover.
+   */
   openIfUsed(): void {
-    if (this.#timer === undefined && this.groups.isUsed) this.#tidyLater();
+    if (this.#timer === undefined && this.groups.isUsed) this.#scheduleCleanup();
     for (const host of [this.groups, this.transactions.state])
       host.shards().catch((err: unknown) => this.#options.logger.debug({ err }, 'coordinators cannot be opened yet'));
   }
@@ -52,19 +57,19 @@ export class Coordinators {
     await Promise.all([this.transactions.state.close(), this.groups.close(), this.queues.release()]);
   }
 
-  #tidyLater(): void {
+  #scheduleCleanup(): void {
     const { clock, logger } = this.#options;
-    this.#timer = clock.timer(TIDY_MS, () => {
-      this.#tidyLater();
+    this.#timer = clock.timer(CLEANUP_INTERVAL_MS, () => {
+      this.#scheduleCleanup();
       this.groups
         .shards()
-        .then((shards) => Promise.all(shards.map((shard) => this.#tidy(shard))))
-        .catch((err: unknown) => logger.debug({ err }, 'old offsets are looked for later'));
+        .then((shards) => Promise.all(shards.map((shard) => this.#cleanUp(shard))))
+        .catch((err: unknown) => logger.debug({ err }, 'offset cleanup failed and will be retried'));
     });
   }
 
-  /** Step by step, each after the one before is durable. */
-  async #tidy(shard: number): Promise<void> {
+  /** Cleans up in steps, starting each after the previous one is durable. */
+  async #cleanUp(shard: number): Promise<void> {
     const topics = { nameOf: (id: string) => committedIn(this.#options.storage, id)?.name };
     while (!(await this.groups.request<boolean>({ shard }, (to) => ({ type: 'tidy', topics, to }))));
   }

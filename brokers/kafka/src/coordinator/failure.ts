@@ -2,7 +2,7 @@ import { RobustError } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
 import { failure, failureOf, type KafkaFailure } from '../storage-errors.ts';
 
-/** What a client is told when the coordinator can't answer now; all of it is worth another try. */
+/** Maps a coordinator error to a retriable Kafka error. */
 export function coordinatorFailure(error: unknown, { logger }: RequestContext): KafkaFailure {
   if (!(error instanceof RobustError)) return failureOf(error, logger);
   if (error.code === 'NOT_COORDINATOR') return failure('NOT_COORDINATOR', error.message);

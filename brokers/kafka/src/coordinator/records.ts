@@ -1,17 +1,17 @@
-/** What the records of `__groups` and `__transactions` have in common. */
+/** Helpers shared by the record formats of `__groups` and `__transactions`. */
 import { type InternalTopic, StorageError } from '@robustmq/core';
 
-/** Between the parts of a key. */
+/** Separates the parts of a key. */
 export const SEPARATOR = '\u0000';
 
-/** It is part of every key. */
+/** Limited because the id is part of every key. */
 const MAX_ID_BYTES = 500;
 
-/** Why nothing can have this id here, if so. */
-export function objectionTo(id: string, kind: 'group id' | 'transactional id'): string | undefined {
+/** Returns the reason why the id is invalid, or undefined. */
+export function validateId(id: string, kind: 'group id' | 'transactional id'): string | undefined {
   if (id.includes(SEPARATOR)) return `a ${kind} cannot contain U+0000`;
   const bytes = Buffer.byteLength(id);
-  return bytes > MAX_ID_BYTES ? `a ${kind} has up to ${MAX_ID_BYTES} bytes, not ${bytes}` : undefined;
+  return bytes > MAX_ID_BYTES ? `a ${kind} can have up to ${MAX_ID_BYTES} bytes, not ${bytes}` : undefined;
 }
 
 export function unknownRecord(letter: string | undefined, topic: InternalTopic): StorageError {

@@ -14,15 +14,15 @@ import { checkLeaderEpoch } from './leader-epoch.ts';
 type Request = Decoded<typeof listOffsetsRequest>;
 type Partition = Request['topics'][number]['partitions'][number];
 
-/** Timestamps that stand for a place in the log. */
+/** Special timestamps that select a position in the log. */
 const LATEST = -1;
 const EARLIEST = -2;
 const MAX_TIMESTAMP = -3;
-/** The earliest that is not in a remote tier: one log to us, wherever its segments are. */
+/** The earliest offset outside a remote tier. Clients see one log, wherever its segments are stored. */
 const EARLIEST_LOCAL = -4;
-/** The last that is in a remote tier: none as a client could tell. */
+/** The last offset in a remote tier. Clients never see one. */
 const LATEST_TIERED = -5;
-/** The versions from which on they mean that. */
+/** The first API version that supports each special timestamp. */
 const SINCE: ReadonlyMap<number, number> = new Map([
   [LATEST, 1],
   [EARLIEST, 1],
@@ -67,7 +67,7 @@ export const listOffsets: Api = defineApi({
 
 function checkTimestamp({ timestamp }: Partition, { version }: RequestContext): KafkaFailure | undefined {
   if (timestamp >= 0 || version >= (SINCE.get(timestamp) ?? Number.POSITIVE_INFINITY)) return undefined;
-  return failure('UNSUPPORTED_VERSION', `timestamp ${timestamp} means nothing in version ${version}`);
+  return failure('UNSUPPORTED_VERSION', `timestamp ${timestamp} is not supported in version ${version}`);
 }
 
 async function answer(asked: Partition, found: KafkaFailure | Promise<Found | KafkaFailure>, context: RequestContext) {
@@ -89,7 +89,7 @@ async function find(
   isolationLevel: number,
   offsetsOf: OffsetsOf,
 ): Promise<Found | KafkaFailure> {
-  // an old beginning does no harm
+  // a stale log start offset is harmless
   const offsets = await (asked.timestamp === EARLIEST ? shard.offsets() : offsetsOf(shard));
   const stale = checkLeaderEpoch(asked.currentLeaderEpoch, shard, offsets);
   if (stale !== undefined) return stale;
@@ -114,12 +114,15 @@ async function atOrAfter(shard: Shard, timestamp: number, end: number): Promise<
   return found === undefined || found.offset >= end ? NOTHING : { ...found, leaderEpoch: -1 };
 }
 
-/** The record with the largest timestamp: a search for the largest one at or after which there still is a record. */
+/**
+ * Finds the record with the largest timestamp by searching for the largest timestamp that still has a record at or
+ * after it.
+ */
 async function newest(shard: Shard, end: number): Promise<Found> {
   let best = await atOrAfter(shard, 0, end);
   if (best === NOTHING) return NOTHING;
   let above = Number.MAX_SAFE_INTEGER;
-  // doubling steps from a timestamp that exists: no record lies 2^53 ms ahead, and most lie close to each other
+  // gallop from a known timestamp, because timestamps are usually close together and far below 2^53
   for (let step = 1; best.timestamp < above - 1; ) {
     const probe = Math.min(best.timestamp + step, best.timestamp + Math.ceil((above - best.timestamp) / 2));
     const found = await atOrAfter(shard, probe, end);

@@ -13,10 +13,10 @@ import { checkLeaderEpoch, endOfEpoch } from './leader-epoch.ts';
 
 type Partition = Decoded<typeof offsetForLeaderEpochRequest>['topics'][number]['partitions'][number];
 
-/** What is told of an epoch that the log never had. */
+/** The response for an epoch that the log never had. */
 const UNDEFINED = { leaderEpoch: -1, endOffset: -1 };
 
-/** Where an epoch ended: how a consumer finds out whether the log it has read is still the log there is. */
+/** Returns the end offset of an epoch, which consumers use to detect log truncation. */
 export const offsetForLeaderEpoch: Api = defineApi({
   key: 23,
   name: 'OffsetForLeaderEpoch',
@@ -55,7 +55,7 @@ async function end(
   if (stale !== undefined) return stale;
   if (asked.leaderEpoch < 0 || asked.leaderEpoch > offsets.epoch) return UNDEFINED;
   const found = await endOfEpoch(asked.leaderEpoch, shard, offsets);
-  // as Kafka has it: an epoch that has gone with retention ended where the log begins
+  // as in Kafka, an epoch removed by retention ends at the log start offset
   if (found.epoch < 0) return { leaderEpoch: asked.leaderEpoch, endOffset: offsets.logStart };
   return { leaderEpoch: found.epoch, endOffset: found.end };
 }

@@ -4,10 +4,13 @@ import { encodeBatch, patchOffsetAndEpoch } from '@robustmq/core';
 export const MARKERS_SINCE_VERSION = 11;
 /** Never given to a producer, and exact as a number in JavaScript. */
 const NO_REAL_PRODUCER = { id: Number.MAX_SAFE_INTEGER, epoch: 0, sequence: -1 };
-/** Version 0 and type 1, commit; version 0 and coordinator epoch 0. */
+/** Key: version 0, type 1 (commit). Value: version 0, coordinator epoch 0. */
 const COMMIT = { key: Uint8Array.of(0, 0, 0, 1), value: new Uint8Array(6) };
 
-/** Lets a client go on at `next` without giving it a record: the marker of a transaction that nobody has. Not all clients take an empty batch for that. */
+/**
+ * Advances a client to `next` without delivering a record, using the commit marker of a nonexistent transaction. Not
+ * all clients advance on an empty batch.
+ */
 export function skipMarker(next: number, leaderEpoch = -1): Uint8Array {
   const options = { producer: NO_REAL_PRODUCER, transactional: true, control: true };
   const marker = encodeBatch([{ timestamp: 0, ...COMMIT }], options);

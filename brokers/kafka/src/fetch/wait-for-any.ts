@@ -7,10 +7,10 @@ export interface Waiting {
   readonly isolation: Isolation;
 }
 
-/** Partitions that one call waits for: it enters itself with each of them at once, and leaves them at once, which takes less than a millisecond. */
-const WAITED_AT_ONCE = 1000;
+/** Partitions per `storage.wait` call. Registering or unregistering this many waiters takes less than a millisecond. */
+const PARTITIONS_PER_WAIT = 1000;
 
-/** Until there is something to read behind one of the positions, or the clock shows `deadline`, or the client is gone. */
+/** Waits until one of the positions has data, `deadline` passes, or the client disconnects. */
 export async function waitForAny(
   positions: readonly Waiting[],
   deadline: number,
@@ -18,21 +18,21 @@ export async function waitForAny(
 ): Promise<void> {
   const { storage, clock } = services;
   const maxWaitMs = deadline - clock.monotonic();
-  if (positions.length <= WAITED_AT_ONCE) return storage.wait(positions, { maxWaitMs, signal });
+  if (positions.length <= PARTITIONS_PER_WAIT) return storage.wait(positions, { maxWaitMs, signal });
   const waits: { readonly end: AbortController; readonly done: Promise<void> }[] = [];
   let isOver = false;
   const over = (): void => {
     isOver = true;
   };
-  for (let at = 0; at < positions.length && !isOver; at += WAITED_AT_ONCE) {
+  for (let at = 0; at < positions.length && !isOver; at += PARTITIONS_PER_WAIT) {
     const end = new AbortController();
     const until = {
-      // one that looks at the clock is enough: the others would end in the same moment
+      // one timer is enough, because all waits share the deadline
       maxWaitMs: at === 0 ? maxWaitMs : Number.POSITIVE_INFINITY,
       signal: AbortSignal.any([signal, end.signal]),
     };
-    // why one has failed shows when its partitions are read
-    const done = storage.wait(positions.slice(at, at + WAITED_AT_ONCE), until).then(over, over);
+    // errors surface when the partitions are read
+    const done = storage.wait(positions.slice(at, at + PARTITIONS_PER_WAIT), until).then(over, over);
     waits.push({ end, done });
     await pace.turn();
   }

@@ -13,20 +13,22 @@ import { batchMapper } from './batch-mapper.ts';
 import type { BatchMapper, TopicView } from './topic-view.ts';
 
 /**
- * One partition of a view in one Fetch. Aborted transactions are left out here, with all markers, so the client needs no list of them.
+ * Reads one partition of a view for one Fetch. Aborted transactions and all markers are removed here, so the client
+ * needs no list of aborted transactions.
  *
- * A client goes on behind the last record that it got, and not all take an empty batch for one. So where what was read ends in records that do not match, the answer
- * ends in the marker of a transaction that nobody has, at the last of their offsets. For clients that can't be sent one the node remembers how far it has looked.
+ * A client resumes after the last record it received, and not all clients advance on an empty batch. So if a read ends
+ * in records that do not match, the response ends with the marker of a nonexistent transaction at the last skipped
+ * offset. For clients that cannot handle markers, the node remembers how far it has scanned.
  */
 export class FilteredRead {
-  /** Where to begin. */
+  /** The offset to start reading at. */
   readonly from: number;
   readonly topic: TopicView;
   readonly #mapper: BatchMapper;
   readonly #context: RequestContext;
   readonly #log: string;
-  /** Where the client would go on with the records alone, and how far has been read. */
-  #told: number;
+  /** The offset that the client would resume at without a marker, and the offset scanned up to. */
+  #clientNext: number;
   #next: number;
   /** The last batch that was read. */
   #last: BatchHeader | undefined;
@@ -42,12 +44,12 @@ export class FilteredRead {
     this.#mapper = batchMapper(topic, context);
     this.#context = context;
     this.#log = `${topic.uuid} ${partition} ${isolation} ${context.services.filtered.audienceId(this.#mapper.audience)}`;
-    this.#told = fetchOffset;
-    this.from = this.#takesMarkers ? fetchOffset : context.services.filtered.passed(this.#log, fetchOffset);
+    this.#clientNext = fetchOffset;
+    this.from = this.#supportsMarkers ? fetchOffset : context.services.filtered.resumeOffset(this.#log, fetchOffset);
     this.#next = this.from;
   }
 
-  /** What matches of the next read, in bytes of its own: a view would keep all that was read. */
+  /** Returns the matching records of the next read as a copy, because a view would retain the whole read buffer. */
   async keep(read: ShardRead): Promise<Uint8Array> {
     const { pace, logger } = this.#context;
     const { name } = this.topic;
@@ -65,13 +67,16 @@ export class FilteredRead {
       }
     }
     const newest = kept.at(-1);
-    if (newest !== undefined) this.#told = nextOffset(readHeader(newest));
+    if (newest !== undefined) this.#clientNext = nextOffset(readHeader(newest));
     this.#next = Math.max(from, read.next);
     this.#last = lastBatchOf(read) ?? this.#last;
     return Buffer.concat(kept);
   }
 
-  /** Completes the partition's answer. It becomes empty if a permission was revoked meanwhile, and the client fetches again. */
+  /**
+   * Completes the partition's response. If a permission was revoked during the read, the response is emptied and the
+   * client fetches again.
+   */
   finish(chunks: Uint8Array[]): void {
     if (this.#mapper.isRevoked?.() === true) {
       chunks.length = 0;
@@ -81,18 +86,18 @@ export class FilteredRead {
     if (end !== undefined) chunks.push(end);
   }
 
-  /** What the answer ends with, if anything. */
+  /** Returns the marker that ends the response, if one is needed. */
   #end(): Uint8Array | undefined {
-    if (this.#next <= this.#told) return undefined;
-    if (!this.#takesMarkers) {
-      this.#context.services.filtered.pass(this.#log, this.#told, this.#next);
+    if (this.#next <= this.#clientNext) return undefined;
+    if (!this.#supportsMarkers) {
+      this.#context.services.filtered.pass(this.#log, this.#clientNext, this.#next);
       return undefined;
     }
     const last = this.#last !== undefined && nextOffset(this.#last) === this.#next ? this.#last : undefined;
     return skipMarker(this.#next, last?.leaderEpoch);
   }
 
-  get #takesMarkers(): boolean {
+  get #supportsMarkers(): boolean {
     return this.#context.version >= MARKERS_SINCE_VERSION;
   }
 }

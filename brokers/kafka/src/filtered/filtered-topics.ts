@@ -1,7 +1,8 @@
 /**
- * Topics read through a filter, such as `orders?region=eu`. Nothing of them is stored: the name says it all. But newer clients fetch by topic id, so each has an id,
- * a hash that is the same on every node, and a node remembers which names it has given ids for. One that meets an unknown id asks the others; where nobody knows
- * it, after a restart, the client hears UNKNOWN_TOPIC_ID and asks for the name again.
+ * Topics read through a filter, such as `orders?region=eu`. Nothing is stored for them, because the name defines them
+ * fully. Newer clients fetch by topic id, so each gets a hashed id that is the same on every node, and each node
+ * remembers the names it issued ids for. A node that sees an unknown id asks the other nodes. If none knows it, as
+ * after a restart, the client gets UNKNOWN_TOPIC_ID and looks up the name again.
  */
 
 import { hash } from 'node:crypto';
@@ -18,17 +19,20 @@ import { findOffsetsTopic } from '../offsets-topic/offsets-topic.ts';
 import { readUuid } from '../wire/uuid.ts';
 import { isView, type TopicView } from './topic-view.ts';
 
-/** Its `id` is what committed offsets are kept under: that of `source` and the rest of the name, so that it ends with its source. */
+/**
+ * Committed offsets are stored under its `id`, which is the id of `source` plus the filter suffix, so they are dropped
+ * with the source topic.
+ */
 export interface FilteredTopic extends TopicView {
   readonly filter: RecordFilter;
 }
 
-/** Names that are remembered, and stretches without a match. */
+/** Limits both the cached names and the cached ranges without a match. */
 const MAX_KNOWN = 10_000;
-/** Ids that other nodes are asked for at a time, and for how long. */
-const MAX_ASKED = 100;
-const ASK_MS = 1000;
-/** The version of UUIDs that are made by rules of one's own; those of real topics are random, version 4. */
+/** The maximum number of ids in one lookup on other nodes, and its timeout. */
+const MAX_LOOKUP_IDS = 100;
+const LOOKUP_TIMEOUT_MS = 1000;
+/** The UUID version for custom formats. Real topics have random version 4 UUIDs. */
 const UUID_VERSION = '8';
 
 interface Known {
@@ -41,7 +45,7 @@ export class FilteredTopics {
   readonly #cluster: { readonly nodes: Nodes; readonly node: number; readonly service: string } | undefined;
   /** By UUID. */
   readonly #known = new Map<string, Known>();
-  readonly #passed = new Map<string, number>();
+  readonly #skipped = new Map<string, number>();
   readonly #audiences = new WeakMap<object, number>();
   #audienceCount = 0;
   #unserve: (() => void) | undefined;
@@ -58,7 +62,7 @@ export class FilteredTopics {
     });
   }
 
-  /** `source` under the name that it has with a filter. @returns FILTER_INVALID where that is none */
+  /** Returns the filtered view of `source` with this name. @returns FILTER_INVALID if the filter cannot be parsed */
   of(source: Topic, name: string): FilteredTopic | RobustError {
     const id = source.id + name.slice(source.name.length);
     const uuid = uuidOf(id);
@@ -72,17 +76,20 @@ export class FilteredTopics {
     return this.#known.get(uuid)?.name;
   }
 
-  /** Asks the other nodes for ids that may be of filtered topics and are not known here. `undefined`: there is nothing to wait for. Never rejects. */
-  learn(refs: readonly { readonly topicId: string }[]): Promise<unknown> | undefined {
+  /**
+   * Asks the other nodes about unknown ids that may belong to filtered topics. Returns `undefined` if there is nothing
+   * to look up. Never rejects.
+   */
+  resolveIds(refs: readonly { readonly topicId: string }[]): Promise<unknown> | undefined {
     const cluster = this.#cluster;
     if (cluster === undefined) return undefined;
     const isNew = ({ topicId }: { readonly topicId: string }): boolean =>
       topicId[14] === UUID_VERSION && !this.#known.has(topicId);
     if (!refs.some(isNew)) return undefined;
-    const unknown = refs.filter(isNew).slice(0, MAX_ASKED);
+    const unknown = refs.filter(isNew).slice(0, MAX_LOOKUP_IDS);
     const request = encodeValue(unknown.map(({ topicId }) => topicId));
     const ask = async (node: number): Promise<void> => {
-      const answer = await cluster.nodes.call(node, cluster.service, request, { timeoutMs: ASK_MS });
+      const answer = await cluster.nodes.call(node, cluster.service, request, { timeoutMs: LOOKUP_TIMEOUT_MS });
       // encoded in the constructor
       for (const name of decodeValue(answer) as readonly string[]) {
         const source = this.#storage.topic(filteredName(name)?.source ?? '');
@@ -93,7 +100,7 @@ export class FilteredTopics {
     return Promise.allSettled(others.map(({ id }) => ask(id)));
   }
 
-  /** A number that keeps the skipped stretches of one audience apart from those of others. */
+  /** Returns a number that keeps the skipped ranges of different audiences apart. */
   audienceId(audience: object | undefined): number {
     if (audience === undefined) return 0;
     const id = this.#audiences.get(audience) ?? ++this.#audienceCount;
@@ -101,14 +108,14 @@ export class FilteredTopics {
     return id;
   }
 
-  /** Where to read on for a client that asks for `from` of this log; further on where nothing was found to match before. */
-  passed(log: string, from: number): number {
-    return this.#passed.get(`${from} ${log}`) ?? from;
+  /** Returns where to resume for a client that fetches `from`, skipping a range already known to have no match. */
+  resumeOffset(log: string, from: number): number {
+    return this.#skipped.get(`${from} ${log}`) ?? from;
   }
 
-  /** Nothing from `from` up to `to` matches, and the client could not be told. */
+  /** Remembers that nothing from `from` up to `to` matches, for a client that cannot be sent a marker. */
   pass(log: string, from: number, to: number): void {
-    setNewest(this.#passed, `${from} ${log}`, to, MAX_KNOWN);
+    setNewest(this.#skipped, `${from} ${log}`, to, MAX_KNOWN);
   }
 
   close(): void {
@@ -121,12 +128,12 @@ export function isFiltered(topic: object): topic is FilteredTopic {
   return 'filter' in topic;
 }
 
-/** The real topic, for what is the same in a view and its source: partitions, leaders, offsets. */
+/** Returns the underlying topic, for properties that a view shares with its source: partitions, leaders and offsets. */
 export function unfiltered<Found extends object>(found: Found): Found | Topic {
   return isView(found) ? found.source : found;
 }
 
-/** By the id that committed offsets are kept under: the topic, and the name by which it was read. */
+/** Resolves the id that committed offsets are stored under to the topic and the name it was read by. */
 export function committedIn(
   storage: Pick<StorageAdapter, 'topic' | 'topicById'>,
   id: string,

@@ -7,7 +7,10 @@ import { findTopic } from '../tenant.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 import type { FilteredTopic } from './filtered-topics.ts';
 
-/** As {@link topicFor}, for what consumers ask: the name may have a filter, and then the permission is that of the topic before it. */
+/**
+ * Like {@link topicFor}, but for consumer requests. The name may include a filter, in which case the source topic's
+ * permissions apply.
+ */
 export function readableTopic(
   context: RequestContext,
   operation: Extract<Operation, 'read' | 'describe'>,
@@ -20,20 +23,22 @@ export function readableTopic(
   if (parts === undefined || findTopic(storage, context.principal, ref) !== undefined)
     return topicOrOffsetsFor(context, operation, ref);
   const source = topicFor(context, operation, { name: parts.source, topicId: ZERO_UUID });
-  const found = isFailure(source) ? (problemOf(parts.filter) ?? source) : filtered.of(source, name);
+  const found = isFailure(source) ? (validateFilter(parts.filter) ?? source) : filtered.of(source, name);
   if (found instanceof RobustError) {
-    // Metadata has no room for a reason
+    // logged because a Metadata response has no error message field
     context.logger.warn({ topic: name.slice(0, 300), reason: found.message }, 'a filtered topic cannot be read');
     return failure('INVALID_TOPIC_EXCEPTION', found.message);
   }
-  // its source is gone, or another one of that name
+  // the source topic was deleted, or recreated under the same name
   const isOutdated =
     byId && (isFailure(found) ? found.error === 'UNKNOWN_TOPIC_OR_PARTITION' : found.uuid !== ref.topicId);
-  return isOutdated ? failure('UNKNOWN_TOPIC_ID', `no topic has the id ${ref.topicId}`) : found;
+  return isOutdated ? failure('UNKNOWN_TOPIC_ID', `unknown topic id ${ref.topicId}`) : found;
 }
 
-/** Said also where the topic is missing: a client would wait for that. */
-function problemOf(filter: string): RobustError | undefined {
+/**
+ * An invalid filter is reported even if the topic is missing, because the client would otherwise wait for the topic.
+ */
+function validateFilter(filter: string): RobustError | undefined {
   const parsed = RecordFilter.parse(filter);
   return parsed instanceof RobustError ? parsed : undefined;
 }

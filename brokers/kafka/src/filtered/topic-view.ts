@@ -9,11 +9,11 @@ export interface TopicView extends Topic {
 
 /** Turns stored batches into those of a view, for one partition of one Fetch. */
 export interface BatchMapper {
-  /** Set where the result depends on who reads: reads with the same object get the same records. */
+  /** Set if the result depends on the reader. Reads with the same object get the same records. */
   readonly audience?: object;
-  /** The batches that stand for the records of `batch` from offset `from` on. `cursor` was opened on it. */
+  /** Maps the records of `batch` from offset `from` to the view's batches. `cursor` must be open on `batch`. */
   map(batch: Uint8Array, cursor: RecordCursor, from: number): Promise<readonly Uint8Array[]>;
-  /** Whether the client has since lost the permission for something that was mapped. */
+  /** Whether the client has lost permission for a record since it was mapped. */
   isRevoked?(): boolean;
 }
 

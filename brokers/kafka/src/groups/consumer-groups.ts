@@ -12,17 +12,17 @@ import {
 import type { ErrorName } from '../error-codes.ts';
 import { committedIn } from '../filtered/filtered-topics.ts';
 import { OFFSETS_TOPIC, offsetsTopic } from '../offsets-topic/offsets-topic.ts';
-import type { GroupCoordinator } from './ask.ts';
+import type { GroupCoordinator } from './call-group.ts';
 import { assignedPartitions, CONSUMER } from './consumer-protocol.ts';
 import type { DescribedGroup } from './describe-groups.ts';
 import type { ListedGroup } from './list-groups.ts';
 import { inSteps } from './offset-commit.ts';
 import type { FetchedOffset } from './offsets.ts';
 
-/** Shards whose end is asked for at a time: each may have to be opened for it. */
-const ENDS_AT_A_TIME = 100;
+/** How many end offsets are fetched concurrently. Each may require opening a shard. */
+const MAX_CONCURRENT_END_LOOKUPS = 100;
 
-/** The groups of this node, for those who run it. */
+/** The admin interface to this node's consumer groups. */
 export function consumerGroups(groups: GroupCoordinator, storage: StorageAdapter): ConsumerGroups {
   return {
     async list() {
@@ -32,20 +32,20 @@ export function consumerGroups(groups: GroupCoordinator, storage: StorageAdapter
       const group = await described(groups, id);
       const positions: ConsumerGroupDetails['positions'][number][] = [];
       const committed = await positionsOf(groups, storage, id);
-      for (let at = 0; at < committed.length; at += ENDS_AT_A_TIME) {
-        const some = committed.slice(at, at + ENDS_AT_A_TIME);
+      for (let at = 0; at < committed.length; at += MAX_CONCURRENT_END_LOOKUPS) {
+        const some = committed.slice(at, at + MAX_CONCURRENT_END_LOOKUPS);
         positions.push(...(await Promise.all(some.map((one) => withEnd(storage, one)))));
       }
       return { ...detailsOf(id, group), positions };
     },
     async reset(id, positions) {
-      inactive(id, await described(groups, id));
+      assertInactive(id, await described(groups, id));
       const offsets = positions.map(({ topic: name, shard, offset }) => {
         const topic = topicReadAs(storage, name);
         if (topic === undefined) throw new RobustError('TOPIC_UNKNOWN', `there is no topic ${name}`);
         storage.shard(topic, shard);
         const filtered = topic.name === name ? undefined : filteredName(name);
-        if (filtered !== undefined) new RecordFilter(filtered.filter); // throws where it is none
+        if (filtered !== undefined) new RecordFilter(filtered.filter); // throws if the filter is invalid
         return {
           topicId: topic.id + (filtered?.suffix ?? ''),
           topic: topic.name,
@@ -76,7 +76,7 @@ export function consumerGroups(groups: GroupCoordinator, storage: StorageAdapter
     async *committed() {
       for (const { group } of await listed(groups, 'loaded')) {
         const positions = await positionsOf(groups, storage, group).catch((error: unknown) => {
-          // its shard went to another node meanwhile
+          // the group's shard has moved to another node
           if (error instanceof RobustError) return [];
           throw error;
         });
@@ -86,7 +86,7 @@ export function consumerGroups(groups: GroupCoordinator, storage: StorageAdapter
   };
 }
 
-/** @throws COORDINATOR_LOADING, unless those that are `loaded` will do */
+/** @throws COORDINATOR_LOADING, unless `which` is `loaded` */
 async function listed(groups: GroupCoordinator, which: 'all' | 'loaded' = 'all'): Promise<readonly ListedGroup[]> {
   const shards = (await groups.shards()).filter((shard) => which === 'all' || !groups.isLoading(shard));
   const answers = shards.map((shard) =>
@@ -124,7 +124,7 @@ function detailsOf(id: string, group: DescribedGroup): Omit<ConsumerGroupDetails
   return { ...shown({ group: id, protocolType, phase, members: members.length }), protocol: protocol ?? '', consumers };
 }
 
-/** In topics that still exist, in order. */
+/** Returns the sorted committed offsets in topics that still exist. */
 async function positionsOf(groups: GroupCoordinator, storage: StorageAdapter, id: string): Promise<GroupPosition[]> {
   const found = await groups.request<readonly FetchedOffset[]>(id, (to) => ({
     ...{ type: 'offsets', group: id, positions: null, to },
@@ -151,7 +151,7 @@ async function withEnd(
   }
 }
 
-function inactive(id: string, { phase }: DescribedGroup): void {
+function assertInactive(id: string, { phase }: DescribedGroup): void {
   if (phase !== 'Empty') throw active(id);
 }
 

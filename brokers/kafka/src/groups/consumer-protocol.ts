@@ -1,5 +1,6 @@
 /**
- * What consumers say to each other through the coordinator, for groups of protocol type `consumer`. Later versions add fields at the end.
+ * The payloads that consumers exchange through the coordinator in groups of protocol type `consumer`. Later versions
+ * add fields at the end.
  *
  *     subscription  version int16 | topics [string] | user data bytes | ...
  *     assignment    version int16 | [topic string, partitions [int32]] | user data bytes
@@ -8,7 +9,7 @@ import { Reader } from '../wire/reader.ts';
 
 export const CONSUMER = 'consumer';
 
-/** The topics a member has subscribed to; undefined when that can't be read. */
+/** Returns the topics a member subscribes to, or undefined if the metadata cannot be parsed. */
 export function subscribedTopics(metadata: Uint8Array): readonly string[] | undefined {
   return attempt(metadata, (reader) => list(reader, 2, () => reader.string(false) ?? ''));
 }
@@ -18,7 +19,7 @@ export interface AssignedPartitions {
   readonly partitions: readonly number[];
 }
 
-/** Undefined when it can't be read. */
+/** Returns undefined if the assignment cannot be parsed. */
 export function assignedPartitions(assignment: Uint8Array): readonly AssignedPartitions[] | undefined {
   if (assignment.length === 0) return [];
   return attempt(assignment, (reader) =>
@@ -32,7 +33,7 @@ function attempt<T>(bytes: Uint8Array, read: (reader: Reader) => T): T | undefin
     reader.int16();
     return read(reader);
   } catch {
-    // any client may put anything there
+    // clients can send arbitrary bytes here
     return undefined;
   }
 }

@@ -1,14 +1,14 @@
-import { type Api, defineApi, QUESTIONS_AT_ONCE, type RequestContext } from '../api/api.ts';
+import { type Api, defineApi, MAX_CONCURRENT_CALLS, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
 import { isFailure } from '../api/partition.ts';
 import { ERRORS, type ErrorName } from '../error-codes.ts';
 import { deleteGroupsRequest, deleteGroupsResponse } from '../schema/delete-groups.ts';
 import { queueFailure } from '../share/queue-for.ts';
-import { ask, groupFor } from './ask.ts';
+import { callGroup, groupFor } from './call-group.ts';
 import type { Groups } from './groups.ts';
 import { forget, forgetMembers } from './offsets.ts';
 import { headRecord } from './records.ts';
-import type { Reply, Turn } from './turn.ts';
+import type { Reply, StepContext } from './step-context.ts';
 
 export const deleteGroups: Api = defineApi({
   key: 42,
@@ -22,7 +22,7 @@ export const deleteGroups: Api = defineApi({
       else context.services.metrics.error(ERRORS[error]);
       return { groupId, errorCode: ERRORS[error] };
     };
-    return { results: await context.pace.map(new Set(groupsNames), removed, QUESTIONS_AT_ONCE) };
+    return { results: await context.pace.map(new Set(groupsNames), removed, MAX_CONCURRENT_CALLS) };
   },
 });
 
@@ -30,7 +30,7 @@ async function remove(name: string, context: RequestContext): Promise<ErrorName>
   const group = groupFor(context, 'delete', name);
   if (isFailure(group)) return group.error;
   for (;;) {
-    const answer = await ask<ErrorName | 'more'>(context, group.id, (to) => ({
+    const answer = await callGroup<ErrorName | 'more'>(context, group.id, (to) => ({
       ...{ type: 'delete', group: group.id, to },
     }));
     if (typeof answer === 'object') return answer.error;
@@ -44,7 +44,7 @@ function removeShareGroup(queue: string, context: RequestContext): Promise<Error
     () => 'NONE',
     (error: unknown) => {
       const told = queueFailure(error, context).error;
-      // no share group can have such a name
+      // the name is not valid for a share group
       return told === 'INVALID_REQUEST' ? 'GROUP_ID_NOT_FOUND' : told;
     },
   );
@@ -53,18 +53,18 @@ function removeShareGroup(queue: string, context: RequestContext): Promise<Error
 export interface DeleteCommand {
   readonly type: 'delete';
   readonly group: string;
-  /** `more`: it has so many offsets that the command has to be given again. */
+  /** `more`: the group has too many offsets for one step, so repeat the command. */
   readonly to: Reply<ErrorName | 'more'>;
 }
 
-export function deleteGroup(groups: Groups, { group: id, to }: DeleteCommand, turn: Turn): void {
+export function deleteGroup(groups: Groups, { group: id, to }: DeleteCommand, turn: StepContext): void {
   const group = groups.get(id);
   if (group === undefined) turn.answer(to, 'GROUP_ID_NOT_FOUND');
   else if (group.phase !== 'Empty') turn.answer(to, 'NON_EMPTY_GROUP');
   else if (!groups.pending.forget(id, turn) || !forget(group, () => true, turn) || !forgetMembers(group, turn))
     turn.answer(to, 'more');
   else {
-    group.promised.clear();
+    group.pendingMembers.clear();
     if (group.storedHead !== null) turn.records.push(headRecord(id, null));
     turn.answer(to, 'NONE');
   }

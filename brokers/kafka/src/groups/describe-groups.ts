@@ -1,13 +1,13 @@
-import { type Api, defineApi, QUESTIONS_AT_ONCE, type RequestContext } from '../api/api.ts';
+import { type Api, defineApi, MAX_CONCURRENT_CALLS, type RequestContext } from '../api/api.ts';
 import { authorizedOperations } from '../api/authorized-operations.ts';
 import { isFailure } from '../api/partition.ts';
 import { ERRORS } from '../error-codes.ts';
 import { describeGroupsRequest, describeGroupsResponse } from '../schema/describe-groups.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
-import { ask, groupFor } from './ask.ts';
+import { callGroup, groupFor } from './call-group.ts';
 import type { Groups } from './groups.ts';
 import type { DescribedMember, Phase } from './members.ts';
-import type { Reply, Turn } from './turn.ts';
+import type { Reply, StepContext } from './step-context.ts';
 
 export const describeGroups: Api = defineApi({
   key: 15,
@@ -22,7 +22,7 @@ export const describeGroups: Api = defineApi({
         authorizedOperations: authorizedOperations(context, { type: 'group', name }),
       }),
     });
-    return { groups: await context.pace.map(groups, described, QUESTIONS_AT_ONCE) };
+    return { groups: await context.pace.map(groups, described, MAX_CONCURRENT_CALLS) };
   },
 });
 
@@ -30,7 +30,7 @@ async function describe(name: string, context: RequestContext) {
   const group = groupFor(context, 'describe', name);
   const answer = isFailure(group)
     ? group
-    : await ask<DescribedGroup | null>(context, group.id, (to) => ({
+    : await callGroup<DescribedGroup | null>(context, group.id, (to) => ({
         type: 'describe',
         group: group.id,
         to,
@@ -48,16 +48,16 @@ async function describe(name: string, context: RequestContext) {
   };
 }
 
-/** Before version 6 a group that nobody knows is a dead one, and no error. */
-function unknown(told: KafkaFailure, context: RequestContext) {
-  const shown = refused(told, 'Dead', context);
+/** Before version 6, an unknown group is reported as Dead without an error. */
+function unknown(failed: KafkaFailure, context: RequestContext) {
+  const shown = refused(failed, 'Dead', context);
   return context.version >= 6 ? shown : { ...shown, errorCode: ERRORS.NONE };
 }
 
-function refused(told: KafkaFailure, groupState: string, { services }: RequestContext) {
-  services.metrics.error(told.code);
+function refused(failed: KafkaFailure, groupState: string, { services }: RequestContext) {
+  services.metrics.error(failed.code);
   const nothing = { protocolType: '', protocolData: '', members: [] };
-  return { errorCode: told.code, errorMessage: told.message, groupState, ...nothing };
+  return { errorCode: failed.code, errorMessage: failed.message, groupState, ...nothing };
 }
 
 export interface DescribedGroup {
@@ -74,7 +74,7 @@ export interface DescribeCommand {
   readonly to: Reply<DescribedGroup | null>;
 }
 
-export function describeGroup(groups: Groups, { group: id, to }: DescribeCommand, turn: Turn): void {
+export function describeGroup(groups: Groups, { group: id, to }: DescribeCommand, turn: StepContext): void {
   const group = groups.get(id);
   if (group === undefined) {
     turn.answer(to, null);

@@ -1,4 +1,7 @@
-/** The classic protocol has no word for a record that a consumer cannot process: it commits that record's offset with one of these texts as metadata. */
+/**
+ * The classic protocol cannot report a record that a consumer fails to process. Instead, the consumer commits that
+ * record's offset with one of these strings as metadata.
+ */
 import type { DeadReason } from '@robustmq/broker-common';
 import type { RequestContext } from '../api/api.ts';
 import type { CommitCommand } from './offsets.ts';
@@ -16,7 +19,11 @@ export function isGivenBack({ metadata }: Offset): boolean {
   return REASONS.has(metadata);
 }
 
-/** For an offset that the group has taken from its member: the next one, if the record has become a dead letter. @throws as `Queues.giveBack` */
+/**
+ * Handles an accepted commit that releases or rejects a record. Returns the next offset to commit if the record was
+ * dead-lettered.
+ * @throws as `Queues.giveBack`
+ */
 export async function pastDeadLetter(group: string, given: Offset, { services }: RequestContext): Promise<Offset[]> {
   const { topicId, partition, offset, metadata } = given;
   const shard = services.queues.shardAt({ topicId, shard: partition });

@@ -1,22 +1,22 @@
 /**
- * Consumer groups by Kafka's classic protocol, as a pure machine: a command in, records and answers out. `rebalance.ts` has the phases of a group, and each API
- * its own rule beside its handler.
+ * Consumer groups under Kafka's classic protocol, as a pure state machine that turns a command into records and
+ * replies. `rebalance.ts` implements the group phases, and each API's logic is next to its handler.
  */
 import type { Machine } from '@robustmq/broker-common';
+import { type CleanupCommand, cleanUp } from './cleanup.ts';
 import { type DeleteCommand, deleteGroup } from './delete-groups.ts';
 import { type DescribeCommand, describeGroup } from './describe-groups.ts';
 import { Groups } from './groups.ts';
-import { beat, type HeartbeatCommand } from './heartbeat.ts';
+import { type HeartbeatCommand, handleHeartbeat } from './heartbeat.ts';
 import { type JoinCommand, join } from './join-group.ts';
 import { type LeaveCommand, leave } from './leave-group.ts';
 import { type ListCommand, list } from './list-groups.ts';
 import { type DeleteOffsetsCommand, deleteOffsets } from './offset-delete.ts';
 import { type CommitCommand, commit, fetchOffsets, type OffsetsCommand } from './offsets.ts';
 import type { EndOffsetsCommand } from './pending-offsets.ts';
-import { hangUp, passTime } from './rebalance.ts';
+import { applyTimeouts, hangUp } from './rebalance.ts';
+import { type GroupSettings, type Out, type Reply, StepContext } from './step-context.ts';
 import { type SyncCommand, sync } from './sync-group.ts';
-import { type TidyCommand, tidy } from './tidy.ts';
-import { type GroupSettings, type Out, type Reply, Turn } from './turn.ts';
 
 export type GroupCommand =
   | JoinCommand
@@ -30,17 +30,17 @@ export type GroupCommand =
   | DeleteCommand
   | DeleteOffsetsCommand
   | ListCommand
-  | TidyCommand
+  | CleanupCommand
   | HangUpCommand;
 
-/** The client whose request waits in the group is gone. */
+/** A client with a pending request in the group has disconnected. */
 export interface HangUpCommand {
   readonly type: 'hangUp';
   readonly group: string;
   readonly to: Reply<never>;
 }
 
-/** Groups that one tick looks after. */
+/** The maximum number of groups processed per tick. */
 const MAX_DUE = 200;
 
 export function groupMachine(settings: GroupSettings): Machine<Groups, GroupCommand, Out> {
@@ -48,30 +48,30 @@ export function groupMachine(settings: GroupSettings): Machine<Groups, GroupComm
     create: () => new Groups(),
     apply: (groups, record) => groups.apply(record),
     handle(groups, command, now) {
-      const turn = new Turn(settings, now);
-      take(groups, command, turn);
+      const turn = new StepContext(settings, now);
+      dispatch(groups, command, turn);
       const group = 'group' in command ? groups.get(command.group) : undefined;
-      // a sign of life moves a time-out, which is looked at again anyway: no reason to look through all members
+      // these commands only extend a session timeout, which is rechecked when due, so skip the scan of all members
       const isQuiet = command.type === 'heartbeat' || command.type === 'commit' || command.type === 'endOffsets';
       if (group !== undefined && !(isQuiet && group.members.size > 0)) groups.settle(group, turn);
       return turn;
     },
     due: (groups) => groups.due.next,
     tick(groups, now) {
-      const turn = new Turn(settings, now);
-      for (let looks = 0; looks < MAX_DUE; looks++) {
+      const turn = new StepContext(settings, now);
+      for (let processed = 0; processed < MAX_DUE; processed++) {
         const id = groups.due.take(now);
         if (id === undefined) break;
         const group = groups.get(id);
         if (group === undefined) continue;
-        passTime(group, turn);
+        applyTimeouts(group, turn);
         groups.settle(group, turn);
       }
       return turn;
     },
     loaded(groups, now) {
       for (const group of [...groups]) {
-        group.revive(now);
+        group.restore(now);
         groups.schedule(group);
       }
     },
@@ -80,13 +80,13 @@ export function groupMachine(settings: GroupSettings): Machine<Groups, GroupComm
       for (const group of groups)
         for (const { joining, syncing } of group.members.values())
           for (const to of [joining, syncing]) if (to !== undefined) waiting.push(to);
-      // they hear a failure: there is no answer
+      // these waiters get a failure, so they need no answer
       return waiting.map((to) => ({ to: to as Reply<unknown>, answer: undefined }));
     },
   };
 }
 
-function take(groups: Groups, command: GroupCommand, turn: Turn): void {
+function dispatch(groups: Groups, command: GroupCommand, turn: StepContext): void {
   switch (command.type) {
     case 'join':
       join(groups, command, turn);
@@ -95,7 +95,7 @@ function take(groups: Groups, command: GroupCommand, turn: Turn): void {
       sync(groups, command, turn);
       break;
     case 'heartbeat':
-      beat(groups, command, turn);
+      handleHeartbeat(groups, command, turn);
       break;
     case 'leave':
       leave(groups, command, turn);
@@ -122,7 +122,7 @@ function take(groups: Groups, command: GroupCommand, turn: Turn): void {
       list(groups, command, turn);
       break;
     case 'tidy':
-      tidy(groups, command, turn);
+      cleanUp(groups, command, turn);
       break;
     case 'hangUp': {
       const group = groups.get(command.group);

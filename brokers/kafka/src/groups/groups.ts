@@ -2,18 +2,21 @@ import { DueTimes, type StateRecord } from '@robustmq/broker-common';
 import { Group } from './members.ts';
 import { PendingOffsets } from './pending-offsets.ts';
 import { readRecord } from './records.ts';
-import type { Turn } from './turn.ts';
+import type { StepContext } from './step-context.ts';
 
-/** Groups that one shard of `__groups` may hold. */
+/** The maximum number of groups in one shard of `__groups`. */
 const MAX_GROUPS = 65_536;
 
 /** All groups of a shard. */
 export class Groups {
-  /** When each has to be looked at, without a command. */
+  /** When each group's next timeout is due. */
   readonly due: DueTimes<string> = new DueTimes();
-  /** Where the round through all groups has got to. */
-  tidying: Iterator<Group> | undefined;
-  /** Topics that were not there in the last whole round, and in this one: a node may hear of a new topic later than of what was committed for it. */
+  /** The position of the current cleanup pass over all groups. */
+  cleanupCursor: Iterator<Group> | undefined;
+  /**
+   * Topics found missing in the previous full pass and in the current one. Two passes are needed because a node may see
+   * a commit before it learns of the new topic.
+   */
   missing: { readonly before: ReadonlySet<string>; readonly now: Set<string> } = { before: new Set(), now: new Set() };
   readonly pending: PendingOffsets = new PendingOffsets();
   readonly #byId = new Map<string, Group>();
@@ -36,8 +39,11 @@ export class Groups {
     return this.#byId.values();
   }
 
-  /** After anything was done with it; what is still to be applied may keep it. */
-  settle(group: Group, { records }: Turn): void {
+  /**
+   * Called after a group changes: removes it if unused and reschedules it. A group with records still to be applied is
+   * kept.
+   */
+  settle(group: Group, { records }: StepContext): void {
     if (group.isUnused && records.length === 0) this.#byId.delete(group.id);
     this.schedule(group);
   }

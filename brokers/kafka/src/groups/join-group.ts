@@ -2,7 +2,7 @@ import { type Api, defineApi } from '../api/api.ts';
 import { isFailure } from '../api/partition.ts';
 import { ERRORS, type ErrorName } from '../error-codes.ts';
 import { joinGroupRequest, joinGroupResponse } from '../schema/join-group.ts';
-import { askAndWait, groupFor } from './ask.ts';
+import { callGroupAndWait, groupFor } from './call-group.ts';
 import { CONSUMER, subscribedTopics } from './consumer-protocol.ts';
 import type { Groups } from './groups.ts';
 import { type Group, type JoinAnswer, type Member, metadataOf, NOTHING, type Protocol } from './members.ts';
@@ -11,18 +11,21 @@ import {
   answerSync,
   completeIfAllJoined,
   fitOneBatch,
-  heard,
   joined,
   notJoined,
   rebalance,
   remove,
+  renewSession,
 } from './rebalance.ts';
 import { headRecord, memberRecord } from './records.ts';
-import type { Reply, Turn } from './turn.ts';
+import type { Reply, StepContext } from './step-context.ts';
 
-/** Of all members of a group together: they are in memory, and the leader gets them in one answer. */
+/**
+ * The limit for all members of a group combined. Their metadata is held in memory and sent to the leader in one
+ * response.
+ */
 const MAX_METADATA_BYTES = 4 * 1024 * 1024;
-/** A member id begins with what its client calls itself; longer names are cut. */
+/** A member id starts with the instance id or client id, truncated to this length. */
 const MAX_NAME = 255;
 
 export const joinGroup: Api = defineApi({
@@ -38,28 +41,31 @@ export const joinGroup: Api = defineApi({
     const group = groupFor(context, 'read', request.groupId);
     const answer = isFailure(group)
       ? group
-      : await askAndWait<JoinAnswer>(context, group.id, (to) => ({
+      : await callGroupAndWait<JoinAnswer>(context, group.id, (to) => ({
           ...{ type: 'join', group: group.id, memberId, instanceId, clientId, clientHost: context.clientHost },
           ...{ sessionTimeoutMs, protocolType },
           rebalanceTimeoutMs: request.rebalanceTimeoutMs,
-          // the request's frame is not kept
+          // copy the metadata, because the request buffer is not retained
           protocols: request.protocols.map(({ name, metadata }) => ({ name, metadata: Buffer.from(metadata) })),
           freshId: `${name}-${services.random.uuid()}`,
           ...{ takesIdFirst: version >= 4, canSkipAssignment: version >= 9, to },
         }));
-    const told = isFailure(answer) ? notJoined(answer.error, memberId) : answer;
-    if (told.error !== 'NONE') services.metrics.error(ERRORS[told.error]);
+    const result = isFailure(answer) ? notJoined(answer.error, memberId) : answer;
+    if (result.error !== 'NONE') services.metrics.error(ERRORS[result.error]);
     const { reason } = request;
-    context.logger.debug({ group: request.groupId, ...told, members: told.members.length, reason }, 'a member joins');
+    context.logger.debug(
+      { group: request.groupId, ...result, members: result.members.length, reason },
+      'a member joins',
+    );
     return {
-      errorCode: ERRORS[told.error],
-      generationId: told.generation,
-      protocolType: told.protocolType,
-      protocolName: told.protocol ?? (version < 7 ? '' : null),
-      leader: told.leader,
-      skipAssignment: told.skipAssignment,
-      memberId: told.memberId,
-      members: told.members.map((member) => ({
+      errorCode: ERRORS[result.error],
+      generationId: result.generation,
+      protocolType: result.protocolType,
+      protocolName: result.protocol ?? (version < 7 ? '' : null),
+      leader: result.leader,
+      skipAssignment: result.skipAssignment,
+      memberId: result.memberId,
+      members: result.members.map((member) => ({
         ...{ memberId: member.memberId, groupInstanceId: member.instanceId, metadata: member.metadata },
       })),
     };
@@ -78,16 +84,18 @@ export interface JoinCommand {
   readonly rebalanceTimeoutMs: number;
   readonly protocolType: string;
   readonly protocols: readonly Protocol[];
-  /** The member id, should it need one. */
+  /** The id to assign if the member needs a new one. */
   readonly freshId: string;
-  /** The client gets its id first, and joins with that: a client that gives up too early leaves no member behind. */
+  /**
+   * The client first receives its id and then joins with it, so a client that gives up early leaves no member behind.
+   */
   readonly takesIdFirst: boolean;
-  /** The client understands that it leads, and has nothing to assign. */
+  /** The client supports being the leader without computing an assignment. */
   readonly canSkipAssignment: boolean;
   readonly to: Reply<JoinAnswer>;
 }
 
-export function join(groups: Groups, command: JoinCommand, turn: Turn): void {
+export function join(groups: Groups, command: JoinCommand, turn: StepContext): void {
   const { memberId, instanceId, freshId, to } = command;
   const refuse = (error: ErrorName, id = memberId): void => turn.answer(to, notJoined(error, id));
   const isNew = memberId === '';
@@ -98,7 +106,7 @@ export function join(groups: Groups, command: JoinCommand, turn: Turn): void {
   }
   const group = groups.add(command.group);
   const member = group.members.get(memberId);
-  if (!hasRoom(group, member, command, turn)) {
+  if (!hasCapacity(group, member, command, turn)) {
     if (member !== undefined) remove(group, member, turn);
     refuse('GROUP_MAX_SIZE_REACHED', '');
     completeIfAllJoined(group, turn);
@@ -106,21 +114,21 @@ export function join(groups: Groups, command: JoinCommand, turn: Turn): void {
   else if (isNew && instanceId !== null) {
     const known = group.members.get(group.instances.get(instanceId) ?? '');
     if (known === undefined) add(group, freshId, command, turn);
-    else comeBack(group, known, command, turn);
+    else rejoinStatic(group, known, command, turn);
   } else if (isNew && command.takesIdFirst) {
-    group.promised.set(freshId, turn.now + command.sessionTimeoutMs);
+    group.pendingMembers.set(freshId, turn.now + command.sessionTimeoutMs);
     refuse('MEMBER_ID_REQUIRED', freshId);
   } else if (isNew) add(group, freshId, command, turn);
-  else if (group.promised.delete(memberId)) add(group, memberId, command, turn);
+  else if (group.pendingMembers.delete(memberId)) add(group, memberId, command, turn);
   else {
     const refusal = group.refusal(memberId, instanceId);
     if (refusal !== undefined || member === undefined) refuse(refusal ?? 'UNKNOWN_MEMBER_ID');
-    else joinAgain(group, member, command, turn);
+    else rejoin(group, member, command, turn);
   }
 }
 
-/** What is wrong whatever the state of the group. */
-function earlyRefusal(groups: Groups, command: JoinCommand, { settings }: Turn): ErrorName | undefined {
+/** Checks that do not depend on the group's phase or members. */
+function earlyRefusal(groups: Groups, command: JoinCommand, { settings }: StepContext): ErrorName | undefined {
   const { sessionTimeoutMs } = command;
   if (command.group === '') return 'INVALID_GROUP_ID';
   if (sessionTimeoutMs < settings.groupMinSessionTimeoutMs || sessionTimeoutMs > settings.groupMaxSessionTimeoutMs)
@@ -130,23 +138,28 @@ function earlyRefusal(groups: Groups, command: JoinCommand, { settings }: Turn):
   return groups.isFull ? 'GROUP_MAX_SIZE_REACHED' : undefined;
 }
 
-function hasRoom(group: Group, member: Member | undefined, { protocols }: JoinCommand, { settings }: Turn): boolean {
+function hasCapacity(
+  group: Group,
+  member: Member | undefined,
+  { protocols }: JoinCommand,
+  { settings }: StepContext,
+): boolean {
   let bytes = protocols.reduce((sum, { metadata }) => sum + metadata.length, 0);
   let waiting = 0;
   for (const other of group.members.values()) {
     if (other.joining !== undefined) waiting++;
     if (other !== member) for (const { metadata } of other.protocols) bytes += metadata.length;
   }
-  if (bytes > MAX_METADATA_BYTES || group.promised.size > settings.groupMaxMembers) return false;
-  // while all join again, the places go to those who come first
+  if (bytes > MAX_METADATA_BYTES || group.pendingMembers.size > settings.groupMaxMembers) return false;
+  // during a rebalance, the first members to rejoin get the available slots
   if (group.phase === 'PreparingRebalance') return member?.joining !== undefined || waiting < settings.groupMaxMembers;
   return member !== undefined || group.members.size < settings.groupMaxMembers;
 }
 
-function add(group: Group, id: string, command: JoinCommand, turn: Turn): void {
+function add(group: Group, id: string, command: JoinCommand, turn: StepContext): void {
   const { instanceId, clientId, clientHost } = command;
   if (group.members.size === 0) group.protocolType = command.protocolType;
-  if (group.gathering !== undefined) group.gathering.grew = true;
+  if (group.initialDelay !== undefined) group.initialDelay.grew = true;
   const member: Member = {
     ...{ id, instanceId, clientId, clientHost, assignment: NOTHING, syncing: undefined, hasSynced: false },
     ...joiningBy(command),
@@ -162,19 +175,19 @@ function add(group: Group, id: string, command: JoinCommand, turn: Turn): void {
 }
 
 function joiningBy({ sessionTimeoutMs, rebalanceTimeoutMs, protocols, to }: JoinCommand) {
-  // without one of its own, one time-out stands for both
-  const patience = rebalanceTimeoutMs > 0 ? rebalanceTimeoutMs : sessionTimeoutMs;
+  // the session timeout applies if the client sends no rebalance timeout
+  const timeoutMs = rebalanceTimeoutMs > 0 ? rebalanceTimeoutMs : sessionTimeoutMs;
   return {
     sessionTimeoutMs,
-    rebalanceTimeoutMs: patience,
+    rebalanceTimeoutMs: timeoutMs,
     protocols,
     joining: to,
     expiresAt: Number.POSITIVE_INFINITY,
   };
 }
 
-/** A static member's program was started anew. When it wants what it wanted before, nobody else hears of it. */
-function comeBack(group: Group, old: Member, command: JoinCommand, turn: Turn): void {
+/** Handles a restarted static member. If its subscription is unchanged, no rebalance is triggered. */
+function rejoinStatic(group: Group, old: Member, command: JoinCommand, turn: StepContext): void {
   answerJoin(old, notJoined('FENCED_INSTANCE_ID', old.id), turn);
   answerSync(group, old, 'FENCED_INSTANCE_ID', turn);
   const { freshId: id, clientId, clientHost } = command;
@@ -185,21 +198,25 @@ function comeBack(group: Group, old: Member, command: JoinCommand, turn: Turn): 
   if (member.instanceId !== null) group.instances.set(member.instanceId, id);
   if (leaderBefore === old.id) group.leader = id;
   rename(group, member, turn);
-  if (group.phase !== 'Stable' || group.vote() !== group.protocol || !readsTheSame(group, old, member)) {
+  if (group.phase !== 'Stable' || group.vote() !== group.protocol || !hasSameSubscription(group, old, member)) {
     rebalance(group, turn);
     return;
   }
   const answer = joined(group, id);
   if (command.canSkipAssignment) answerJoin(member, { ...answer, skipAssignment: group.leader === id }, turn);
-  // an older client that reads that it leads would assign anew: it is told that the member which it was does
+  // an older client would reassign if told that it is the leader, so report its previous member id as the leader
   else answerJoin(member, { ...answer, leader: leaderBefore, members: [] }, turn);
 }
 
 /**
- * Renames a static member in the generation that is stored, whatever the phase now. Another owner would take its new id for an impostor's otherwise, and no client
- * gets over that.
+ * Updates a static member's id in the stored generation, regardless of the current phase. Otherwise the next
+ * coordinator would fence the new id, which is fatal for clients.
  */
-function rename({ id, storedHead: head, storedMembers, storedInstances }: Group, member: Member, turn: Turn): void {
+function rename(
+  { id, storedHead: head, storedMembers, storedInstances }: Group,
+  member: Member,
+  turn: StepContext,
+): void {
   const before = storedInstances.get(member.instanceId ?? '');
   const stored = storedMembers.get(before ?? '');
   if (head === null || before === undefined || stored?.generation !== head.generation) return;
@@ -216,29 +233,32 @@ function rename({ id, storedHead: head, storedMembers, storedInstances }: Group,
   else if (isWhole) turn.records.push(headRecord(id, head));
 }
 
-/** Metadata also says what a member had before, which is no reason for a rebalance. */
-function readsTheSame({ protocolType, protocol }: Group, before: Member, after: Member): boolean {
+/**
+ * Compares only the subscribed topics. The metadata also lists the previous assignment, which is no reason to
+ * rebalance.
+ */
+function hasSameSubscription({ protocolType, protocol }: Group, before: Member, after: Member): boolean {
   if (protocolType !== CONSUMER) return true;
   const [old, now] = [before, after].map((member) => subscribedTopics(metadataOf(member, protocol))?.toSorted().join());
   return old === now;
 }
 
-function joinAgain(group: Group, member: Member, command: JoinCommand, turn: Turn): void {
-  const isSame = speakTheSame(member.protocols, command.protocols);
+function rejoin(group: Group, member: Member, command: JoinCommand, turn: StepContext): void {
+  const isSame = areSameProtocols(member.protocols, command.protocols);
   const isRetry = group.phase === 'CompletingRebalance' && isSame;
-  // a leader joins again to bring about a rebalance, such as for new partitions
+  // a leader rejoins to trigger a rebalance, for example for new partitions
   if (isRetry || (group.phase === 'Stable' && isSame && group.leader !== member.id)) {
     turn.answer(command.to, joined(group, member.id));
-    heard(member, turn);
+    renewSession(member, turn);
     return;
   }
-  // the client has given up waiting for its first one
+  // the client has stopped waiting for its earlier JoinGroup
   answerJoin(member, notJoined('REBALANCE_IN_PROGRESS', member.id), turn);
   Object.assign(member, joiningBy(command));
   rebalance(group, turn);
 }
 
-function speakTheSame(some: readonly Protocol[], others: readonly Protocol[]): boolean {
+function areSameProtocols(some: readonly Protocol[], others: readonly Protocol[]): boolean {
   return (
     some.length === others.length &&
     some.every(({ name, metadata }, i) => {

@@ -2,11 +2,11 @@ import { type Api, defineApi } from '../api/api.ts';
 import { isFailure } from '../api/partition.ts';
 import { ERRORS, type ErrorName } from '../error-codes.ts';
 import { leaveGroupRequest, leaveGroupResponse } from '../schema/leave-group.ts';
-import { ask, groupFor } from './ask.ts';
+import { callGroup, groupFor } from './call-group.ts';
 import type { Groups } from './groups.ts';
 import type { Group } from './members.ts';
 import { completeIfAllJoined, rebalance, remove } from './rebalance.ts';
-import type { Reply, Turn } from './turn.ts';
+import type { Reply, StepContext } from './step-context.ts';
 
 export const leaveGroup: Api = defineApi({
   key: 13,
@@ -19,15 +19,15 @@ export const leaveGroup: Api = defineApi({
     const group = groupFor(context, 'read', request.groupId);
     const answer = isFailure(group)
       ? group
-      : await ask<LeaveAnswer>(context, group.id, (to) => ({
+      : await callGroup<LeaveAnswer>(context, group.id, (to) => ({
           ...{ type: 'leave', group: group.id, to },
           members: members.map(({ memberId, groupInstanceId: instanceId }) => ({ memberId, instanceId })),
         }));
     const { error, members: errors } = isFailure(answer) ? { error: answer.error, members: [] } : answer;
-    const told = error === 'NONE' && isSingle ? (errors[0] ?? 'NONE') : error;
-    if (told !== 'NONE') context.services.metrics.error(ERRORS[told]);
+    const reported = error === 'NONE' && isSingle ? (errors[0] ?? 'NONE') : error;
+    if (reported !== 'NONE') context.services.metrics.error(ERRORS[reported]);
     return {
-      errorCode: ERRORS[told],
+      errorCode: ERRORS[reported],
       members: errors.map((one, i) => ({
         memberId: members[i]?.memberId ?? '',
         groupInstanceId: members[i]?.groupInstanceId ?? null,
@@ -56,7 +56,7 @@ export interface LeaveCommand {
   readonly to: Reply<LeaveAnswer>;
 }
 
-export function leave(groups: Groups, { group: id, members, to }: LeaveCommand, turn: Turn): void {
+export function leave(groups: Groups, { group: id, members, to }: LeaveCommand, turn: StepContext): void {
   if (id === '') {
     turn.answer(to, { error: 'INVALID_GROUP_ID', members: [] });
     return;
@@ -70,8 +70,8 @@ export function leave(groups: Groups, { group: id, members, to }: LeaveCommand, 
   else completeIfAllJoined(group, turn);
 }
 
-function release(group: Group, { memberId, instanceId }: LeavingMember, turn: Turn): ErrorName {
-  if (group.promised.delete(memberId)) return 'NONE';
+function release(group: Group, { memberId, instanceId }: LeavingMember, turn: StepContext): ErrorName {
+  if (group.pendingMembers.delete(memberId)) return 'NONE';
   const id = memberId === '' && instanceId !== null ? (group.instances.get(instanceId) ?? '') : memberId;
   const refusal = group.refusal(id, instanceId);
   const member = group.members.get(id);

@@ -9,7 +9,7 @@ import type { KafkaFailure } from '../storage-errors.ts';
 import { clientGroup } from '../tenant.ts';
 import type { Groups } from './groups.ts';
 import type { Phase } from './members.ts';
-import type { Reply, Turn } from './turn.ts';
+import type { Reply, StepContext } from './step-context.ts';
 
 export const listGroups: Api = defineApi({
   key: 16,
@@ -42,7 +42,7 @@ function passes(filter: readonly string[], value: string): boolean {
   return filter.length === 0 || filter.some((one) => one.toLowerCase() === value.toLowerCase());
 }
 
-/** Of all shards that are this node's; other nodes are asked by the client. */
+/** Lists the groups of this node's shards. The client queries the other nodes itself. */
 async function allGroups(context: RequestContext): Promise<readonly TypedGroup[] | KafkaFailure> {
   const { groups, queues } = context.services;
   try {
@@ -70,7 +70,7 @@ export interface ListCommand {
   readonly to: Reply<readonly ListedGroup[]>;
 }
 
-export function list(groups: Groups, { to }: ListCommand, turn: Turn): void {
+export function list(groups: Groups, { to }: ListCommand, turn: StepContext): void {
   const listed: ListedGroup[] = [];
   for (const { id, protocolType, phase, members } of groups)
     listed.push({ group: id, protocolType, phase, members: members.size });

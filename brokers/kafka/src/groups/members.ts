@@ -1,7 +1,7 @@
 import type { ErrorName } from '../error-codes.ts';
 import { CONSUMER, subscribedTopics } from './consumer-protocol.ts';
 import type { Committed, StoredHead, StoredMember } from './records.ts';
-import type { Reply } from './turn.ts';
+import type { Reply } from './step-context.ts';
 
 export interface Protocol {
   readonly name: string;
@@ -38,7 +38,7 @@ export interface DescribedMember {
 
 export interface Member {
   readonly id: string;
-  /** Set for a static member: it may go and come back within its session time-out without a rebalance. */
+  /** Set for a static member, which can restart within its session timeout without a rebalance. */
   readonly instanceId: string | null;
   readonly clientId: string;
   readonly clientHost: string;
@@ -46,29 +46,31 @@ export interface Member {
   rebalanceTimeoutMs: number;
   protocols: readonly Protocol[];
   assignment: Uint8Array;
-  /** Its JoinGroup, while that waits for the others. */
+  /** The pending JoinGroup request, waiting for the other members. */
   joining: Reply<JoinAnswer> | undefined;
-  /** Its SyncGroup, while that waits for the leader's. */
+  /** The pending SyncGroup request, waiting for the leader's. */
   syncing: Reply<SyncAnswer> | undefined;
-  /** Whether it has asked for its part in this generation. */
+  /** Whether the member has sent SyncGroup in this generation. */
   hasSynced: boolean;
-  /** Whether its client can name it: one that is new to the group learns its id with the first answer. */
+  /** Whether the client can identify this member. A new member may learn its id only from the first response. */
   isNamed: boolean;
-  /** It is gone when nothing is heard of it until then. */
+  /** The session expires at this time unless the member is heard from. */
   expiresAt: number;
 }
 
-/** The states of Kafka's classic protocol, under the names that DescribeGroups tells. */
+/** The group states of Kafka's classic protocol, named as in DescribeGroups. */
 export type Phase = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable';
 
 export const NOTHING: Uint8Array = new Uint8Array(0);
 
-/** A group: what the log has of it, and below that what is lost with the coordinator. */
+/**
+ * A consumer group. The first fields mirror the log, and the rest is in-memory state that is lost with the coordinator.
+ */
 export class Group {
   readonly id: string;
   storedHead: StoredHead | null = null;
   readonly storedMembers: Map<string, StoredMember> = new Map();
-  /** Ids of those that are static. */
+  /** Maps the instance id of each stored static member to its member id. */
   readonly storedInstances: Map<string, string> = new Map();
   /** By topic id and partition. */
   readonly offsets: Map<string, Map<number, Committed>> = new Map();
@@ -78,28 +80,31 @@ export class Group {
   protocolType = '';
   protocol: string | null = null;
   leader: string | null = null;
-  /** In the order in which they came. */
+  /** In join order. */
   readonly members: Map<string, Member> = new Map();
-  /** Member ids of static members. */
+  /** Maps the instance id of each static member to its member id. */
   readonly instances: Map<string, string> = new Map();
-  /** Ids that were given to clients that have not joined with them yet, and until when these may do so. */
-  readonly promised: Map<string, number> = new Map();
-  /** When a rebalance goes on without those who have not joined. */
-  joinBy: number = Number.POSITIVE_INFINITY;
-  /** Set while the first members of a group that was empty are waited for: how much longer that may take, and whether one came since the last look. */
-  gathering: { leftMs: number; grew: boolean } | undefined;
-  /** When members go that have not asked for their part. */
-  syncBy: number = Number.POSITIVE_INFINITY;
+  /** Member ids issued to clients that have not joined with them yet, with their expiry times. */
+  readonly pendingMembers: Map<string, number> = new Map();
+  /** The deadline after which a rebalance proceeds without the members that have not rejoined. */
+  joinDeadline: number = Number.POSITIVE_INFINITY;
+  /**
+   * Set during the initial rebalance delay of a previously empty group: the time left, and whether a member joined
+   * since the last check.
+   */
+  initialDelay: { leftMs: number; grew: boolean } | undefined;
+  /** The deadline after which members that have not sent SyncGroup are removed. */
+  syncDeadline: number = Number.POSITIVE_INFINITY;
 
   constructor(id: string) {
     this.id = id;
   }
 
-  /** Nothing would be lost with it. */
+  /** Whether the group has no state and can be dropped. */
   get isUnused(): boolean {
     return (
       this.members.size === 0 &&
-      this.promised.size === 0 &&
+      this.pendingMembers.size === 0 &&
       this.storedHead === null &&
       this.storedMembers.size === 0 &&
       this.offsets.size === 0
@@ -112,22 +117,22 @@ export class Group {
     return longest;
   }
 
-  /** When something happens to it without a command. */
+  /** The time of the group's next timeout. */
   get dueAt(): number {
-    let due = Math.min(this.joinBy, this.syncBy);
+    let due = Math.min(this.joinDeadline, this.syncDeadline);
     for (const { expiresAt } of this.members.values()) due = Math.min(due, expiresAt);
-    for (const until of this.promised.values()) due = Math.min(due, until);
+    for (const until of this.pendingMembers.values()) due = Math.min(due, until);
     return due;
   }
 
-  /** Whether somebody who speaks these protocols can be in it. */
+  /** Whether a member with these protocols is compatible with the group. */
   accepts(protocolType: string, protocols: readonly Protocol[]): boolean {
     if (this.members.size === 0) return protocolType !== '' && protocols.length > 0;
     const common = this.commonProtocols();
     return protocolType === this.protocolType && protocols.some(({ name }) => common.has(name));
   }
 
-  /** Protocols that all members speak. */
+  /** The protocols that all members support. */
   commonProtocols(): ReadonlySet<string> {
     const counts = new Map<string, number>();
     for (const { protocols } of this.members.values())
@@ -136,7 +141,10 @@ export class Group {
     return new Set([...counts].filter(([, count]) => count === this.members.size).map(([name]) => name));
   }
 
-  /** Each member votes for the first of its protocols that all speak; of those with the most votes the first one named wins. */
+  /**
+   * Each member votes for its first protocol that all members support. The most votes win, and ties go to the protocol
+   * voted for first.
+   */
   vote(): string | null {
     const common = this.commonProtocols();
     const votes = new Map<string, number>();
@@ -149,7 +157,7 @@ export class Group {
     return best;
   }
 
-  /** Why this member may not speak for the group, if so. */
+  /** Returns the error for an unknown or fenced member, or undefined if the member is valid. */
   refusal(memberId: string, instanceId: string | null): ErrorName | undefined {
     if (instanceId === null) return this.members.has(memberId) ? undefined : 'UNKNOWN_MEMBER_ID';
     const current = this.instances.get(instanceId);
@@ -157,7 +165,7 @@ export class Group {
     return current === memberId ? undefined : 'FENCED_INSTANCE_ID';
   }
 
-  /** Topics that its members read; undefined where nobody can tell. */
+  /** The topics that the members subscribe to, or undefined if they cannot be determined. */
   subscriptions(): ReadonlySet<string> | undefined {
     if (this.protocolType !== CONSUMER) return undefined;
     const all = new Set<string>();
@@ -190,8 +198,8 @@ export class Group {
     if (instanceId !== null && this.storedInstances.get(instanceId) === id) this.storedInstances.delete(instanceId);
   }
 
-  /** After a replay: as it was when it was last stable. */
-  revive(now: number): void {
+  /** Restores the last stable state after a replay. */
+  restore(now: number): void {
     const head = this.storedHead;
     if (head === null) return;
     this.generation = head.generation;

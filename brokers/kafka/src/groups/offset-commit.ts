@@ -8,18 +8,18 @@ import { offsetCommitRequest, offsetCommitResponse } from '../schema/offset-comm
 import type { Decoded, Encodable } from '../schema/table.ts';
 import type { txnOffsetCommitRequest } from '../schema/txn-offset-commit.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
-import { ask, groupFor } from './ask.ts';
+import { callGroup, groupFor } from './call-group.ts';
 import { isGivenBack, pastDeadLetter } from './give-back.ts';
 import type { CommitCommand } from './offsets.ts';
 
 export type Committer = Omit<CommitCommand, 'type' | 'offsets' | 'to'>;
-/** As both kinds of request have them. */
+/** The shape shared by OffsetCommit and TxnOffsetCommit. */
 type Topics = Decoded<typeof txnOffsetCommitRequest>['topics'];
 type Offset = CommitCommand['offsets'][number];
 
-/** Bytes of one step's records, about: a larger commit goes in parts, since a step is taken in one go. */
+/** The approximate record bytes per step. Larger commits are split, because a step runs without yielding. */
 const STEP_BYTES = 32 * 1024;
-/** An offset's record without what the client chose. */
+/** The size of an offset record, excluding client-supplied strings. */
 const RECORD_BYTES = 200;
 
 export const offsetCommit: Api = defineApi({
@@ -42,7 +42,7 @@ export const offsetCommit: Api = defineApi({
   },
 });
 
-/** With an error in place of the committer, that is the answer for each partition. */
+/** If `committer` is an error, it is returned for every partition. */
 export async function commitOffsets(
   named: Topics,
   committer: Committer | ErrorName,
@@ -80,7 +80,7 @@ export async function commitOffsets(
   return { topics };
 }
 
-/** After the commit, which has shown that this member may speak for the partition. */
+/** Runs after the commit, which has verified that this member may commit for the partition. */
 async function giveBack(committer: Committer, offset: Offset, context: RequestContext): Promise<ErrorName> {
   try {
     const [error = 'NONE'] = await commitAll(
@@ -101,12 +101,12 @@ async function commitAll(
 ): Promise<ErrorName[]> {
   const { group } = committer;
   const steps = inSteps(group, offsets);
-  // a commit in parts is one request all the same: what follows it on this connection sees all of it
+  // a split commit is still one request, so later requests on this connection must see all of it
   const release = steps.length > 1 ? context.hold() : undefined;
   const errors: ErrorName[] = [];
   for (const some of steps) {
     if (steps.length > 1) await context.pace.turn();
-    const answer = await ask<readonly ErrorName[]>(context, group, (to) => ({
+    const answer = await callGroup<readonly ErrorName[]>(context, group, (to) => ({
       type: 'commit',
       ...committer,
       offsets: some,
@@ -118,12 +118,12 @@ async function commitAll(
   return errors;
 }
 
-/** Parts of a commit, each small enough for one step. */
+/** Splits a commit into parts that each fit in one step. */
 export function inSteps(group: string, offsets: readonly Offset[]): readonly (readonly Offset[])[] {
   const steps: Offset[][] = [];
   let bytes = STEP_BYTES;
   for (const offset of offsets) {
-    // a character takes six bytes at worst, as an escape in JSON
+    // a character takes at most six bytes, as a JSON escape
     const names = 3 * (group.length + offset.topicId.length) + (offset.topic?.length ?? 0);
     const more = RECORD_BYTES + names + 6 * offset.metadata.length;
     if (bytes + more > STEP_BYTES) {

@@ -6,11 +6,11 @@ import { readableTopic } from '../filtered/readable-topic.ts';
 import { offsetDeleteRequest, offsetDeleteResponse } from '../schema/offset-delete.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
-import { ask, groupFor } from './ask.ts';
+import { callGroup, groupFor } from './call-group.ts';
 import { CONSUMER } from './consumer-protocol.ts';
 import type { Groups } from './groups.ts';
 import { keepWithoutOffsets, MAX_TOMBSTONES, type Position, tombstoneOf } from './offsets.ts';
-import type { Reply, Turn } from './turn.ts';
+import type { Reply, StepContext } from './step-context.ts';
 
 export const offsetDelete: Api = defineApi({
   key: 47,
@@ -19,7 +19,7 @@ export const offsetDelete: Api = defineApi({
   response: offsetDeleteResponse,
   async handle({ groupId, topics }, context) {
     const group =
-      groupId === '' ? failure('INVALID_GROUP_ID', 'no group is named') : groupFor(context, 'delete', groupId);
+      groupId === '' ? failure('INVALID_GROUP_ID', 'the group id is empty') : groupFor(context, 'delete', groupId);
     const known = topics.map(({ name }) => readableTopic(context, 'read', { name, topicId: ZERO_UUID }));
     const errorOf = (t: number, partition: number): ErrorName | undefined => {
       const topic = known[t];
@@ -43,18 +43,21 @@ export const offsetDelete: Api = defineApi({
       .filter(({ topic }) => !subscribed.has(topic))
       .map(({ topic, partition }) => `${topic}/${partition}`);
     if (deleted.length > 0) reportChange(context, 'delete', { type: 'group', name: groupId }, 'OffsetDelete', deleted);
-    const told = topics.map(({ name, partitions }, t) => ({
+    const results = topics.map(({ name, partitions }, t) => ({
       name,
       partitions: partitions.map(({ partitionIndex }) => {
         const error = errorOf(t, partitionIndex) ?? (subscribed.has(name) ? 'GROUP_SUBSCRIBED_TO_TOPIC' : 'NONE');
         return { partitionIndex, errorCode: ERRORS[error] };
       }),
     }));
-    return { errorCode: ERRORS.NONE, topics: told };
+    return { errorCode: ERRORS.NONE, topics: results };
   },
 });
 
-/** In steps, since a request may name more than one takes. The first is given also when there is nothing to delete, for what it says of the group. */
+/**
+ * Deletes in steps, because a request may exceed one step's limit. The first step runs even with nothing to delete, to
+ * check the group's state.
+ */
 async function deleteAll(
   group: string,
   positions: DeleteOffsetsCommand['positions'],
@@ -62,7 +65,7 @@ async function deleteAll(
 ): Promise<DeleteOffsetsAnswer | KafkaFailure> {
   const subscribed = new Set<string>();
   for (let at = 0; at === 0 || at < positions.length; at += MAX_TOMBSTONES) {
-    const answer = await ask<DeleteOffsetsAnswer>(context, group, (to) => ({
+    const answer = await callGroup<DeleteOffsetsAnswer>(context, group, (to) => ({
       ...{ type: 'deleteOffsets', group, positions: positions.slice(at, at + MAX_TOMBSTONES), to },
     }));
     if (isFailure(answer) || answer.error !== 'NONE') return answer;
@@ -73,7 +76,7 @@ async function deleteAll(
 
 export interface DeleteOffsetsAnswer {
   readonly error: ErrorName;
-  /** Topics that the group reads: their offsets stay. */
+  /** Topics that the group subscribes to. Their offsets are not deleted. */
   readonly subscribed: ReadonlySet<string>;
 }
 
@@ -84,14 +87,18 @@ export interface DeleteOffsetsCommand {
   readonly to: Reply<DeleteOffsetsAnswer>;
 }
 
-export function deleteOffsets(groups: Groups, { group: id, positions, to }: DeleteOffsetsCommand, turn: Turn): void {
+export function deleteOffsets(
+  groups: Groups,
+  { group: id, positions, to }: DeleteOffsetsCommand,
+  turn: StepContext,
+): void {
   const group = groups.get(id);
   const isOther = group !== undefined && group.phase !== 'Empty' && group.protocolType !== CONSUMER;
   if (group === undefined || isOther) {
     turn.answer(to, { error: isOther ? 'NON_EMPTY_GROUP' : 'GROUP_ID_NOT_FOUND', subscribed: new Set<string>() });
     return;
   }
-  // with metadata that can't be read, it may read any topic
+  // if the metadata cannot be parsed, assume that the group subscribes to every topic
   const read = group.phase === 'Empty' ? new Set<string>() : group.subscriptions();
   const subscribed = new Set(positions.map(({ topic }) => topic).filter((topic) => read?.has(topic) ?? true));
   keepWithoutOffsets(group, turn);

@@ -1,5 +1,5 @@
 import type { Topic } from '@robustmq/core';
-import { type Api, defineApi, QUESTIONS_AT_ONCE, type RequestContext } from '../api/api.ts';
+import { type Api, defineApi, MAX_CONCURRENT_CALLS, type RequestContext } from '../api/api.ts';
 import { isFailure } from '../api/partition.ts';
 import { ERRORS, type ErrorName } from '../error-codes.ts';
 import { committedIn } from '../filtered/filtered-topics.ts';
@@ -8,7 +8,7 @@ import { offsetFetchRequest, offsetFetchResponse } from '../schema/offset-fetch.
 import type { KafkaFailure } from '../storage-errors.ts';
 import { clientName } from '../tenant.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
-import { ask, groupFor } from './ask.ts';
+import { callGroup, groupFor } from './call-group.ts';
 import type { FetchedOffset, Position } from './offsets.ts';
 
 export const offsetFetch: Api = defineApi({
@@ -24,12 +24,12 @@ export const offsetFetch: Api = defineApi({
         groups: await context.pace.map(
           request.groups,
           (one) => offsetsOf({ ...one, requireStable }, context),
-          QUESTIONS_AT_ONCE,
+          MAX_CONCURRENT_CALLS,
         ),
       };
     const { errorCode, topics } = await offsetsOf(request, context);
     if (context.version >= 2 || errorCode === ERRORS.NONE) return { errorCode, topics, groups: [] };
-    // there is no other place for it
+    // versions before 2 have no top-level error code
     const refused = (request.topics ?? []).map(({ name, partitionIndexes }) => ({
       name,
       partitions: partitionIndexes.map((index) => ({ ...nothing(index), errorCode })),
@@ -38,24 +38,25 @@ export const offsetFetch: Api = defineApi({
   },
 });
 
-interface Asked {
+interface GroupRequest {
   readonly groupId: string;
   readonly requireStable: boolean;
   readonly topics: readonly { readonly name: string; readonly partitionIndexes: readonly number[] }[] | null;
 }
 
-async function offsetsOf(request: Asked, context: RequestContext) {
+async function offsetsOf(request: GroupRequest, context: RequestContext) {
   const { groupId, topics } = request;
   const group = groupFor(context, 'describe', groupId);
   const known = topics?.map(({ name }) => readableTopic(context, 'describe', { name, topicId: ZERO_UUID }));
   const answer = isFailure(group) ? group : await fetch(group.id, request, known, context);
   if (isFailure(answer)) {
-    // older Java consumers throw from `poll()` at the one, and look for the coordinator again at the other
+    // older Java consumers throw from `poll()` on COORDINATOR_NOT_AVAILABLE, but rediscover the coordinator on
+    // NOT_COORDINATOR
     const errorCode = answer.error === 'COORDINATOR_NOT_AVAILABLE' ? ERRORS.NOT_COORDINATOR : answer.code;
     context.services.metrics.error(errorCode);
     return { groupId, topics: [], errorCode };
   }
-  // thousands are found, put in order and written each in its own turn
+  // yield, so that looking up, arranging and encoding thousands of offsets happen in separate turns
   await context.pace.turn();
   const shown = topics === null ? all(answer, context) : asked(topics, known ?? [], answer);
   return { groupId, topics: shown, errorCode: ERRORS.NONE };
@@ -63,7 +64,7 @@ async function offsetsOf(request: Asked, context: RequestContext) {
 
 function fetch(
   group: string,
-  { topics, requireStable }: Asked,
+  { topics, requireStable }: GroupRequest,
   known: readonly (Topic | KafkaFailure)[] | undefined,
   context: RequestContext,
 ): Promise<readonly FetchedOffset[] | KafkaFailure> {
@@ -72,10 +73,16 @@ function fetch(
     if (topic === undefined || isFailure(topic)) return [];
     return partitionIndexes.map((partition) => ({ topicId: topic.id, partition }));
   });
-  return ask(context, group, (to) => ({ type: 'offsets', group, positions: positions ?? null, requireStable, to }));
+  return callGroup(context, group, (to) => ({
+    type: 'offsets',
+    group,
+    positions: positions ?? null,
+    requireStable,
+    to,
+  }));
 }
 
-/** Those of topics that exist and that the client may know of. */
+/** Returns the offsets in topics that exist and that the client may describe. */
 function all(found: readonly FetchedOffset[], { services, principal }: RequestContext) {
   const topics = new Map<string, ReturnType<typeof shownOffset>[]>();
   for (const one of found) {
@@ -90,9 +97,9 @@ function all(found: readonly FetchedOffset[], { services, principal }: RequestCo
   return [...topics].map(([name, partitions]) => ({ name, partitions }));
 }
 
-/** Each partition that was named, in its place; `found` is in the same order. */
+/** Returns every requested partition in request order. `found` is in the same order. */
 function asked(
-  topics: NonNullable<Asked['topics']>,
+  topics: NonNullable<GroupRequest['topics']>,
   known: readonly (Topic | KafkaFailure)[],
   found: readonly FetchedOffset[],
 ) {
@@ -118,7 +125,7 @@ function shownOffset({ partition, isUnstable, committed: { offset, leaderEpoch, 
   };
 }
 
-/** No offset is no error, and neither is a topic that nobody knows. */
+/** Neither a missing offset nor an unknown topic is an error. */
 function nothing(partitionIndex: number, refusal?: ErrorName) {
   const errorCode: number = refusal === 'TOPIC_AUTHORIZATION_FAILED' ? ERRORS[refusal] : ERRORS.NONE;
   return { partitionIndex, committedOffset: -1, committedLeaderEpoch: -1, metadata: '', errorCode };

@@ -1,11 +1,11 @@
-/** Committed offsets: who may commit, and when they are forgotten. */
+/** Committed offsets: who may commit them and when they are deleted. */
 import { filteredName, type StateRecord } from '@robustmq/broker-common';
 import type { ErrorName } from '../error-codes.ts';
 import type { Groups } from './groups.ts';
 import type { Group } from './members.ts';
-import { heard } from './rebalance.ts';
+import { renewSession } from './rebalance.ts';
 import { type Committed, headRecord, memberRecord, offsetRecord, offsetTombstone, pendingRecord } from './records.ts';
-import type { Reply, Turn } from './turn.ts';
+import type { Reply, StepContext } from './step-context.ts';
 
 export interface Position {
   readonly topicId: string;
@@ -15,13 +15,13 @@ export interface Position {
 export interface CommitCommand {
   readonly type: 'commit';
   readonly group: string;
-  /** -1: the client is no member, and reads partitions of its own choice. */
+  /** -1: the client is not a member and assigns partitions manually. */
   readonly generation: number;
   readonly memberId: string;
   readonly instanceId: string | null;
-  /** -1: as long as the settings say. */
+  /** -1: use the configured retention. */
   readonly retentionMs: number;
-  /** They count when this one is committed. */
+  /** If set, the offsets take effect when this transaction commits. */
   readonly transaction?: { readonly producerId: number; readonly number: number };
   readonly offsets: readonly (Position & {
     readonly offset: number;
@@ -34,7 +34,7 @@ export interface CommitCommand {
   readonly to: Reply<readonly ErrorName[]>;
 }
 
-export function commit(groups: Groups, command: CommitCommand, turn: Turn): void {
+export function commit(groups: Groups, command: CommitCommand, turn: StepContext): void {
   const refusal = refusalOf(groups, command);
   if (refusal !== undefined) {
     turn.answer(
@@ -45,7 +45,7 @@ export function commit(groups: Groups, command: CommitCommand, turn: Turn): void
   }
   const group = groups.add(command.group);
   const member = group.members.get(command.memberId);
-  if (member !== undefined) heard(member, turn);
+  if (member !== undefined) renewSession(member, turn);
   const { transaction } = command;
   if (transaction !== undefined) keepWithoutOffsets(group, turn);
   const errors = command.offsets.map(({ topicId, partition, offset, leaderEpoch, metadata, topic }): ErrorName => {
@@ -66,7 +66,7 @@ export function commit(groups: Groups, command: CommitCommand, turn: Turn): void
 }
 
 /** A group that never had members exists by its offsets alone. This keeps it, as an empty group, while it has none. */
-export function keepWithoutOffsets({ id, storedHead, phase }: Group, { records, now }: Turn): void {
+export function keepWithoutOffsets({ id, storedHead, phase }: Group, { records, now }: StepContext): void {
   if (storedHead !== null || phase !== 'Empty') return;
   records.push(headRecord(id, { generation: 0, protocolType: '', protocol: null, leader: null, emptySince: now }));
 }
@@ -81,7 +81,7 @@ function refusalOf(groups: Groups, command: CommitCommand): ErrorName | undefine
     return groups.isFull ? 'INVALID_COMMIT_OFFSET_SIZE' : undefined;
   }
   if (generation < 0 && group.phase === 'Empty') return undefined;
-  // while there are members, only they commit; but producers from before KIP-447 cannot say for whom they do
+  // while the group has members, only they may commit, except for producers before KIP-447, which cannot name a member
   if (generation < 0 && memberId === '' && instanceId === null) return transaction ? undefined : 'UNKNOWN_MEMBER_ID';
   const refusal = group.refusal(memberId, instanceId);
   if (refusal !== undefined) return refusal;
@@ -91,7 +91,7 @@ function refusalOf(groups: Groups, command: CommitCommand): ErrorName | undefine
 
 export interface FetchedOffset extends Position {
   readonly committed: Committed;
-  /** An open transaction may change it: `committed` says nothing then. */
+  /** An open transaction may change the offset, so `committed` is meaningless. */
   readonly isUnstable?: true;
 }
 
@@ -99,16 +99,16 @@ export interface OffsetsCommand {
   readonly type: 'offsets';
   readonly group: string;
   readonly to: Reply<readonly FetchedOffset[]>;
-  /** `null`: all there are. */
+  /** `null`: all positions. */
   readonly positions: readonly Position[] | null;
   readonly requireStable?: boolean;
 }
 
-/** Those that are known, in the order in which they are asked for; a position without a committed offset is left out. */
+/** Returns committed offsets in request order, omitting positions that have none. */
 export function fetchOffsets(
   groups: Groups,
   { group: id, positions, requireStable, to }: OffsetsCommand,
-  turn: Turn,
+  turn: StepContext,
 ): void {
   const offsets = groups.get(id)?.offsets;
   const committedAt = ({ topicId, partition }: Position): Committed | undefined =>
@@ -130,14 +130,14 @@ export function fetchOffsets(
 
 const UNKNOWN: Committed = { offset: -1, leaderEpoch: -1, metadata: '', at: -1 };
 
-/** Tombstones in one step, at most: the rest follows with the next. */
+/** The maximum number of tombstones per step. The rest follow in later steps. */
 export const MAX_TOMBSTONES = 500;
 
-/** Forgets offsets for which `isGone` holds. @returns false when there are more than one step takes */
+/** Deletes the offsets for which `isGone` is true. @returns false if more remain than fit in one step */
 export function forget(
   group: Group,
   isGone: (topicId: string, partition: number, committed: Committed) => boolean,
-  turn: Turn,
+  turn: StepContext,
 ): boolean {
   for (const [topicId, partitions] of group.offsets)
     for (const [partition, committed] of partitions) {
@@ -163,8 +163,8 @@ export function tombstoneOf({ id, offsets }: Group, position: Position): StateRe
   return offsetTombstone(id, position, isReplaced ? undefined : topic);
 }
 
-/** Forgets rows of members who are gone. @returns as {@link forget} */
-export function forgetMembers(group: Group, turn: Turn): boolean {
+/** Deletes the rows of departed members. @returns as {@link forget} */
+export function forgetMembers(group: Group, turn: StepContext): boolean {
   for (const member of group.storedMembers.keys()) {
     if (group.members.has(member)) continue;
     if (turn.records.length >= MAX_TOMBSTONES) return false;

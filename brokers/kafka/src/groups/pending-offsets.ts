@@ -1,12 +1,14 @@
-/** Offsets that were committed in a transaction: they count once that is committed. */
+/** Offsets committed inside a transaction. They take effect when it commits. */
 import type { Position } from './offsets.ts';
 import { MAX_TOMBSTONES } from './offsets.ts';
 import { type Ended, endedRecord, offsetRecord, type Pending, pendingRecord } from './records.ts';
-import type { Reply, Turn } from './turn.ts';
+import type { Reply, StepContext } from './step-context.ts';
 
-/** That a transaction has ended is kept for much longer than a commit that was let into it can be on its way. */
+/**
+ * How long the end of a transaction is remembered: much longer than an offset commit accepted into it can be in flight.
+ */
 const ENDED_MS = 3_600_000;
-/** Of one step's records. */
+/** The limit for the records of one step. */
 const STEP_BYTES = 256 * 1024;
 
 export interface EndOffsetsCommand {
@@ -15,7 +17,7 @@ export interface EndOffsetsCommand {
   readonly producerId: number;
   readonly transaction: number;
   readonly isCommit: boolean;
-  /** False: there are so many offsets that the command has to be given again. */
+  /** False: there are too many offsets for one step, so repeat the command. */
   readonly to: Reply<boolean>;
 }
 
@@ -24,10 +26,10 @@ interface Partition extends Position {
   readonly byProducer: Map<number, Pending>;
 }
 
-/** Of all groups of a shard. */
+/** The pending offsets of all groups in a shard. */
 export class PendingOffsets {
   readonly #byGroup = new Map<string, Map<string, Partition>>();
-  /** Longest ago first. */
+  /** Oldest first. */
   readonly #ended = new Map<string, Ended & { readonly group: string; readonly producerId: number }>();
 
   positions(group: string): Position[] {
@@ -42,14 +44,14 @@ export class PendingOffsets {
     return transaction <= (this.#ended.get(`${producerId} ${group}`)?.transaction ?? 0);
   }
 
-  /** What is committed or deleted outside of a transaction is newer than what waits, whenever that ends. */
-  supersede(group: string, position: Position, { records }: Turn): void {
+  /** A non-transactional commit or delete overrides pending offsets, no matter when their transactions end. */
+  supersede(group: string, position: Position, { records }: StepContext): void {
     for (const producerId of this.#byGroup.get(group)?.get(keyOf(position))?.byProducer.keys() ?? [])
       records.push(pendingRecord(group, position, producerId, null));
   }
 
-  /** Of a group that is deleted. @returns false when there are more than one step takes */
-  forget(group: string, turn: Turn): boolean {
+  /** Drops the pending offsets of a deleted group. @returns false if more remain than fit in one step */
+  forget(group: string, turn: StepContext): boolean {
     for (const position of this.#byGroup.get(group)?.values() ?? []) {
       if (turn.records.length >= MAX_TOMBSTONES) return false;
       this.supersede(group, position, turn);
@@ -57,7 +59,7 @@ export class PendingOffsets {
     return true;
   }
 
-  end({ group, producerId, transaction, isCommit, to }: EndOffsetsCommand, turn: Turn): void {
+  end({ group, producerId, transaction, isCommit, to }: EndOffsetsCommand, turn: StepContext): void {
     if (!this.hasEnded(group, producerId, transaction))
       turn.records.push(endedRecord(group, producerId, { transaction, at: turn.now }));
     let bytes = 0;
@@ -66,7 +68,7 @@ export class PendingOffsets {
       if (pending?.transaction !== transaction) continue;
       const offset = offsetRecord(group, position.topicId, position.partition, pending.committed);
       const producers = [...byProducer.keys()];
-      // what was sent before it must not replace it by ending later
+      // also drop offsets sent earlier, so that they cannot overwrite this one by committing later
       const over = isCommit ? producers.slice(0, producers.indexOf(producerId) + 1) : [producerId];
       for (const id of over) turn.records.push(pendingRecord(group, position, id, null));
       if (isCommit) turn.records.push(offset);
@@ -76,7 +78,7 @@ export class PendingOffsets {
     turn.answer(to, bytes < STEP_BYTES);
   }
 
-  tidy(turn: Turn): void {
+  tidy(turn: StepContext): void {
     for (const { group, producerId, at } of this.#ended.values()) {
       if (at + ENDED_MS > turn.now || turn.records.length >= MAX_TOMBSTONES) return;
       turn.records.push(endedRecord(group, producerId, null));

@@ -1,23 +1,25 @@
 /**
  * The phases of a group:
  *
- *     Empty, Stable, CompletingRebalance -> PreparingRebalance   somebody came, went or changed: all join again
- *     PreparingRebalance -> CompletingRebalance                  all are back, or time is over: a new generation
- *     CompletingRebalance -> Stable                              the leader has said who gets what
- *     PreparingRebalance -> Empty                                nobody is left
+ *     Empty, Stable, CompletingRebalance -> PreparingRebalance   a member joined, left or changed: all rejoin
+ *     PreparingRebalance -> CompletingRebalance                  all rejoined or timed out: a new generation
+ *     CompletingRebalance -> Stable                              the leader sent the assignment
+ *     PreparingRebalance -> Empty                                no members are left
  */
 import type { StateRecord } from '@robustmq/broker-common';
 import type { ErrorName } from '../error-codes.ts';
 import { type Group, type JoinAnswer, type Member, metadataOf, NOTHING, type SyncAnswer } from './members.ts';
 import { headRecord, memberRecord } from './records.ts';
-import type { Reply, Turn } from './turn.ts';
+import type { Reply, StepContext } from './step-context.ts';
 
-/** Rows of all members together: they are appended as one batch, which the topic takes up to 1 MiB. */
+/**
+ * The limit for all member rows combined. They are appended as one batch, and the topic accepts batches up to 1 MiB.
+ */
 const MAX_GROUP_BYTES = 960 * 1024;
-const LOOK_AGAIN_MS = 1000;
+const RECHECK_MS = 1000;
 
-/** Everybody has to join again; those who are in a rebalance already need not hear of one more. */
-export function rebalance(group: Group, turn: Turn): void {
+/** Makes all members rejoin. A rebalance that is already in progress continues. */
+export function rebalance(group: Group, turn: StepContext): void {
   if (group.phase === 'PreparingRebalance') {
     completeIfAllJoined(group, turn);
     return;
@@ -25,24 +27,24 @@ export function rebalance(group: Group, turn: Turn): void {
   for (const member of group.members.values()) answerSync(group, member, 'REBALANCE_IN_PROGRESS', turn);
   const wasEmpty = group.phase === 'Empty';
   const { groupInitialRebalanceDelayMs: delay } = turn.settings;
-  const patience = group.longestRebalanceMs;
+  const timeoutMs = group.longestRebalanceMs;
   group.phase = 'PreparingRebalance';
-  group.syncBy = Number.POSITIVE_INFINITY;
-  group.joinBy = turn.now + (wasEmpty ? delay : patience);
-  // a program often starts with several members: the first waits a moment for the others
-  group.gathering = wasEmpty && delay > 0 ? { leftMs: Math.max(patience - delay, 0), grew: false } : undefined;
+  group.syncDeadline = Number.POSITIVE_INFINITY;
+  group.joinDeadline = turn.now + (wasEmpty ? delay : timeoutMs);
+  // applications often start several members together, so the first waits briefly for the others
+  group.initialDelay = wasEmpty && delay > 0 ? { leftMs: Math.max(timeoutMs - delay, 0), grew: false } : undefined;
   completeIfAllJoined(group, turn);
 }
 
-export function completeIfAllJoined(group: Group, turn: Turn): void {
-  if (group.phase !== 'PreparingRebalance' || group.promised.size > 0) return;
-  if (group.gathering !== undefined && group.members.size > 0) return;
+export function completeIfAllJoined(group: Group, turn: StepContext): void {
+  if (group.phase !== 'PreparingRebalance' || group.pendingMembers.size > 0) return;
+  if (group.initialDelay !== undefined && group.members.size > 0) return;
   for (const { joining } of group.members.values()) if (joining === undefined) return;
   completeJoin(group, turn);
 }
 
-/** Time for those who have not joined is over. */
-function completeJoin(group: Group, turn: Turn): void {
+/** Ends the join phase, removing dynamic members that have not rejoined. */
+function completeJoin(group: Group, turn: StepContext): void {
   for (const member of [...group.members.values()])
     if (member.joining === undefined && member.instanceId === null) remove(group, member, turn);
   if (group.members.size === 0) {
@@ -52,25 +54,25 @@ function completeJoin(group: Group, turn: Turn): void {
   const leader = group.members.get(group.leader ?? '');
   const next = leader?.joining !== undefined ? leader : [...group.members.values()].find(({ joining }) => joining);
   if (next === undefined) {
-    // static members alone, all of them away: each has its session time-out
-    group.joinBy = turn.now + Math.max(group.longestRebalanceMs, LOOK_AGAIN_MS);
+    // only absent static members remain, so wait for their sessions to expire
+    group.joinDeadline = turn.now + Math.max(group.longestRebalanceMs, RECHECK_MS);
     return;
   }
   group.leader = next.id;
   group.generation++;
   group.protocol = group.vote();
   group.phase = 'CompletingRebalance';
-  group.gathering = undefined;
-  group.joinBy = Number.POSITIVE_INFINITY;
-  group.syncBy = turn.now + group.longestRebalanceMs;
+  group.initialDelay = undefined;
+  group.joinDeadline = Number.POSITIVE_INFINITY;
+  group.syncDeadline = turn.now + group.longestRebalanceMs;
   for (const member of group.members.values()) {
     member.hasSynced = false;
     answerJoin(member, joined(group, member.id), turn);
   }
 }
 
-/** The leader has decided: what everybody gets is stored, and told when it is durable. */
-export function assign(group: Group, assignments: ReadonlyMap<string, Uint8Array>, turn: Turn): void {
+/** Stores the leader's assignment. Members receive it once it is durable. */
+export function assign(group: Group, assignments: ReadonlyMap<string, Uint8Array>, turn: StepContext): void {
   for (const member of group.members.values()) member.assignment = Buffer.from(assignments.get(member.id) ?? NOTHING);
   const rows = [...group.members.values()].map((member) => rowOf(group, member));
   const isStored = fitOneBatch(rows);
@@ -88,7 +90,10 @@ export function fitOneBatch(rows: readonly StateRecord[]): boolean {
   );
 }
 
-/** Rows of members count only with the head that names their generation: those of members who are gone may wait for the next round that tidies up. */
+/**
+ * Member rows are valid only with a head of the same generation, so rows of departed members can wait for the next
+ * cleanup.
+ */
 function headOf({ id, generation, protocolType, protocol, leader }: Group, since = {}): StateRecord {
   return headRecord(id, { generation, protocolType, protocol, leader, ...since });
 }
@@ -102,18 +107,18 @@ function rowOf({ id, generation, protocol }: Group, member: Member): StateRecord
   });
 }
 
-function becomeEmpty(group: Group, turn: Turn): void {
+function becomeEmpty(group: Group, turn: StepContext): void {
   group.phase = 'Empty';
   group.generation++;
   group.protocol = null;
   group.leader = null;
-  group.gathering = undefined;
-  group.joinBy = Number.POSITIVE_INFINITY;
-  group.syncBy = Number.POSITIVE_INFINITY;
+  group.initialDelay = undefined;
+  group.joinDeadline = Number.POSITIVE_INFINITY;
+  group.syncDeadline = Number.POSITIVE_INFINITY;
   turn.records.push(headOf(group, { emptySince: turn.now }));
 }
 
-/** What a member that has joined is told; only the leader hears of the others. */
+/** The JoinGroup response for a member. Only the leader receives the member list. */
 export function joined(group: Group, memberId: string): JoinAnswer {
   const { generation, protocolType, protocol, leader } = group;
   const others = memberId === leader ? [...group.members.values()] : [];
@@ -131,24 +136,24 @@ export function notJoined(error: ErrorName, memberId: string): JoinAnswer {
   return { error, memberId, generation: -1, ...nothing };
 }
 
-/** Ends the wait of its JoinGroup, if there is one. */
-export function answerJoin(member: Member, answer: JoinAnswer, turn: Turn): void {
+/** Completes the member's pending JoinGroup, if any. */
+export function answerJoin(member: Member, answer: JoinAnswer, turn: StepContext): void {
   if (member.joining === undefined) return;
   turn.answer(member.joining, answer);
   member.joining = undefined;
   member.isNamed = true;
-  heard(member, turn);
+  renewSession(member, turn);
 }
 
-export function answerSync(group: Group, member: Member, error: ErrorName, turn: Turn): void {
+export function answerSync(group: Group, member: Member, error: ErrorName, turn: StepContext): void {
   if (member.syncing === undefined) return;
   turn.answer(member.syncing, synced(group, member, error));
   member.syncing = undefined;
-  heard(member, turn);
+  renewSession(member, turn);
 }
 
-/** Its time-out begins anew; none runs while it waits for us. */
-export function heard(member: Member, { now }: Turn): void {
+/** Restarts the member's session timeout. The timeout is suspended while the member waits for a response. */
+export function renewSession(member: Member, { now }: StepContext): void {
   const waits = member.joining !== undefined || member.syncing !== undefined;
   member.expiresAt = waits ? Number.POSITIVE_INFINITY : now + member.sessionTimeoutMs;
 }
@@ -162,8 +167,8 @@ export function notSynced(error: ErrorName): SyncAnswer {
   return { error, protocolType: null, protocol: null, assignment: NOTHING };
 }
 
-/** Takes a member out; what that means for the others is the caller's to say. */
-export function remove(group: Group, member: Member, turn: Turn, why: ErrorName = 'UNKNOWN_MEMBER_ID'): void {
+/** Removes a member. The caller decides whether to rebalance. */
+export function remove(group: Group, member: Member, turn: StepContext, why: ErrorName = 'UNKNOWN_MEMBER_ID'): void {
   answerJoin(member, notJoined(why, member.id), turn);
   answerSync(group, member, why, turn);
   group.members.delete(member.id);
@@ -171,13 +176,13 @@ export function remove(group: Group, member: Member, turn: Turn, why: ErrorName 
   if (group.leader === member.id) group.leader = group.members.keys().next().value ?? null;
 }
 
-/** The client of a request that waits has gone: there is nobody to answer, and maybe nobody who ever comes back. */
-export function hangUp(group: Group, to: Reply<never>, turn: Turn): void {
+/** Handles the disconnect of a client with a pending request. A member whose client never learned its id is removed. */
+export function hangUp(group: Group, to: Reply<never>, turn: StepContext): void {
   for (const member of group.members.values()) {
     if (member.joining !== to && member.syncing !== to) continue;
     if (member.joining === to) member.joining = undefined;
     else member.syncing = undefined;
-    heard(member, turn);
+    renewSession(member, turn);
     if (member.isNamed) return;
     remove(group, member, turn);
     rebalance(group, turn);
@@ -185,21 +190,21 @@ export function hangUp(group: Group, to: Reply<never>, turn: Turn): void {
   }
 }
 
-/** What time alone brings about. */
-export function passTime(group: Group, turn: Turn): void {
+/** Applies the group's expired timeouts. */
+export function applyTimeouts(group: Group, turn: StepContext): void {
   const { now } = turn;
-  for (const [id, until] of group.promised) if (until <= now) group.promised.delete(id);
+  for (const [id, until] of group.pendingMembers) if (until <= now) group.pendingMembers.delete(id);
   const silent = [...group.members.values()].filter(({ expiresAt }) => expiresAt <= now);
-  const idle = group.syncBy <= now ? [...group.members.values()].filter(({ hasSynced }) => !hasSynced) : [];
-  if (group.syncBy <= now) group.syncBy = Number.POSITIVE_INFINITY;
+  const idle = group.syncDeadline <= now ? [...group.members.values()].filter(({ hasSynced }) => !hasSynced) : [];
+  if (group.syncDeadline <= now) group.syncDeadline = Number.POSITIVE_INFINITY;
   for (const member of new Set([...silent, ...idle])) remove(group, member, turn);
   if (silent.length + idle.length > 0) rebalance(group, turn);
   else completeIfAllJoined(group, turn);
-  if (group.phase !== 'PreparingRebalance' || group.joinBy > now) return;
-  const { gathering } = group;
+  if (group.phase !== 'PreparingRebalance' || group.joinDeadline > now) return;
+  const { initialDelay: gathering } = group;
   if (gathering?.grew && gathering.leftMs > 0) {
     const delay = Math.min(turn.settings.groupInitialRebalanceDelayMs, gathering.leftMs);
-    group.joinBy = now + delay;
-    group.gathering = { leftMs: gathering.leftMs - delay, grew: false };
+    group.joinDeadline = now + delay;
+    group.initialDelay = { leftMs: gathering.leftMs - delay, grew: false };
   } else completeJoin(group, turn);
 }

@@ -1,11 +1,11 @@
 /**
- * What `__groups` holds. Keys are a letter and the parts, joined by U+0000; values are rows as in Meta.
+ * The records of `__groups`. A key is a letter and its parts, joined by U+0000. Values use Meta's row format.
  *
- *     g group                       generation, protocols, leader; or since when it is empty
- *     m group, member               a member of the generation that it names; of any other it means nothing
+ *     g group                       generation, protocols, leader, or the time it became empty
+ *     m group, member               a member; valid only for the generation that it names
  *     o group, topic id, partition  a committed offset
- *     x the same, producer id       an offset of that producer's open transaction
- *     e group, producer id          the newest of its transactions that has ended here
+ *     x the same, producer id       an offset in that producer's open transaction
+ *     e group, producer id          the producer's latest transaction that ended in this group
  */
 import type { StateRecord } from '@robustmq/broker-common';
 import { type RowCodec, rowCodec } from '@robustmq/core';
@@ -42,7 +42,7 @@ export interface Committed {
   readonly metadata: string;
   /** Wall time in ms. */
   readonly at: number;
-  /** When an old client said how long it is kept. */
+  /** Set if an old client specified a retention time. */
   readonly expiresAt?: number;
   /** The topic's name without a filter, for the tombstone after the topic is deleted. Older builds did not store it. */
   readonly topic?: string;
@@ -50,7 +50,7 @@ export interface Committed {
 
 /** An offset of a transaction that has not ended. */
 export interface Pending {
-  /** Its number. */
+  /** The transaction number. */
   readonly transaction: number;
   readonly committed: Committed;
 }
@@ -161,7 +161,8 @@ export function readRecord({ key, value }: StateRecord): ReadRecord {
 
 const headCodec: RowCodec<StoredHead> = rowCodec('g', 1, (json) => {
   expectNumbers(json, 'generation');
-  return json as unknown as StoredHead; // the rest is looked at where it is used, and what a newer build added stays
+  // other fields are checked where they are used, and fields added by newer builds are preserved
+  return json as unknown as StoredHead;
 });
 
 const memberCodec: RowCodec<StoredMember> = rowCodec('m', 1, (json) => {

@@ -2,11 +2,11 @@ import { type Api, defineApi } from '../api/api.ts';
 import { isFailure } from '../api/partition.ts';
 import { ERRORS, type ErrorName } from '../error-codes.ts';
 import { syncGroupRequest, syncGroupResponse } from '../schema/sync-group.ts';
-import { askAndWait, groupFor } from './ask.ts';
+import { callGroupAndWait, groupFor } from './call-group.ts';
 import type { Groups } from './groups.ts';
 import type { Group, SyncAnswer } from './members.ts';
-import { answerSync, assign, heard, notSynced, synced } from './rebalance.ts';
-import type { Reply, Turn } from './turn.ts';
+import { answerSync, assign, notSynced, renewSession, synced } from './rebalance.ts';
+import type { Reply, StepContext } from './step-context.ts';
 
 export const syncGroup: Api = defineApi({
   key: 14,
@@ -16,33 +16,33 @@ export const syncGroup: Api = defineApi({
   async handle(request, context) {
     const { generationId: generation, memberId, groupInstanceId: instanceId, protocolType, protocolName } = request;
     const group = groupFor(context, 'read', request.groupId);
-    // from version 5 on the protocol has to be named, and nothing is no name
-    const unsaid = context.version >= 5 ? '' : null;
+    // from version 5 the protocol is required, so a missing one counts as a mismatch
+    const missing = context.version >= 5 ? '' : null;
     const answer = isFailure(group)
       ? group
-      : await askAndWait<SyncAnswer>(context, group.id, (to) => ({
+      : await callGroupAndWait<SyncAnswer>(context, group.id, (to) => ({
           ...{ type: 'sync', group: group.id, generation, memberId, instanceId },
-          ...{ protocolType: protocolType ?? unsaid, protocol: protocolName ?? unsaid },
+          ...{ protocolType: protocolType ?? missing, protocol: protocolName ?? missing },
           assignments: new Map(request.assignments.map((one) => [one.memberId, one.assignment])),
           to,
         }));
-    const told = isFailure(answer) ? notSynced(knownToConsumers(answer.error)) : answer;
-    if (told.error !== 'NONE') context.services.metrics.error(ERRORS[told.error]);
-    if (told.error === 'UNKNOWN_SERVER_ERROR')
+    const result = isFailure(answer) ? notSynced(knownToConsumers(answer.error)) : answer;
+    if (result.error !== 'NONE') context.services.metrics.error(ERRORS[result.error]);
+    if (result.error === 'UNKNOWN_SERVER_ERROR')
       context.logger.warn(
         { group: request.groupId },
-        'what its members subscribe to and are assigned is too much to be stored',
+        'the subscriptions and assignments of a group are too large to store',
       );
     return {
-      errorCode: ERRORS[told.error],
-      protocolType: told.protocolType,
-      protocolName: told.protocol,
-      assignment: told.assignment,
+      errorCode: ERRORS[result.error],
+      protocolType: result.protocolType,
+      protocolName: result.protocol,
+      assignment: result.assignment,
     };
   },
 });
 
-/** The Java consumer throws from `poll()` when a SyncGroup finds the coordinator loading; a JoinGroup it repeats. */
+/** The Java consumer throws from `poll()` if SyncGroup finds the coordinator loading, but it retries JoinGroup. */
 function knownToConsumers(error: ErrorName): ErrorName {
   return error === 'COORDINATOR_LOAD_IN_PROGRESS' ? 'REBALANCE_IN_PROGRESS' : error;
 }
@@ -53,15 +53,15 @@ export interface SyncCommand {
   readonly generation: number;
   readonly memberId: string;
   readonly instanceId: string | null;
-  /** `null`: an older client does not say. */
+  /** `null`: older clients do not send it. */
   readonly protocolType: string | null;
   readonly protocol: string | null;
-  /** By member id; of the leader. */
+  /** Keyed by member id. Only the leader sends them. */
   readonly assignments: ReadonlyMap<string, Uint8Array>;
   readonly to: Reply<SyncAnswer>;
 }
 
-export function sync(groups: Groups, command: SyncCommand, turn: Turn): void {
+export function sync(groups: Groups, command: SyncCommand, turn: StepContext): void {
   const group = groups.get(command.group);
   const refusal = command.group === '' ? 'INVALID_GROUP_ID' : refusalOf(group, command);
   const member = group?.members.get(command.memberId);
@@ -72,13 +72,13 @@ export function sync(groups: Groups, command: SyncCommand, turn: Turn): void {
   member.hasSynced = true;
   if (group.phase === 'Stable') {
     turn.answer(command.to, synced(group, member, 'NONE'));
-    heard(member, turn);
+    renewSession(member, turn);
     return;
   }
-  // the client has given up waiting for its first one
+  // the client has stopped waiting for its earlier SyncGroup
   answerSync(group, member, 'REBALANCE_IN_PROGRESS', turn);
   member.syncing = command.to;
-  heard(member, turn);
+  renewSession(member, turn);
   if (group.leader === member.id) assign(group, command.assignments, turn);
 }
 

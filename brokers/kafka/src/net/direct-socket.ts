@@ -1,27 +1,27 @@
 import { Socket } from 'node:net';
 
-/** Who gets the bytes of a socket. */
+/** The consumer of a socket's bytes. */
 export interface Receiver {
-  /** Where the next ones belong, if that is known: they are read right into it. */
+  /** The buffer to read the next bytes directly into, if there is one. */
   readonly room: Uint8Array | undefined;
-  /** So many bytes lie in {@link room}. */
+  /** Reports that this many bytes were read into {@link room}. */
   filled(bytes: number): void;
-  /** Bytes that nobody else has. */
+  /** Receives a chunk and takes ownership of it. */
   receive(chunk: Buffer): void;
 }
 
-/** What is read into it is taken out in the same call, so all sockets share it. */
+/** All sockets share this buffer, because its contents are copied out synchronously. */
 const SHARED = Buffer.allocUnsafeSlow(80 * 1024);
 
 /**
- * A socket that reads into memory which its receiver chooses. Otherwise Node makes a new buffer of 64 KiB for each read, whose bytes are then copied
- * to where a large request is put together.
+ * Returns a socket that reads into memory chosen by its receiver. By default Node allocates a 64 KiB buffer per read,
+ * whose bytes then have to be copied into the buffer of a large request.
  *
- * `node:net` has that for sockets that connect, not for those that a server accepts: so one is made of the accepted one's handle. Where that can't be had
- * (TLS, or a header that was read before) the accepted socket stays as it is.
+ * `node:net` offers `onread` only for outgoing sockets, so this creates a new socket from the accepted one's handle. If
+ * that is impossible (TLS, or a header was already read), the accepted socket is used as it is.
  */
 export function readDirectly(accepted: Socket, receiver: Receiver): Socket {
-  // not part of the public types; `handle` is how a server makes its sockets, too
+  // not in the public types, but `net.Server` also creates its sockets with `handle`
   const raw = accepted as { _handle?: object | null };
   if (accepted.constructor !== Socket || raw._handle == null || accepted.bytesRead > 0) {
     accepted.on('data', (chunk: Buffer) => receiver.receive(chunk));
@@ -42,7 +42,7 @@ export function readDirectly(accepted: Socket, receiver: Receiver): Socket {
   const options = { handle: raw._handle, onread };
   const socket = new Socket(options as object);
   raw._handle = null;
-  // the server counts it until then
+  // keeps the server's connection count correct until the socket closes
   socket.once('close', () => accepted.destroy());
   return socket;
 }

@@ -4,7 +4,7 @@ import type { Services } from '../services.ts';
 import { readDirectly } from './direct-socket.ts';
 import type { Flushable, TurnWriter } from './turn-writer.ts';
 
-/** A TCP socket as its connection sees it: one corked write a turn, and what the client leaves unread is bounded. */
+/** Adapts a TCP socket for a connection. It makes one corked write per event loop turn and bounds unread output. */
 export class SocketPort implements ConnectionPort, Flushable {
   #socket: Socket;
   readonly #services: Services;
@@ -13,7 +13,7 @@ export class SocketPort implements ConnectionPort, Flushable {
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
   #queuedHeld = 0;
-  /** Held bytes that are with the socket. */
+  /** Accounted bytes that were passed to the socket. */
   #sentHeld = 0;
   #full = false;
   #ending = false;
@@ -24,7 +24,7 @@ export class SocketPort implements ConnectionPort, Flushable {
     this.#writer = writer;
   }
 
-  /** Reads from now on. @returns the socket that the connection has: it may be another one */
+  /** Starts reading. @returns the connection's socket, which may differ from the accepted one */
   attach(connection: Connection): Socket {
     this.#connection = connection;
     this.#socket = readDirectly(this.#socket, connection);
@@ -34,7 +34,7 @@ export class SocketPort implements ConnectionPort, Flushable {
       .on('end', () => connection.hungUp())
       .on('close', () => {
         connection.hungUp();
-        this.#giveBack();
+        this.#releaseAll();
       });
   }
 
@@ -45,7 +45,7 @@ export class SocketPort implements ConnectionPort, Flushable {
       this.#queuedBytes += part.length;
     }
     this.#queuedHeld += heldBytes;
-    // told at once: a turn is long enough for a hundred answers
+    // check immediately, because one turn can queue a hundred responses
     this.#checkFull();
   }
 
@@ -68,7 +68,7 @@ export class SocketPort implements ConnectionPort, Flushable {
     this.#queuedHeld = 0;
     this.#sentHeld += held;
     if (this.#socket.destroyed) {
-      this.#giveBack();
+      this.#releaseAll();
       return;
     }
     this.#socket.cork();
@@ -101,7 +101,9 @@ export class SocketPort implements ConnectionPort, Flushable {
     this.#connection?.outputFull(false);
   }
 
-  /** Sends what is there; the connection's `expire` ends it for a client that does not read that. */
+  /**
+   * Closes after sending pending output. If the client does not read it, the connection's `expire` destroys the socket.
+   */
   #end(): void {
     this.#socket.destroySoon();
   }
@@ -112,8 +114,8 @@ export class SocketPort implements ConnectionPort, Flushable {
     this.#services.output.release(released);
   }
 
-  /** The socket is gone, and with it all that was on its way. */
-  #giveBack(): void {
+  /** Releases all pending output after the socket has closed. */
+  #releaseAll(): void {
     this.#release(this.#sentHeld);
     this.#services.output.release(this.#queuedHeld);
     this.#queuedHeld = 0;

@@ -3,7 +3,7 @@ export interface Flushable {
   flush(): void;
 }
 
-/** Collects who has something to write, and lets each write once at the end of this turn of the event loop. */
+/** Collects ports with pending output and flushes each once at the end of the event loop turn. */
 export class TurnWriter {
   #dirty: Flushable[] = [];
 

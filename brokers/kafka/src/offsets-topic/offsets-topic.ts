@@ -41,7 +41,7 @@ export function* listedTopics(storage: StorageAdapter): Generator<Topic> {
   if (view !== undefined) yield view;
 }
 
-/** The UUID with its last bit flipped: every node derives the same one without asking another. */
+/** Flips the UUID's last bit, so that every node derives the same id without coordination. */
 function siblingId(uuid: string): string {
   return uuid.slice(0, -1) + (Number.parseInt(uuid.slice(-1), 16) ^ 1).toString(16);
 }

@@ -93,7 +93,10 @@ export class OffsetsTranslation implements BatchMapper {
     }
   }
 
-  /** Of a deleted topic only the tombstones are served. As in OffsetFetch, the client must be able to describe the topic. */
+  /**
+   * For a deleted topic only tombstones are served. As in OffsetFetch, the client must be allowed to describe the
+   * topic.
+   */
   #commit(group: string, { topicId, partition, committed }: Of<'offset'>, stored: StateRecord): KeyValue | undefined {
     const topic = committedIn(this.#context.services.storage, topicId)?.topic.name ?? topicOfTombstone(stored);
     if (topic === undefined || !this.#mayDescribe('topic', topic)) return undefined;

@@ -2,12 +2,14 @@ import { isTransactional, readHeader, type Shard } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
 import { isFailure } from '../api/partition.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
-import { transactionFor } from '../transactions/ask.ts';
+import { transactionFor } from '../transactions/change-transaction.ts';
 import { checkDelayed } from './check-delayed.ts';
 import { checkRecords } from './check-records.ts';
 import type { Delivery } from './delivery.ts';
 
-/** The checks that may take time: the batch's records, and its transaction. Mostly both are done at once. */
+/**
+ * Runs the checks that may be asynchronous: the batch's records and its transaction. Usually both finish synchronously.
+ */
 export function admit(
   delivery: Delivery,
   transactionalId: string | null,
@@ -27,7 +29,10 @@ export function admit(
 
 type Found = number | KafkaFailure | undefined;
 
-/** Its number. Only the coordinator knows whether a batch may open one in this shard; the shard refuses it if the marker has come meanwhile. */
+/**
+ * Returns the batch's transaction number. Only the coordinator knows whether a batch may open a transaction in this
+ * shard. The shard rejects the batch if the marker has arrived in the meantime.
+ */
 function transactionOf(
   batch: Buffer,
   shard: Shard,
@@ -51,13 +56,13 @@ function transactionOf(
         : failure(answer, `this producer of ${transactionalId} has no open transaction with this partition`),
     (error: unknown) => {
       shard.expectAgain?.(batch);
-      // as Kafka says it: all clients try again after this one
+      // Kafka returns this code too, and all clients retry it
       return failure('NOT_ENOUGH_REPLICAS', `the transaction coordinator does not answer: ${error}`);
     },
   );
 }
 
-/** As `then`, without a promise where there is nothing to wait for. */
+/** Like `then`, but synchronous if the value is not a promise. */
 export function after<A, B>(value: A | Promise<A>, next: (value: A) => B | Promise<B>): B | Promise<B> {
   return value instanceof Promise ? value.then(next) : next(value);
 }

@@ -1,4 +1,7 @@
-/** The topic of `later.topic`: each of its records is a message for another topic, which has to allow and to take it. */
+/**
+ * Checks batches for the `later.topic` intake topic. Each record is a message for another topic, which must authorize
+ * and accept it.
+ */
 import { type IntakeRequest, intakeRefusal, RecordReader, requestIn, withAuthor } from '@robustmq/broker-common';
 import { isStorageError, type Later, readHeader, type Shard, type StoredRecord, type Topic } from '@robustmq/core';
 import { collidingTopic } from '../admin/name-collision.ts';
@@ -7,16 +10,16 @@ import { autoCreate } from '../api/changes.ts';
 import { isFailure, topicFor } from '../api/partition.ts';
 import { failure, failureOf, type KafkaFailure } from '../storage-errors.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
-import { large } from './check-records.ts';
-import { wrongBatch } from './wrong-batch.ts';
+import { largeBatchLimiter } from './check-records.ts';
+import { invalidBatch } from './invalid-batch.ts';
 
-/** They are all decoded, checked and encoded again. */
+/** Limited because every record is decoded, checked and re-encoded. */
 const MAX_DELAYED_RECORDS = 100_000;
 
-/** A buffer is the batch to store instead. */
+/** A buffer replaces the batch to be stored. */
 type Verdict = Buffer | KafkaFailure | undefined;
 
-/** `undefined` at once for any other topic. */
+/** Returns `undefined` synchronously for ordinary topics. */
 export function checkDelayed(batch: Buffer, shard: Shard, context: RequestContext): Verdict | Promise<Verdict> {
   const { topic } = shard;
   const { later } = context.services;
@@ -28,10 +31,10 @@ export function checkDelayed(batch: Buffer, shard: Shard, context: RequestContex
 async function checkAll(batch: Buffer, shard: Shard, later: Later, context: RequestContext): Promise<Verdict> {
   // Java's producer splits the batch after this error
   if (readHeader(batch).recordCount > MAX_DELAYED_RECORDS)
-    return failure('MESSAGE_TOO_LARGE', `a batch of delayed messages may have ${MAX_DELAYED_RECORDS} records`);
+    return failure('MESSAGE_TOO_LARGE', `a batch of delayed messages may have at most ${MAX_DELAYED_RECORDS} records`);
   try {
     await later.openIntake(shard.topic);
-    const records = await large.run(() =>
+    const records = await largeBatchLimiter.run(() =>
       new RecordReader({ chunks: [batch], aborted: [] }, Number.NEGATIVE_INFINITY).takeAll(context.pace),
     );
     const byTarget = await requestsIn(records, context);
@@ -48,10 +51,10 @@ async function checkAll(batch: Buffer, shard: Shard, later: Later, context: Requ
     const stamped = await withAuthor(batch, records, context.principal, context.pace);
     return Buffer.from(stamped.buffer, stamped.byteOffset, stamped.length);
   } catch (error) {
-    if (isStorageError(error, 'BATCH_INVALID')) return wrongBatch(batch, error.message);
+    if (isStorageError(error, 'BATCH_INVALID')) return invalidBatch(batch, error.message);
     if (isStorageError(error) && error.retryable) shard.expectAgain?.(batch);
-    const told = failureOf(error, context.logger);
-    return told.error === 'INVALID_REQUEST' ? failure('INVALID_RECORD', told.message) : told;
+    const failed = failureOf(error, context.logger);
+    return failed.error === 'INVALID_REQUEST' ? failure('INVALID_RECORD', failed.message) : failed;
   }
 }
 
@@ -68,7 +71,10 @@ async function requestsIn(
   return byTarget;
 }
 
-/** Created on first use, since no client asks for its Metadata. That it is unknown is said of the record: else clients would look for the intake topic again and again. */
+/**
+ * Auto-creates the target topic, because no client requests its Metadata. An unknown target is reported as
+ * INVALID_RECORD. Otherwise clients would keep looking up the intake topic.
+ */
 async function targetOf(name: string, context: RequestContext): Promise<Topic | KafkaFailure> {
   const { services, principal } = context;
   const found = topicFor(context, 'write', { name, topicId: ZERO_UUID });

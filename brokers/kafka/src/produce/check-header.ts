@@ -10,25 +10,29 @@ import {
 } from '@robustmq/core';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 
-/** One whole batch in format 2, as its header says. The CRC is left to core. */
+/** Checks that the bytes are exactly one batch in format 2, judging by the header. Core checks the CRC. */
 export function checkHeader(records: Buffer | null, version: number): KafkaFailure | undefined {
   if (records === null || records.length === 0) return failure('INVALID_RECORD', 'no record batch');
   const magic = records[16];
   if (version < 3 || (magic !== undefined && magic < BATCH_MAGIC))
     return version < 3
       ? failure('UNSUPPORTED_FOR_MESSAGE_FORMAT', 'message formats 0 and 1 are not supported, clients since 0.11 use 2')
-      : failure('INVALID_RECORD', `Produce version ${version} carries message format 2 only, this is ${magic}`);
+      : failure(
+          'INVALID_RECORD',
+          `Produce version ${version} requires message format 2, but the batch has format ${magic}`,
+        );
   if (records.length < BATCH_HEADER_BYTES)
-    return failure('INVALID_RECORD', `${records.length} bytes are less than a batch header`);
+    return failure('INVALID_RECORD', `${records.length} bytes are too short for a batch header`);
   const bytes = records.readInt32BE(8) + BATCH_LOG_OVERHEAD;
-  if (bytes > records.length) return failure('INVALID_RECORD', `a batch of ${bytes} bytes in ${records.length}`);
+  if (bytes > records.length)
+    return failure('INVALID_RECORD', `the batch declares ${bytes} bytes, but only ${records.length} were sent`);
   if (bytes < BATCH_HEADER_BYTES || magic !== BATCH_MAGIC)
     return failure('CORRUPT_MESSAGE', `a batch of ${bytes} bytes in message format ${magic}`);
   try {
     const header = checkShape(records);
     if (header.bytes < records.length) return failure('INVALID_RECORD', 'more than one record batch for a partition');
     if (header.baseOffset !== 0)
-      return failure('INVALID_RECORD', `the base offset is ${header.baseOffset}, clients send 0`);
+      return failure('INVALID_RECORD', `the base offset is ${header.baseOffset}, but must be 0`);
     if (isControl(header)) return failure('INVALID_RECORD', 'clients may not write control batches');
     if (isLogAppendTime(header))
       return failure('INVALID_TIMESTAMP', 'only the broker may mark a batch as LogAppendTime');

@@ -10,20 +10,23 @@ import {
 } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
 import { failureOf, type KafkaFailure } from '../storage-errors.ts';
+import { invalidBatch } from './invalid-batch.ts';
 import type { RecordError } from './record-errors.ts';
-import { wrongBatch } from './wrong-batch.ts';
 
 export interface SchemaFailure extends KafkaFailure {
   readonly recordErrors?: readonly RecordError[];
 }
 
-const RECORDS_AT_ONCE = 1000;
+const RECORDS_PER_CHECK = 1000;
 /** Fewer records if they have many headers: see `RecordCursor.steps`. */
-const STEPS_AT_ONCE = 16_384;
-/** More are not told one by one: to a client, none means all of them. */
-const MOST_ERRORS = 1000;
+const STEPS_PER_CHECK = 16_384;
+/** Above this limit no per-record errors are listed, which clients take to mean that all records failed. */
+const MAX_RECORD_ERRORS = 1000;
 
-/** The node's check, in this client's turn. After a retryable failure the producer's later batches must not overtake this one. */
+/**
+ * The node's schema check, scheduled under this client's principal. After a retryable failure, the producer's later
+ * batches must not overtake this one.
+ */
 export function schemaCheckFor(batch: Buffer, shard: Shard, { services, principal }: RequestContext): SchemaCheck {
   return {
     check: (topic, records) =>
@@ -34,7 +37,10 @@ export function schemaCheckFor(batch: Buffer, shard: Shard, { services, principa
   };
 }
 
-/** Of records that can be decoded. A batch is refused whole; clients learn which of its records do not fit. */
+/**
+ * Checks decodable records against the topic's schemas. The whole batch is rejected, and the client is told which
+ * records do not match.
+ */
 export async function checkSchema(
   batch: Buffer,
   cursor: RecordCursor,
@@ -45,13 +51,13 @@ export async function checkSchema(
   try {
     const mismatch = await mismatchIn(cursor, topic, schemas);
     if (mismatch === undefined) return undefined;
-    const told = wrongBatch(batch, failureOf(mismatch, logger).message);
-    if (told.error !== 'INVALID_RECORD' || mismatch.misfits.length > MOST_ERRORS) return told;
+    const failed = invalidBatch(batch, failureOf(mismatch, logger).message);
+    if (failed.error !== 'INVALID_RECORD' || mismatch.misfits.length > MAX_RECORD_ERRORS) return failed;
     const recordErrors = mismatch.misfits.map(({ index, reason }) => ({
       batchIndex: index,
       batchIndexErrorMessage: reason,
     }));
-    return { ...told, recordErrors };
+    return { ...failed, recordErrors };
   } catch (error) {
     return failureOf(error, logger);
   }
@@ -64,9 +70,13 @@ async function mismatchIn(
 ): Promise<SchemaMismatch | undefined> {
   const misfits: SchemaMismatch['misfits'][number][] = [];
   cursor.rewind();
-  for (let first = 0, hasMore = cursor.next(); hasMore && misfits.length <= MOST_ERRORS; ) {
+  for (let first = 0, hasMore = cursor.next(); hasMore && misfits.length <= MAX_RECORD_ERRORS; ) {
     const records: CheckedRecord[] = [];
-    for (let steps = 0; hasMore && records.length < RECORDS_AT_ONCE && steps < STEPS_AT_ONCE; hasMore = cursor.next()) {
+    for (
+      let steps = 0;
+      hasMore && records.length < RECORDS_PER_CHECK && steps < STEPS_PER_CHECK;
+      hasMore = cursor.next()
+    ) {
       records.push({ key: cursor.key, value: cursor.value, headers: cursor.headers() });
       steps += cursor.steps;
     }

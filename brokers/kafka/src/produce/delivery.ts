@@ -4,10 +4,10 @@ import { isFailure, shardFor } from '../api/partition.ts';
 import { failure, failureOf, type KafkaFailure, produceFailure } from '../storage-errors.ts';
 import { checkHeader } from './check-header.ts';
 import type { SchemaFailure } from './check-schema.ts';
+import { invalidBatch } from './invalid-batch.ts';
 import { type RecordError, recordsWithoutKey } from './record-errors.ts';
-import { wrongBatch } from './wrong-batch.ts';
 
-/** One partition's batch: where it goes, or why it does not go. */
+/** One partition's batch with its target shard, or the reason it was rejected. */
 export interface Delivery {
   readonly index: number;
   readonly batch: Buffer;
@@ -39,25 +39,28 @@ export function deliveryOf(
   return {
     index,
     batch: records ?? Buffer.alloc(0),
-    target: internal ? failure('INVALID_TOPIC_EXCEPTION', 'internal topics take no records of clients') : target,
+    target: internal ? failure('INVALID_TOPIC_EXCEPTION', 'clients cannot produce to internal topics') : target,
   };
 }
 
-/** Undefined when the batch may go now, else a promise for when to ask again. */
+/** Returns undefined if the batch can be appended now, or a promise that resolves when to check again. */
 export function credit({ target, batch }: Delivery): Promise<void> | undefined {
   return isFailure(target) ? undefined : target.ready(batch.length);
 }
 
-/** Appends the batch when there is credit for it: many may have waited for the same, so it is taken in the turn in which it is seen. */
-export async function appendLater(delivery: Delivery, context: RequestContext): Promise<Outcome> {
+/**
+ * Appends the batch once there is credit. Many batches may wait for the same credit, so the check and the append happen
+ * in the same turn.
+ */
+export async function appendWhenReady(delivery: Delivery, context: RequestContext): Promise<Outcome> {
   const { signal } = context;
-  // nobody waits for a client that has gone
+  // stop waiting if the client disconnects
   for (let wait = credit(delivery); wait !== undefined && !signal.aborted; wait = credit(delivery)) {
     const waited = new AbortController();
     const gone = new Promise<void>((resolve) => {
       signal.addEventListener('abort', () => resolve(), { once: true, signal: waited.signal });
     });
-    // what keeps it from being appended shows when that is tried
+    // the append below reports the error
     const failed = await Promise.race([wait, gone]).then(
       () => false,
       () => true,
@@ -85,11 +88,11 @@ export function append(
     },
     async (error: unknown) => {
       const refused = failureOf(error, context.logger);
-      const told = refused.error === 'CORRUPT_MESSAGE' ? wrongBatch(batch, refused.message) : refused;
-      const moved = told.error === 'NOT_LEADER_OR_FOLLOWER' && target.owner !== context.services.node.id;
+      const failed = refused.error === 'CORRUPT_MESSAGE' ? invalidBatch(batch, refused.message) : refused;
+      const moved = failed.error === 'NOT_LEADER_OR_FOLLOWER' && target.owner !== context.services.node.id;
       const currentLeader = moved ? leaderOf(target, context) : undefined;
       const recordErrors = isStorageError(error, 'KEY_MISSING') ? await recordsWithoutKey(batch, context.pace) : NONE;
-      return { ...refusal(index, told, context), currentLeader, recordErrors };
+      return { ...refusal(index, failed, context), currentLeader, recordErrors };
     },
   );
 }
@@ -100,7 +103,7 @@ function leaderOf({ topic, index }: Shard, { services }: RequestContext): Outcom
   return { leaderId: node, leaderEpoch: epoch };
 }
 
-/** The batch is stored: that the shard went right after it is no failure of the append. */
+/** The batch is already stored, so losing the shard now must not fail the append. */
 function logStartOf(shard: Shard): Promise<number> {
   return shard.offsets().then(
     ({ logStart }) => logStart,
@@ -109,13 +112,13 @@ function logStartOf(shard: Shard): Promise<number> {
 }
 
 function refusal(index: number, why: SchemaFailure, context: RequestContext): Outcome {
-  const told = produceFailure(why, context.version);
-  context.services.metrics.error(told.code);
+  const failed = produceFailure(why, context.version);
+  context.services.metrics.error(failed.code);
   return {
     index,
-    errorCode: told.code,
+    errorCode: failed.code,
     baseOffset: -1,
-    errorMessage: told.message,
+    errorMessage: failed.message,
     recordErrors: why.recordErrors ?? NONE,
   };
 }

@@ -5,10 +5,10 @@ export interface RecordError {
   readonly batchIndexErrorMessage?: string;
 }
 
-/** More are not told one by one: to a client, none means all of them. */
-const MOST = 10_000;
+/** Above this limit no per-record errors are listed, which clients take to mean that all records failed. */
+const MAX_RECORD_ERRORS = 10_000;
 
-/** Which records of a batch have no key: a client gives up on these alone, and may send the others again. */
+/** Lists the records that have no key. A client fails only these and may resend the others. */
 export async function recordsWithoutKey(batch: Uint8Array, pace: Pace): Promise<readonly RecordError[]> {
   const cursor = await RecordCursor.open(batch, 0, MAX_DECOMPRESSED_BYTES);
   const errors: RecordError[] = [];
@@ -16,7 +16,7 @@ export async function recordsWithoutKey(batch: Uint8Array, pace: Pace): Promise<
     const turn = pace.step(cursor.steps);
     if (turn !== undefined) await turn;
     if (cursor.hasKey) continue;
-    if (errors.length === MOST) return [];
+    if (errors.length === MAX_RECORD_ERRORS) return [];
     errors.push({ batchIndex });
   }
   return errors;

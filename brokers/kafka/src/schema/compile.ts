@@ -5,26 +5,26 @@ import { Writer } from '../wire/writer.ts';
 import type { Decoded, Encodable, Field, Fields, FieldType, List, MessageTable, Primitive } from './table.ts';
 import { fieldOf, inRange } from './table.ts';
 
-/** One version of one message. */
+/** Encodes and decodes one version of one message. */
 export interface Codec<T extends MessageTable> {
   readonly flexible: boolean;
   /** @throws KAFKA_REQUEST_INVALID */
   decode(reader: Reader): Decoded<T>;
   encode(writer: Writer, message: Encodable<T>): void;
-  /** The same for large messages: they can be interrupted wherever they yield. */
+  /** Interruptible variants for large messages. */
   decodeSteps(reader: Reader): Generator<undefined, Decoded<T>>;
   encodeSteps(writer: Writer, message: Encodable<T>): Generator<undefined, void>;
 }
 
 const compiled = new WeakMap<MessageTable, Map<number, Codec<MessageTable>>>();
 
-/** The codec of a version that the table describes, compiled when it is first asked for: closures, one per field. */
+/** Returns the codec for a version of the table. It is compiled on first use into one closure per field. */
 export function codecOf<T extends MessageTable>(table: T, version: number): Codec<T> {
   const versions = compiled.get(table) ?? new Map<number, Codec<MessageTable>>();
   if (versions.size === 0) compiled.set(table, versions);
   const codec = versions.get(version) ?? compile(table, version);
   versions.set(version, codec);
-  // the map is keyed by the table, so the codec found there was made of this very table
+  // safe because the cache is keyed by the table
   return codec as unknown as Codec<T>;
 }
 
@@ -54,13 +54,13 @@ interface Scope {
   readonly flexible: boolean;
 }
 
-/** Values are `unknown` in here: the types in table.ts guard the way in and out. */
+/** Values are `unknown` here. The types in table.ts check them at the boundary. */
 interface CompiledType {
-  /** The fewest bytes a value takes: what bounds an array's length by the bytes that are left. */
+  /** The minimum encoded size, used to bound an array's length by the remaining bytes. */
   readonly minBytes: number;
   read(reader: Reader): unknown;
   write(writer: Writer, value: unknown): void;
-  /** Of what may be long: arrays, but for those of numbers, and what holds them. */
+  /** Set for types that can be long: non-integer arrays and the structs that contain them. */
   readonly inSteps?:
     | {
         read(reader: Reader): Generator<undefined, unknown>;
@@ -144,21 +144,21 @@ function tagReader(tagged: readonly CompiledField[]): (reader: Reader, message: 
       const size = reader.uvarint();
       const before = reader.remaining;
       const field = byTag.get(tag);
-      // a newer client may send what this table does not know
+      // a newer client may send tags that this table does not know
       if (field === undefined) reader.skip(size);
       else {
         message[field.name] = field.read(reader);
         if (before - reader.remaining !== size)
-          throw malformed(`tagged field ${tag} says ${size} bytes, takes ${before - reader.remaining}`);
+          throw malformed(`tagged field ${tag} declares ${size} bytes but takes ${before - reader.remaining}`);
       }
     }
   };
 }
 
 function writeTags(writer: Writer, message: Message, tagged: readonly CompiledField[]): void {
-  const told = tagged.filter((field) => message[field.name] !== undefined && message[field.name] !== field.absent);
-  writer.uvarint(told.length);
-  for (const field of told) {
+  const present = tagged.filter((field) => message[field.name] !== undefined && message[field.name] !== field.absent);
+  writer.uvarint(present.length);
+  for (const field of present) {
     writer.uvarint(field.tag ?? 0);
     const inner = new Writer();
     field.write(inner, message[field.name]);
@@ -173,18 +173,18 @@ function compileField(name: string, field: Field, scope: Scope): CompiledField {
 
 function compileType(type: FieldType, nullable: boolean, scope: Scope): CompiledType {
   const { minBytes, read, write, inSteps } = compileAny(type, nullable, scope);
-  // objects of one shape, whatever the type: the loops that call them are faster by a fifth
+  // giving every type the same object shape makes the calling loops 20% faster
   return { minBytes, read, write, inSteps };
 }
 
 function compileAny(type: FieldType, nullable: boolean, scope: Scope): CompiledType {
   if (typeof type === 'string') return compilePrimitive(type, nullable, scope.flexible);
   if (isArray(type)) return compileArray(type[0], nullable, scope);
-  return nullable ? orNoStruct(compileStruct(type, scope)) : compileStruct(type, scope);
+  return nullable ? nullableStruct(compileStruct(type, scope)) : compileStruct(type, scope);
 }
 
-/** A byte says whether it is there. */
-function orNoStruct(struct: CompiledType): CompiledType {
+/** A nullable struct is preceded by a presence byte. */
+function nullableStruct(struct: CompiledType): CompiledType {
   return {
     minBytes: 1,
     read: (reader) => (reader.int8() < 0 ? null : struct.read(reader)),
@@ -245,7 +245,7 @@ function compileArray(elementType: Primitive | Fields, nullable: boolean, { vers
   };
 }
 
-/** The casts in here are what Encodable has checked at the handlers. */
+/** The casts are safe because `Encodable` checks the values in the handlers. */
 function compilePrimitive(type: Primitive, nullable: boolean, flexible: boolean): CompiledType {
   switch (type) {
     case 'int8':
@@ -288,7 +288,7 @@ function orNull<V>(value: V | null, nullable: boolean): V | null {
   return value;
 }
 
-/** What a version that lacks the field means by its absence. */
+/** The value of a field in versions that lack it. */
 function defaultOf(field: Field): unknown {
   if (field.default !== undefined) return field.default;
   if (isArray(field.type)) return NONE;

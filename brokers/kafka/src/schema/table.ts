@@ -9,14 +9,15 @@
  *       },
  *     } as const;
  *
- * A field is a type, or `{ type, versions, nullable, tag, default }`. A type is a primitive's name, `[type]` for an array, or an
- * object of fields for a structure. Ranges are `3`, `3-5`, `3+` or `none`; without one a field is in every version its
- * structure is in. Tables are checked against Kafka's own schemas by a test; `compile.ts` makes encoders and decoders of them.
+ * A field is a type, or `{ type, versions, nullable, tag, default }`. A type is a primitive's name, `[type]` for an
+ * array, or an object of fields for a structure. Ranges are `3`, `3-5`, `3+` or `none`; without one a field is in every
+ * version its structure is in. Tables are checked against Kafka's own schemas by a test; `compile.ts` makes encoders
+ * and decoders of them.
  */
 export interface MessageTable {
-  /** The versions that this table describes; the broker serves all of them. */
+  /** The versions that this table describes. The broker supports all of them. */
   readonly versions: string;
-  /** Those with compact lengths and tagged fields. */
+  /** The versions with compact lengths and tagged fields. */
   readonly flexible: string;
   readonly fields: Fields;
 }
@@ -47,12 +48,12 @@ export type Primitive =
   | 'bytes'
   | 'records';
 
-/** A field with everything spelled out. */
+/** Expands the shorthand form of a field. */
 export function fieldOf(spec: Field | FieldType): Field {
   return isField(spec) ? spec : { type: spec };
 }
 
-/** No structure of the protocol has a field that is called `type`. */
+/** Unambiguous because no protocol struct has a field named `type`. */
 function isField(spec: Field | FieldType): spec is Field {
   return typeof spec === 'object' && 'type' in spec;
 }
@@ -77,10 +78,10 @@ export function inRange(version: number, text: string | undefined): boolean {
   return version >= min && version <= max;
 }
 
-/** What a decoder makes of a message: every field is there, with its default in versions that lack it. */
+/** A decoded message. Every field is present, with its default in versions that lack it. */
 export type Decoded<T extends MessageTable> = DecodedFields<T['fields']>;
 type DecodedFields<F extends Fields> = { readonly [K in keyof F]: DecodedField<F[K]> };
-type DecodedField<F> = F extends { readonly type: infer T } ? DecodedType<T> | Null<F> | Untold<F> : DecodedType<F>;
+type DecodedField<F> = F extends { readonly type: infer T } ? DecodedType<T> | Null<F> | AbsentTag<F> : DecodedType<F>;
 type DecodedType<T> = T extends keyof DecodedPrimitives
   ? DecodedPrimitives[T]
   : T extends readonly [infer E]
@@ -89,7 +90,7 @@ type DecodedType<T> = T extends keyof DecodedPrimitives
       ? DecodedFields<T>
       : never;
 
-/** What an encoder takes: fields with a default, and tagged ones, may be left out. */
+/** A message to encode. Tagged fields and fields with a default are optional. */
 export type Encodable<T extends MessageTable> = EncodableFields<T['fields']>;
 type EncodableFields<F extends Fields> = {
   readonly [K in keyof F as F[K] extends Optional ? never : K]: EncodableField<F[K]>;
@@ -103,21 +104,21 @@ type EncodableType<T> = T extends keyof EncodablePrimitives
       ? EncodableFields<T>
       : never;
 
-/** An array, or what makes its elements when they are written. */
+/** An array, or a lazy list that creates its elements as they are written. */
 export interface List<Element> {
   readonly length: number;
   at(index: number): Element | undefined;
 }
 
-/** A list whose elements exist one at a time; each may be asked for more than once. */
+/** Creates a lazy list. `at` may be called more than once for an index. */
 export function listOf<Element>(length: number, at: (index: number) => Element | undefined): List<Element> {
   return { length, at };
 }
 
 type Optional = { readonly default: unknown } | { readonly tag: number };
 type Null<F> = F extends { readonly nullable: string } ? null : never;
-/** A tagged structure that was not sent. */
-type Untold<F> = F extends { readonly tag: number; readonly type: Primitive | readonly [unknown] }
+/** Adds `undefined` for a tagged struct, which may not have been sent. */
+type AbsentTag<F> = F extends { readonly tag: number; readonly type: Primitive | readonly [unknown] }
   ? never
   : F extends { readonly tag: number }
     ? undefined
@@ -140,6 +141,6 @@ interface DecodedPrimitives extends SharedPrimitives {
 }
 interface EncodablePrimitives extends SharedPrimitives {
   bytes: Uint8Array;
-  /** Whole batches as the store gave them. */
+  /** Whole batches, as read from storage. */
   records: readonly Uint8Array[];
 }

@@ -1,4 +1,4 @@
-/** The settings of a queue as configs of a group. */
+/** Exposes a queue's settings as Kafka group configs. */
 import {
   checkQueueChanges,
   DEFAULT_MAX_DELIVERIES,
@@ -57,7 +57,7 @@ function changesOf(asked: readonly ConfigChange[]): QueueChanges | KafkaFailure 
   const changes: Record<string, string | number | null> = {};
   for (const { name, value } of asked) {
     const setting = CONFIGS.get(name);
-    // what is always so here
+    // share groups are always read_committed here
     if (name === 'share.isolation.level' && (value === null || value === 'read_committed')) continue;
     if (setting === undefined)
       return failure(

@@ -1,4 +1,4 @@
-/** A share group (KIP-932) is the queue of its name. */
+/** A share group (KIP-932) is implemented by the queue of the same name. */
 import { type Operation, RobustError } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
 import { coordinatorFailure } from '../coordinator/failure.ts';
@@ -13,7 +13,9 @@ const QUEUE_ERRORS: Readonly<Record<string, ErrorName>> = {
   QUEUES_TOO_MANY: 'GROUP_MAX_SIZE_REACHED',
 };
 
-/** Gives `work` the name of the queue, if the client may do that with the group; what it throws becomes a failure. */
+/**
+ * Authorizes the operation on the group and calls `work` with the queue name. Errors from `work` become Kafka failures.
+ */
 export async function withQueue<Result>(
   context: RequestContext,
   operation: Operation,
@@ -40,7 +42,7 @@ export function queueFailure(error: unknown, context: RequestContext): KafkaFail
   return failure(name, error.hint === undefined ? error.message : `${error.message}. ${error.hint}`);
 }
 
-/** The two fields by which answers say how it went. */
+/** Builds a response's error code and message, and counts the error. */
 export function outcomeOf(
   failed: KafkaFailure | undefined,
   { services }: RequestContext,

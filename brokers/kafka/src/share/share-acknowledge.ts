@@ -10,10 +10,10 @@ import { CLOSING, type ShareSession, sessionFor } from './share-session.ts';
 type Topics = Decoded<typeof shareAcknowledgeRequest>['topics'];
 type Batches = Topics[number]['partitions'][number]['acknowledgementBatches'];
 
-/** By their numbers. 0 says that there was no record at an offset: nothing is left to do with it. */
+/** Indexed by acknowledge type. Type 0 marks a gap without a record, so it is treated as accepted. */
 const OUTCOMES: readonly QueueOutcome[] = ['accept', 'accept', 'release', 'reject', 'renew'];
 
-/** Clients ask Metadata. */
+/** No leader hint is sent, so clients use Metadata. */
 export const NO_LEADER = { leaderId: -1, leaderEpoch: -1 } as const;
 
 export const shareAcknowledge: Api = defineApi({
@@ -23,7 +23,8 @@ export const shareAcknowledge: Api = defineApi({
   response: shareAcknowledgeResponse,
   async handle(request, context) {
     const answer = await withQueue(context, 'read', request.groupId ?? '', async (queue) => {
-      if (request.shareSessionEpoch === 0) return failure('INVALID_SHARE_SESSION_EPOCH', 'ShareFetch opens a session');
+      if (request.shareSessionEpoch === 0)
+        return failure('INVALID_SHARE_SESSION_EPOCH', 'only ShareFetch can open a share session');
       const session = sessionFor(context, queue, request);
       if (isFailure(session)) return session;
       const acknowledged = await acknowledge(session, request.topics, context);
@@ -48,7 +49,7 @@ export interface Acknowledged {
   readonly partitions: readonly { readonly partitionIndex: number; readonly failed: KafkaFailure | undefined }[];
 }
 
-/** This node need not lead the partitions any more: the queue knows who holds a message. */
+/** Works even if this node no longer leads the partitions, because the queue tracks who holds each message. */
 export async function acknowledge(
   { queue, consumer }: ShareSession,
   topics: Topics,
@@ -63,7 +64,7 @@ export async function acknowledge(
     try {
       const [notHeld] = await queues.settle(queue, shard, consumer, settlements);
       if (notHeld === undefined) return undefined;
-      return failure('INVALID_RECORD_STATE', `the member does not hold offset ${notHeld}: its lock may have run out`);
+      return failure('INVALID_RECORD_STATE', `the member does not hold offset ${notHeld}: its lock may have expired`);
     } catch (error) {
       return partitionFailure(error, context);
     }
@@ -80,10 +81,13 @@ export async function acknowledge(
   });
 }
 
-/** Share consumers know nothing of a coordinator in the answer for a partition; this is what they try again after. */
+/**
+ * Share consumers do not expect coordinator errors for a partition, so these become NOT_LEADER_OR_FOLLOWER, which they
+ * retry.
+ */
 export function partitionFailure(error: unknown, context: RequestContext): KafkaFailure {
-  const told = queueFailure(error, context);
-  return told.error.includes('COORDINATOR') ? failure('NOT_LEADER_OR_FOLLOWER', told.message) : told;
+  const failed = queueFailure(error, context);
+  return failed.error.includes('COORDINATOR') ? failure('NOT_LEADER_OR_FOLLOWER', failed.message) : failed;
 }
 
 function settlementsOf(batches: Batches, version: number): readonly Settlement[] | KafkaFailure {
@@ -92,14 +96,17 @@ function settlementsOf(batches: Batches, version: number): readonly Settlement[]
   for (const { firstOffset, lastOffset, acknowledgeTypes: types } of batches) {
     const count = lastOffset - firstOffset + 1;
     if (firstOffset < end || count < 1 || (types.length !== 1 && types.length !== count))
-      return failure('INVALID_REQUEST', 'acknowledgements ascend, and have one type for all offsets or one for each');
+      return failure(
+        'INVALID_REQUEST',
+        'acknowledgement batches must be in ascending order, with one type for all offsets or one per offset',
+      );
     if (settlements.length + count > WINDOW_SIZE)
-      return failure('INVALID_RECORD_STATE', `nobody holds more than ${WINDOW_SIZE} records of a partition`);
+      return failure('INVALID_RECORD_STATE', `a member cannot hold more than ${WINDOW_SIZE} records of a partition`);
     for (let at = 0; at < count; at++) {
       const type = types[types.length === 1 ? 0 : at] ?? -1;
       const outcome = OUTCOMES[type];
       if (outcome === undefined || (outcome === 'renew' && version < 2))
-        return failure('INVALID_REQUEST', `there is no acknowledgement of type ${type}`);
+        return failure('INVALID_REQUEST', `unsupported acknowledgement type ${type}`);
       settlements.push({ offset: firstOffset + at, outcome });
     }
     end = lastOffset + 1;

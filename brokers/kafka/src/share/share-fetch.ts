@@ -1,7 +1,7 @@
 import type { Received } from '@robustmq/broker-common';
 import type { Shard } from '@robustmq/core';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
-import { isFailure, refusalToRead, shardFor, topicFor } from '../api/partition.ts';
+import { authorizeRead, isFailure, shardFor, topicFor } from '../api/partition.ts';
 import { shareFetchRequest, shareFetchResponse } from '../schema/share-fetch.ts';
 import type { Decoded } from '../schema/table.ts';
 import { failure, fetchFailure, type KafkaFailure } from '../storage-errors.ts';
@@ -11,17 +11,17 @@ import { CLOSING, keyOf, type PartitionRef, type ShareSession, sessionFor } from
 
 type Request = Decoded<typeof shareFetchRequest>;
 
-/** What there is to say of one partition. */
-interface Told extends PartitionRef {
+/** The result for one partition. */
+interface PartitionResult extends PartitionRef {
   failed?: KafkaFailure | undefined;
   notAcknowledged?: KafkaFailure | undefined;
   received?: Received;
 }
 
-/** The version of Fetch whose errors a share consumer knows. */
+/** Share consumers handle the same errors as this Fetch version. */
 const AS_FETCH = 17;
 
-/** Stored batches go out as they are; `acquiredRecords` says which of their records are the member's. */
+/** Stored batches are returned unchanged. `acquiredRecords` lists the records that the member has acquired. */
 export const shareFetch: Api = defineApi({
   key: 78,
   name: 'ShareFetch',
@@ -39,10 +39,10 @@ export const shareFetch: Api = defineApi({
 async function serve(queue: string, request: Request, context: RequestContext) {
   const session = sessionFor(context, queue, request);
   if (isFailure(session)) return session;
-  const told = new Map<string, Told>();
-  const about = ({ topicId, partitionIndex }: PartitionRef): Told => {
-    const one = told.get(keyOf({ topicId, partitionIndex })) ?? { topicId, partitionIndex };
-    told.set(keyOf(one), one);
+  const results = new Map<string, PartitionResult>();
+  const resultFor = ({ topicId, partitionIndex }: PartitionRef): PartitionResult => {
+    const one = results.get(keyOf({ topicId, partitionIndex })) ?? { topicId, partitionIndex };
+    results.set(keyOf(one), one);
     return one;
   };
   for (const { topicId, partitions } of request.topics)
@@ -52,12 +52,13 @@ async function serve(queue: string, request: Request, context: RequestContext) {
   for (const { topicId, partitions } of request.forgottenTopicsData)
     for (const partitionIndex of partitions) session.partitions.delete(keyOf({ topicId, partitionIndex }));
   for (const { topicId, partitions } of await acknowledge(session, request.topics, context))
-    for (const { partitionIndex, failed } of partitions) about({ topicId, partitionIndex }).notAcknowledged = failed;
-  if (request.shareSessionEpoch !== CLOSING && !request.isRenewAck) await collect(session, request, about, context);
-  // what it got while its connection ended goes back, too
+    for (const { partitionIndex, failed } of partitions)
+      resultFor({ topicId, partitionIndex }).notAcknowledged = failed;
+  if (request.shareSessionEpoch !== CLOSING && !request.isRenewAck) await collect(session, request, resultFor, context);
+  // also release records acquired while the connection was closing
   if (request.shareSessionEpoch === CLOSING || context.signal.aborted) await session.releaseAll();
   const byTopic = new Map<string, ReturnType<typeof answerOf>[]>();
-  for (const one of told.values()) {
+  for (const one of results.values()) {
     const partitions = byTopic.get(one.topicId) ?? [];
     byTopic.set(one.topicId, partitions);
     partitions.push(answerOf(one, context));
@@ -69,7 +70,7 @@ async function serve(queue: string, request: Request, context: RequestContext) {
 async function collect(
   session: ShareSession,
   request: Request,
-  about: (partition: PartitionRef) => Told,
+  resultFor: (partition: PartitionRef) => PartitionResult,
   context: RequestContext,
 ): Promise<void> {
   const { services, signal } = context;
@@ -77,23 +78,23 @@ async function collect(
   await context.pace.map([...session.partitions.values()], (partition) => {
     const topic = topicFor(context, 'read', partition);
     const shard = isFailure(topic) ? topic : shardFor(context, topic, partition.partitionIndex);
-    if (isFailure(shard)) about(partition).failed = shard;
+    if (isFailure(shard)) resultFor(partition).failed = shard;
     else shards.push(shard);
   });
   if (shards.length === 0 || request.maxRecords <= 0) return;
-  const of = ({ topic, index }: Shard): Told => about({ topicId: topic.id, partitionIndex: index });
+  const of = ({ topic, index }: Shard): PartitionResult => resultFor({ topicId: topic.id, partitionIndex: index });
   try {
     const { received, failed, visibilityMs } = await services.queues.receive(session.queue, shards, {
       ...{ consumer: session.consumer, max: request.maxRecords, signal },
       maxBytes: Math.max(1, Math.min(request.maxBytes, services.settings.maxFetchBytes, services.output.allowance())),
-      // a partition that has moved is news
+      // respond immediately if a partition has moved
       maxWaitMs: shards.length < session.partitions.size ? 0 : request.maxWaitMs,
     });
     session.visibilityMs = visibilityMs;
     for (const { shard, error } of failed) of(shard).failed = partitionFailure(error, context);
     for (const one of received) {
       // a permission may have been revoked during the wait
-      const revoked = groupRefusal(context, 'read', request.groupId ?? '') ?? refusalToRead(context, one.shard.topic);
+      const revoked = groupRefusal(context, 'read', request.groupId ?? '') ?? authorizeRead(context, one.shard.topic);
       if (revoked !== undefined) {
         of(one.shard).failed = revoked;
         await services.queues.releaseAll(session.queue, one.shard, session.consumer);
@@ -110,7 +111,7 @@ async function collect(
   }
 }
 
-function answerOf({ partitionIndex, failed, notAcknowledged, received }: Told, context: RequestContext) {
+function answerOf({ partitionIndex, failed, notAcknowledged, received }: PartitionResult, context: RequestContext) {
   const acknowledged = outcomeOf(notAcknowledged, context);
   const acquiredRecords: { firstOffset: number; lastOffset: number; deliveryCount: number }[] = [];
   for (const { record, deliveries } of received?.messages ?? []) {

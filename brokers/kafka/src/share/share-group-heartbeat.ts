@@ -9,7 +9,7 @@ import { ZERO_UUID } from '../wire/uuid.ts';
 import { outcomeOf, withQueue } from './queue-for.ts';
 
 const LEAVING = -1;
-/** So long a new topic or partition may go unnoticed. */
+/** Also bounds how long a new topic or partition goes unnoticed. */
 const HEARTBEAT_MS = 3000;
 const MAX_TOPICS = 1000;
 const MAX_TEXT = 256;
@@ -22,35 +22,39 @@ export const shareGroupHeartbeat: Api = defineApi({
   response: shareGroupHeartbeatResponse,
   async handle(request, context) {
     const { groupId, memberId } = request;
-    const topics = await withQueue(context, 'read', groupId, (queue) => beat(queue, request, context));
+    const topics = await withQueue(context, 'read', groupId, (queue) => handleHeartbeat(queue, request, context));
     if (isFailure(topics)) return { ...outcomeOf(topics, context), memberEpoch: 0, heartbeatIntervalMs: 0 };
-    const told = { ...outcomeOf(undefined, context), memberId, heartbeatIntervalMs: HEARTBEAT_MS };
-    if (request.memberEpoch === LEAVING) return { ...told, memberEpoch: LEAVING };
-    return { ...told, memberEpoch: epochOf(topics), assignment: { topicPartitions: assignmentOf(topics) } };
+    const response = { ...outcomeOf(undefined, context), memberId, heartbeatIntervalMs: HEARTBEAT_MS };
+    if (request.memberEpoch === LEAVING) return { ...response, memberEpoch: LEAVING };
+    return { ...response, memberEpoch: epochOf(topics), assignment: { topicPartitions: assignmentOf(topics) } };
   },
 });
 
-async function beat(
+async function handleHeartbeat(
   queue: string,
   { memberId: id, memberEpoch, subscribedTopicNames: named }: Decoded<typeof shareGroupHeartbeatRequest>,
   context: RequestContext,
 ): Promise<readonly Topic[] | KafkaFailure> {
   const { queues } = context.services;
   if (id === '' || id.length > MAX_TEXT)
-    return failure('INVALID_REQUEST', `a member id has 1 to ${MAX_TEXT} characters`);
+    return failure('INVALID_REQUEST', `a member id must have 1 to ${MAX_TEXT} characters`);
   if (memberEpoch === LEAVING) return queues.leave(queue, id).then(() => []);
   if (memberEpoch < 0 || (memberEpoch === 0 && named === null))
-    return failure('INVALID_REQUEST', 'a member joins with epoch 0, and names its topics');
+    return failure('INVALID_REQUEST', 'a member must join with epoch 0 and list its topics');
   if (named !== null && (named.length > MAX_TOPICS || named.some(({ length }) => length > MAX_TEXT)))
-    return failure('INVALID_REQUEST', `a member names up to ${MAX_TOPICS} topics, of up to 249 characters each`);
-  // it would wait for good, as for a topic that is not there yet
+    return failure(
+      'INVALID_REQUEST',
+      `a member can subscribe to at most ${MAX_TOPICS} topics, of up to 249 characters each`,
+    );
+  // otherwise the member would wait forever, as for a topic that does not exist yet
   const filtered = named?.find((name) => filteredName(name) !== undefined);
   if (filtered !== undefined)
     return failure('INVALID_REQUEST', `a share group reads whole topics: take the filter out of ${filtered}`);
   const member = { id, clientId: (context.clientId ?? '').slice(0, MAX_TEXT), host: context.clientHost };
   const names = await queues.heartbeat(queue, member, named);
-  if (names === 'unknown') return failure('UNKNOWN_MEMBER_ID', `the group does not know ${id} now`);
-  if (names === 'full') return failure('GROUP_MAX_SIZE_REACHED', 'there is no room for another member or share group');
+  if (names === 'unknown') return failure('UNKNOWN_MEMBER_ID', `${id} is not a member of the group`);
+  if (names === 'full')
+    return failure('GROUP_MAX_SIZE_REACHED', 'the limit of members or share groups has been reached');
   const topics: Topic[] = [];
   for (const name of new Set(names)) {
     const topic = topicFor(context, 'describe', { name, topicId: ZERO_UUID });
@@ -68,7 +72,10 @@ export function assignmentOf(topics: readonly Topic[]): { topicId: string; topic
   }));
 }
 
-/** No epoch fences anything here; it only changes when partitions come, for clients that go by it. */
+/**
+ * The epoch is not used for fencing. It changes with the partition count, for clients that watch it to detect a new
+ * assignment.
+ */
 export function epochOf(topics: readonly Topic[]): number {
   return topics.reduce((sum, { shards }) => sum + shards, 1);
 }

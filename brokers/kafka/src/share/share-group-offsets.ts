@@ -1,4 +1,4 @@
-/** Where a share group stands: what `kafka-share-groups.sh` shows, resets and deletes. */
+/** The share group offsets that `kafka-share-groups.sh` shows, resets and deletes. */
 import { backlogOf, type QueuePosition, unknownQueue } from '@robustmq/broker-common';
 import type { Topic } from '@robustmq/core';
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
@@ -17,7 +17,7 @@ import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 import { outcomeOf, withQueue } from './queue-for.ts';
 
-type Asked = Decoded<typeof describeShareGroupOffsetsRequest>['groups'][number]['topics'];
+type RequestedTopics = Decoded<typeof describeShareGroupOffsetsRequest>['groups'][number]['topics'];
 
 export const describeShareGroupOffsets: Api = defineApi({
   key: 90,
@@ -79,7 +79,7 @@ export const deleteShareGroupOffsets: Api = defineApi({
   },
 });
 
-async function describe(queue: string, asked: Asked, context: RequestContext) {
+async function describe(queue: string, asked: RequestedTopics, context: RequestContext) {
   const { queues, storage } = context.services;
   const details = await queues.describe(queue);
   if (details === undefined) throw unknownQueue(queue);

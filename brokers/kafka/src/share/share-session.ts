@@ -1,4 +1,7 @@
-/** Which partitions a member fetches from this node. A session ends with its connection, and then others get what the member held. */
+/**
+ * A share session tracks which partitions a member fetches from this node. It ends with its connection, which releases
+ * the member's records to others.
+ */
 import type { Shard } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
@@ -6,7 +9,7 @@ import { failure, type KafkaFailure } from '../storage-errors.ts';
 const OPENING = 0;
 export const CLOSING = -1;
 const LAST_EPOCH = 0x7fffffff;
-/** Of one connection: clients have one. */
+/** Per connection. Clients normally use one. */
 const MAX_SESSIONS = 16;
 const MAX_PARTITIONS = 100_000;
 
@@ -17,14 +20,17 @@ export interface PartitionRef {
 
 export class ShareSession {
   readonly queue: string;
-  /** With a part of its own: the late end of an earlier connection must not release what this one holds. */
+  /**
+   * The member id plus a unique suffix, so that an earlier connection that closes late cannot release this session's
+   * records.
+   */
   readonly consumer: string;
   /** By topic id and index. */
   readonly partitions: Map<string, PartitionRef> = new Map();
-  /** Those of which it may hold messages. */
+  /** The shards in which the session may hold messages. */
   readonly held: Set<Shard> = new Set();
   epoch: number = OPENING;
-  /** Of the queue, as the last fetch found it. */
+  /** The queue's visibility timeout as of the last fetch. */
   visibilityMs = 0;
   readonly #services: RequestContext['services'];
 
@@ -34,19 +40,23 @@ export class ShareSession {
     this.#services = services;
   }
 
-  /** @returns false when there is no room */
+  /** @returns false if the session is full */
   add(partition: PartitionRef): boolean {
     if (this.partitions.size < MAX_PARTITIONS) this.partitions.set(keyOf(partition), partition);
     return this.partitions.has(keyOf(partition));
   }
 
-  /** Never rejects: what is not released times out. */
+  /** Never rejects, because records that are not released time out anyway. */
   async releaseAll(): Promise<void> {
     const { queues, logger } = this.#services;
     const shards = [...this.held];
     this.held.clear();
     await Promise.all(shards.map((shard) => queues.releaseAll(this.queue, shard, this.consumer))).catch(
-      (err: unknown) => logger.debug({ err }, 'messages of a member that is gone are delivered again later'),
+      (err: unknown) =>
+        logger.debug(
+          { err },
+          'could not release the messages of a departed member; they are redelivered when their locks expire',
+        ),
     );
   }
 }
@@ -55,10 +65,13 @@ export function keyOf({ topicId, partitionIndex }: PartitionRef): string {
   return `${topicId}/${partitionIndex}`;
 }
 
-/** By the signal that the end of their connection aborts. */
+/** Keyed by the connection's abort signal. */
 const connections: WeakMap<AbortSignal, Map<string, ShareSession>> = new WeakMap();
 
-/** The session that a request with this epoch belongs to. The last request of one has it for itself, and releases it. */
+/**
+ * Returns the request's session after checking its epoch. A closing request unregisters the session, and the caller
+ * must release it.
+ */
 export function sessionFor(
   context: RequestContext,
   queue: string,
@@ -70,7 +83,7 @@ export function sessionFor(
   let session = sessions.get(key);
   if (epoch === OPENING) {
     if (session === undefined && sessions.size >= MAX_SESSIONS)
-      return failure('SHARE_SESSION_LIMIT_REACHED', `a connection has up to ${MAX_SESSIONS} share sessions`);
+      return failure('SHARE_SESSION_LIMIT_REACHED', `a connection can have at most ${MAX_SESSIONS} share sessions`);
     session ??= new ShareSession(queue, memberId, context);
     session.partitions.clear();
     sessions.set(key, session);

@@ -1,8 +1,8 @@
 import { type Api, defineApi } from '../api/api.ts';
 import { isFailure } from '../api/partition.ts';
-import { groupFor } from '../groups/ask.ts';
+import { groupFor } from '../groups/call-group.ts';
 import { addOffsetsToTxnRequest, addOffsetsToTxnResponse } from '../schema/add-offsets-to-txn.ts';
-import { ask, codeOf, transactionFor } from './ask.ts';
+import { changeTransaction, codeOf, transactionFor } from './change-transaction.ts';
 
 export const addOffsetsToTxn: Api = defineApi({
   key: 25,
@@ -15,6 +15,8 @@ export const addOffsetsToTxn: Api = defineApi({
     const group = groupFor(context, 'read', groupId);
     if (isFailure(group)) return { errorCode: codeOf(group.error, context) };
     const participants = { partitions: {}, groups: [group.id] };
-    return { errorCode: codeOf(await ask(context, found.id, { type: 'add', producer, participants }), context) };
+    return {
+      errorCode: codeOf(await changeTransaction(context, found.id, { type: 'add', producer, participants }), context),
+    };
   },
 });

@@ -5,9 +5,9 @@ import type { ErrorName } from '../error-codes.ts';
 import { addPartitionsToTxnRequest, addPartitionsToTxnResponse } from '../schema/add-partitions-to-txn.ts';
 import type { KafkaFailure } from '../storage-errors.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
-import { ask, codeOf, transactionFor } from './ask.ts';
+import { changeTransaction, codeOf, transactionFor } from './change-transaction.ts';
 
-/** All of them are added, or none. */
+/** Adds all of the partitions or none. */
 export const addPartitionsToTxn: Api = defineApi({
   key: 24,
   name: 'AddPartitionsToTxn',
@@ -26,7 +26,11 @@ export const addPartitionsToTxn: Api = defineApi({
     const ruling =
       isFailure(found) || isRefused
         ? 'OPERATION_NOT_ATTEMPTED'
-        : await ask(context, found.id, { type: 'add', producer: { producerId, producerEpoch }, participants });
+        : await changeTransaction(context, found.id, {
+            type: 'add',
+            producer: { producerId, producerEpoch },
+            participants,
+          });
     return {
       resultsByTopicV3AndBelow: topics.map(({ name, topic, partitions }) => ({
         name,

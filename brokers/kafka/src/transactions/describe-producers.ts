@@ -6,7 +6,7 @@ import { unfiltered } from '../filtered/filtered-topics.ts';
 import { describeProducersRequest, describeProducersResponse } from '../schema/describe-producers.ts';
 import { failureOf } from '../storage-errors.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
-import { codeOf } from './ask.ts';
+import { codeOf } from './change-transaction.ts';
 
 export const describeProducers: Api = defineApi({
   key: 61,

@@ -2,7 +2,7 @@ import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { isFailure, topicFor } from '../api/partition.ts';
 import { describeTransactionsRequest, describeTransactionsResponse } from '../schema/describe-transactions.ts';
 import { clientName } from '../tenant.ts';
-import { ask, codeOf, transactionFor } from './ask.ts';
+import { changeTransaction, codeOf, transactionFor } from './change-transaction.ts';
 
 export const describeTransactions: Api = defineApi({
   key: 65,
@@ -10,16 +10,18 @@ export const describeTransactions: Api = defineApi({
   request: describeTransactionsRequest,
   response: describeTransactionsResponse,
   async handle({ transactionalIds }, context) {
-    return { transactionStates: await context.pace.map(transactionalIds, (name) => described(name, context), AT_ONCE) };
+    return {
+      transactionStates: await context.pace.map(transactionalIds, (name) => described(name, context), CONCURRENCY),
+    };
   },
 });
 
-const AT_ONCE = 64;
+const CONCURRENCY = 64;
 const UNKNOWN = { state: '', timeoutMs: 0, begunAt: 0, producerId: 0, producerEpoch: 0, partitions: {} };
 
 async function described(transactionalId: string, context: RequestContext) {
   const found = transactionFor(context, 'describe', transactionalId);
-  const ruling = isFailure(found) ? found.error : await ask(context, found.id, { type: 'describe' });
+  const ruling = isFailure(found) ? found.error : await changeTransaction(context, found.id, { type: 'describe' });
   const { state, timeoutMs, begunAt, producerId, producerEpoch, partitions } =
     typeof ruling === 'string' ? UNKNOWN : ruling;
   const topics = Object.entries<readonly number[]>(partitions).flatMap(([topicId, indexes]) => {

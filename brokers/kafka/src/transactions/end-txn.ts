@@ -1,9 +1,9 @@
 import { type Api, defineApi } from '../api/api.ts';
 import { isFailure } from '../api/partition.ts';
 import { endTxnRequest, endTxnResponse } from '../schema/end-txn.ts';
-import { ask, codeOf, transactionFor } from './ask.ts';
+import { changeTransaction, codeOf, transactionFor } from './change-transaction.ts';
 
-/** Answered when the decision is durable: from then on it is carried out, whatever fails. */
+/** Responds once the decision is durable. From then on the transaction is completed despite any failure. */
 export const endTxn: Api = defineApi({
   key: 26,
   name: 'EndTxn',
@@ -11,7 +11,9 @@ export const endTxn: Api = defineApi({
   response: endTxnResponse,
   async handle({ transactionalId, committed: isCommit, ...producer }, context) {
     const found = transactionFor(context, 'write', transactionalId);
-    const ruling = isFailure(found) ? found.error : await ask(context, found.id, { type: 'end', producer, isCommit });
+    const ruling = isFailure(found)
+      ? found.error
+      : await changeTransaction(context, found.id, { type: 'end', producer, isCommit });
     return { errorCode: codeOf(ruling, context) };
   },
 });

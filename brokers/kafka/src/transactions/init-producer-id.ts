@@ -6,13 +6,16 @@ import { initProducerIdRequest, initProducerIdResponse } from '../schema/init-pr
 import type { Decoded } from '../schema/table.ts';
 import { DEFAULT_SETTINGS } from '../settings.ts';
 import { failure, failureOf, type KafkaFailure } from '../storage-errors.ts';
-import { codeOf, transactionFor } from './ask.ts';
+import { codeOf, transactionFor } from './change-transaction.ts';
 import type { Producer } from './records.ts';
 import { isEnding } from './rules.ts';
 
 type Request = Decoded<typeof initProducerIdRequest>;
 
-/** Without a transactional id a new producer id for each call. With one its next epoch, which fences whoever had it before. */
+/**
+ * Without a transactional id, each call returns a new producer id. With one, it bumps the epoch, which fences the
+ * previous producer.
+ */
 export const initProducerId: Api = defineApi({
   key: 22,
   name: 'InitProducerId',
@@ -21,8 +24,8 @@ export const initProducerId: Api = defineApi({
   async handle(request, context) {
     const result = await producerFor(request, context);
     if (isFailure(result)) {
-      // the answer has no room for a message
-      context.logger.info({ error: result.error, why: result.message }, 'a client got no producer id');
+      // logged because the response has no error message field
+      context.logger.info({ error: result.error, why: result.message }, 'InitProducerId failed');
       return { errorCode: codeOf(result.error, context, 4), producerId: -1, producerEpoch: -1 };
     }
     return { errorCode: codeOf(result, context), producerId: result.producerId, producerEpoch: result.producerEpoch };
@@ -33,7 +36,7 @@ async function producerFor(request: Request, context: RequestContext): Promise<P
   const { transactionalId, producerId, producerEpoch } = request;
   const { services, principal, logger } = context;
   if (producerId < 0 !== producerEpoch < 0)
-    return failure('INVALID_REQUEST', 'a producer id and its epoch go together');
+    return failure('INVALID_REQUEST', 'the producer id and epoch must both be set or both be -1');
   if (transactionalId === '') return failure('INVALID_REQUEST', 'the transactional id is empty');
   if (transactionalId !== null)
     return nextEpoch(transactionalId, request, context).catch((error: unknown) => coordinatorFailure(error, context));
@@ -42,9 +45,9 @@ async function producerFor(request: Request, context: RequestContext): Promise<P
   try {
     return { producerId: await services.storage.allocateProducerId(), producerEpoch: 0 };
   } catch (error) {
-    const told = failureOf(error, logger);
-    // for older Java producers a time-out here is fatal, and they have no coordinator to look for
-    return isStorageError(error) ? failure('COORDINATOR_LOAD_IN_PROGRESS', told.message) : told;
+    const failed = failureOf(error, logger);
+    // older Java producers treat a timeout here as fatal, and they have no coordinator to rediscover
+    return isStorageError(error) ? failure('COORDINATOR_LOAD_IN_PROGRESS', failed.message) : failed;
   }
 }
 
@@ -55,12 +58,15 @@ async function nextEpoch(name: string, request: Request, context: RequestContext
   if (isFailure(found)) return found;
   const maxMs = settings.transactionMaxTimeoutMs ?? DEFAULT_SETTINGS.transactionMaxTimeoutMs;
   if (timeoutMs <= 0 || timeoutMs > maxMs)
-    return failure('INVALID_TRANSACTION_TIMEOUT', `its timeout is ${timeoutMs} ms, it can be 1 to ${maxMs}`);
+    return failure(
+      'INVALID_TRANSACTION_TIMEOUT',
+      `the transaction timeout is ${timeoutMs} ms, but must be 1 to ${maxMs}`,
+    );
   const known = producerId < 0 ? null : { producerId, producerEpoch };
   const init = { type: 'init', timeoutMs, known, unusedProducerId: await storage.allocateProducerId() } as const;
-  // the first may only abort what the last instance has left open
+  // the first attempt may only abort the transaction that the previous instance left open
   for (let tries = 0; tries < 2; tries++) {
-    // a client that has gone asks again, and would be fenced by its own first request
+    // a disconnected client retries, and its own first request would then fence it
     if (context.signal.aborted) break;
     const ruling = await transactions.change(found.id, init);
     if (typeof ruling === 'string') return failure(ruling, `refused by the coordinator of ${name}`);

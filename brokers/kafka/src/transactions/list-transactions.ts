@@ -4,11 +4,11 @@ import { isFailure } from '../api/partition.ts';
 import { coordinatorFailure } from '../coordinator/failure.ts';
 import { listTransactionsRequest, listTransactionsResponse } from '../schema/list-transactions.ts';
 import { clientGroup } from '../tenant.ts';
-import { codeOf, transactionFor } from './ask.ts';
+import { codeOf, transactionFor } from './change-transaction.ts';
 import { STATES } from './records.ts';
-import type { Named } from './transaction-machine.ts';
+import type { TransactionEntry } from './transaction-machine.ts';
 
-/** Those that this node answers for; the client asks the others. */
+/** Lists the transactions that this node coordinates. The client queries the other nodes itself. */
 export const listTransactions: Api = defineApi({
   key: 66,
   name: 'ListTransactions',
@@ -18,7 +18,7 @@ export const listTransactions: Api = defineApi({
     const { services, principal, pace } = context;
     const unknownStateFilters = stateFilters.filter((state) => !KNOWN.has(state));
     const all = await services.transactions.state
-      .requestAll<Named>((to) => ({ type: 'list', to }))
+      .requestAll<TransactionEntry>((to) => ({ type: 'list', to }))
       .catch((error: unknown) => coordinatorFailure(error, context).error);
     const [states, producers] = [new Set(stateFilters), new Set(producerIdFilters)];
     const mayListAll = services.authorizer.authorize(principal, 'describe', { type: 'cluster' });
@@ -37,7 +37,7 @@ export const listTransactions: Api = defineApi({
   },
 });
 
-/** Kafka has two more, in which nothing ever is here. */
+/** Kafka has two more states, which never occur here. */
 const KNOWN: ReadonlySet<string> = new Set([...STATES, 'Dead', 'PrepareEpochFence']);
 
 function passes<Value>(filter: ReadonlySet<Value>, value: Value): boolean {

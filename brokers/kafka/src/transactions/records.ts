@@ -1,13 +1,13 @@
 /**
- * What `__transactions` holds; values are rows as in Meta.
+ * The records of `__transactions`. Values use Meta's row format.
  *
- *     t U+0000 transactional id    its producer and its newest transaction
+ *     t U+0000 transactional id    its producer and its latest transaction
  */
 import type { StateRecord } from '@robustmq/broker-common';
 import { type RowCodec, rowCodec } from '@robustmq/core';
 import { expectNumbers, SEPARATOR, unknownRecord } from '../coordinator/records.ts';
 
-/** By the names that Kafka's tools show. */
+/** Named as in Kafka's tools. */
 export const STATES = ['Empty', 'Ongoing', 'PrepareCommit', 'PrepareAbort', 'CompleteCommit', 'CompleteAbort'] as const;
 
 export interface Producer {
@@ -24,13 +24,16 @@ export interface Participants {
 
 export interface Transaction extends Producer, Participants {
   readonly state: (typeof STATES)[number];
-  /** How many this id has begun: shards and groups tell by it what comes too late. */
+  /** The number of transactions begun under this id. Shards and groups use it to reject late writes. */
   readonly number: number;
   readonly timeoutMs: number;
-  /** Wall times in ms; -1: it has begun none. */
+  /** Wall times in ms. `begunAt` is -1 if no transaction has begun. */
   readonly begunAt: number;
   readonly changedAt: number;
-  /** Who lost its epoch at its own request or by the time-out, and not to another instance: it may ask for the new one (KIP-360). */
+  /**
+   * The previous producer epoch, if it was bumped by the producer's own request or a timeout and not by another
+   * instance. That producer may request the new epoch (KIP-360).
+   */
   readonly former: Producer | null;
 }
 
@@ -50,5 +53,5 @@ export function readRecord({ key, value }: StateRecord): {
 
 const codec: RowCodec<Transaction> = rowCodec('t', 1, (json) => {
   expectNumbers(json, 'producerId', 'producerEpoch', 'number', 'timeoutMs', 'begunAt', 'changedAt');
-  return json as unknown as Transaction; // what a newer build added stays
+  return json as unknown as Transaction; // fields added by newer builds are preserved
 });

@@ -2,8 +2,9 @@ import { readRecord, transactionRecord } from './records.ts';
 import { fence } from './rules.ts';
 
 /**
- * The record of `__transactions` that takes this one's place when a snapshot is restored. A transaction that was ongoing is aborted as by its time-out: its
- * producer may have written more since, and must not commit the part that is in the snapshot.
+ * Returns the replacement for a `__transactions` record when a snapshot is restored. An ongoing transaction is aborted
+ * as if it had timed out, because its producer may have written more since and must not commit only the part in the
+ * snapshot.
  */
 export function abortIfOngoing(key: string, value: Uint8Array): Uint8Array | undefined {
   const { id, transaction } = readRecord({ key, value });

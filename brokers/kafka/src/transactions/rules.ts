@@ -1,31 +1,31 @@
 /**
- * What becomes of a transactional id, by Kafka's transaction protocol of version 1. Pure.
+ * The state transitions of a transactional id under version 1 of Kafka's transaction protocol, as pure functions.
  *
- *     Empty, Complete... -add-> Ongoing -end, time-out, init-> Prepare... -all participants have their end-> Complete...
+ *     Empty, Complete... -add-> Ongoing -end, timeout, init-> Prepare... -all participants notified-> Complete...
  */
 import type { ErrorName } from '../error-codes.ts';
 import type { Participants, Producer, Transaction } from './records.ts';
 
-/** The highest that a producer gets: one more is left to fence it. */
+/** The highest epoch given to a producer. One more is reserved for fencing it. */
 export const MAX_EPOCH = 32_766;
-/** Of one transaction; with them its record stays below 700 KB. */
+/** Limits per transaction, which keep its record below 700 KB. */
 export const LIMITS = { partitions: 50_000, topics: 5000, groups: 50 } as const;
 
 export const NO_PARTICIPANTS: Participants = { partitions: {}, groups: [] };
 
-/** The next state (the same object where nothing changes), or a refusal. */
-export type Ruling = Transaction | ErrorName;
+/** The next state (the same object if nothing changes), or an error. */
+export type TransitionResult = Transaction | ErrorName;
 
 export interface Init {
   readonly timeoutMs: number;
-  /** Who the client is so far, if it only wants a new epoch. */
+  /** The client's current id and epoch, if it only wants an epoch bump. */
   readonly known: Producer | null;
-  /** Taken if one is needed. */
+  /** Used if a new producer id is needed. */
   readonly unusedProducerId: number;
 }
 
-/** While the result {@link isEnding}, the client has to ask again. */
-export function init(current: Transaction | undefined, { timeoutMs, known, unusedProducerId }: Init): Ruling {
+/** The client must retry while the result {@link isEnding}. */
+export function init(current: Transaction | undefined, { timeoutMs, known, unusedProducerId }: Init): TransitionResult {
   const empty = { ...NO_PARTICIPANTS, state: 'Empty', timeoutMs, begunAt: -1, former: known } as const;
   const unused = { producerId: unusedProducerId, producerEpoch: 0 };
   if (current === undefined) return { ...empty, ...unused, number: 0, changedAt: 0 };
@@ -37,18 +37,18 @@ export function init(current: Transaction | undefined, { timeoutMs, known, unuse
   return { ...current, ...empty, ...producer };
 }
 
-/** Aborts what is ongoing under the next epoch, so that nothing more of its producer is taken. */
+/** Aborts the ongoing transaction and bumps the epoch, so that further writes from its producer are rejected. */
 export function fence(current: Transaction, former: Producer | null): Transaction {
   return { ...current, state: 'PrepareAbort', producerEpoch: current.producerEpoch + 1, former };
 }
 
-/** The state, if this is its producer. */
-export function ownedBy(current: Transaction | undefined, { producerId, producerEpoch }: Producer): Ruling {
+/** Returns the state if the producer id and epoch match, or else an error. */
+export function ownedBy(current: Transaction | undefined, { producerId, producerEpoch }: Producer): TransitionResult {
   if (current?.producerId !== producerId) return 'INVALID_PRODUCER_ID_MAPPING';
   return current.producerEpoch === producerEpoch && producerEpoch <= MAX_EPOCH ? current : 'PRODUCER_FENCED';
 }
 
-export function add(current: Transaction, more: Participants, now: number): Ruling {
+export function add(current: Transaction, more: Participants, now: number): TransitionResult {
   if (isEnding(current)) return 'CONCURRENT_TRANSACTIONS';
   if (includes(current, more)) return current;
   const groups = [...new Set([...current.groups, ...more.groups])];
@@ -62,7 +62,7 @@ export function add(current: Transaction, more: Participants, now: number): Ruli
   return { ...current, partitions, groups, state: 'Ongoing', number: current.number + 1, begunAt: now, former: null };
 }
 
-/** Whether it is ongoing, and all of these take part. */
+/** Whether the transaction is ongoing and includes all of these participants. */
 export function includes(current: Transaction, { partitions, groups }: Participants): boolean {
   return (
     current.state === 'Ongoing' &&
@@ -75,10 +75,10 @@ export function includes(current: Transaction, { partitions, groups }: Participa
   );
 }
 
-export function end(current: Transaction, isCommit: boolean): Ruling {
+export function end(current: Transaction, isCommit: boolean): TransitionResult {
   const how = isCommit ? 'Commit' : 'Abort';
   if (current.state === 'Ongoing') return { ...current, state: `Prepare${how}` };
-  // a client that missed the answer asks again
+  // a client that missed the response retries
   return current.state.endsWith(how) ? current : 'INVALID_TXN_STATE';
 }
 
@@ -91,7 +91,7 @@ export function complete(current: Transaction, number: number): Transaction {
   };
 }
 
-/** Decided, and not all participants are known to have heard of it. */
+/** Whether the outcome is decided but not all participants have confirmed it. */
 export function isEnding({ state }: Transaction): boolean {
   return state === 'PrepareCommit' || state === 'PrepareAbort';
 }

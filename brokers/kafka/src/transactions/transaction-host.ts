@@ -5,28 +5,31 @@ import type { GroupCommand } from '../groups/group-machine.ts';
 import type { EndOffsetsCommand } from '../groups/pending-offsets.ts';
 import { DEFAULT_SETTINGS, type KafkaSettings } from '../settings.ts';
 import type { Participants, Producer, Transaction } from './records.ts';
-import type { Ruling } from './rules.ts';
+import type { TransitionResult } from './rules.ts';
 import {
   type Change,
-  type Named,
   type TransactionCommand,
+  type TransactionEntry,
   transactionMachine,
   type VerifyCommand,
 } from './transaction-machine.ts';
 
-/** How long a client's answer waits for the markers of its transaction. */
-const END_PATIENCE_MS = 2000;
-/** How long a write waits for a coordinator that is between two nodes. */
-const VERIFY_PATIENCE_MS = 10_000;
-/** Participants of one transaction that are told at a time. */
-const AT_ONCE = 256;
+/** How long a response waits for the transaction's markers to be written. */
+const END_TIMEOUT_MS = 2000;
+/** How long a write waits for a coordinator that is moving between nodes. */
+const VERIFY_TIMEOUT_MS = 10_000;
+/** How many participants of one transaction are notified concurrently. */
+const MAX_CONCURRENT_NOTIFICATIONS = 256;
 
-/** The transaction coordinator of this node: the machine, and what carries its decisions to shards and groups on any node. */
+/**
+ * This node's transaction coordinator. It runs the state machine and delivers its decisions to shards and groups on any
+ * node.
+ */
 export class TransactionHost {
   readonly state: StateHost<TransactionCommand>;
   readonly #groups: StateHost<GroupCommand>;
   readonly #options: HostOptions;
-  /** By transactional id, while participants are being told. They do not reject. */
+  /** Completions in progress, by transactional id. These promises never reject. */
   readonly #endings = new Map<string, Promise<void>>();
   readonly #ended: Readonly<Record<'commit' | 'abort', Counter>>;
   readonly #retries: Counter;
@@ -37,8 +40,8 @@ export class TransactionHost {
     this.#options = options;
     const machine = transactionMachine({
       idExpiryMs: settings.transactionalIdExpiryMs ?? DEFAULT_SETTINGS.transactionalIdExpiryMs,
-      // after a failure the state is read again, and tells again
-      decided: { answered: (named) => this.#carryOut(named), failed: () => {} },
+      // after a failure the state is reloaded, which emits the decision again
+      decided: { answered: (named) => this.#startEnding(named), failed: () => {} },
     });
     this.state = new StateHost<TransactionCommand>('__transactions', machine, options);
     const ended = (outcome: string): Counter =>
@@ -46,24 +49,25 @@ export class TransactionHost {
     this.#ended = { commit: ended('commit'), abort: ended('abort') };
     this.#retries = metrics.counter(
       'robust_kafka_transaction_end_retries_total',
-      'Times that the end of a transaction did not reach all its partitions and groups; it is tried again',
+      'Times that ending a transaction did not reach all its partitions and groups and had to be retried',
     );
   }
 
   /**
-   * What it decides has mostly taken effect when this resolves: the client reads its own writes, and need not wait to begin the next transaction.
+   * Applies a change. A commit or abort has usually taken effect when this resolves, so the client reads its own writes
+   * and can begin the next transaction immediately.
    * @throws as {@link StateHost.request}
    */
-  async change(id: string, change: Change): Promise<Ruling> {
-    const ruling = await this.state.request<Ruling>(id, (to) => ({ ...change, id, to }));
+  async change(id: string, change: Change): Promise<TransitionResult> {
+    const ruling = await this.state.request<TransitionResult>(id, (to) => ({ ...change, id, to }));
     const ending = change.type === 'describe' ? undefined : this.#endings.get(id);
-    if (ending !== undefined) await inTime(this.#options.clock, END_PATIENCE_MS, ending);
+    if (ending !== undefined) await inTime(this.#options.clock, END_TIMEOUT_MS, ending);
     return ruling;
   }
 
   /**
-   * The number of the ongoing transaction in which these take part, from whichever node knows.
-   * @throws when none answers; when the client has gone meanwhile, since it may have begun its next transaction
+   * Asks the coordinator, on any node, for the number of the ongoing transaction that includes these participants.
+   * @throws if no coordinator answers, or if the client has disconnected, since it may have begun its next transaction
    */
   async verify(
     id: string,
@@ -73,19 +77,19 @@ export class TransactionHost {
   ): Promise<number | ErrorName> {
     const { clock } = this.#options;
     const command = { type: 'verify', id, producer: { producerId, producerEpoch }, participants } as const;
-    const answer = await retried(clock, clock.monotonic() + VERIFY_PATIENCE_MS, () =>
+    const answer = await retried(clock, clock.monotonic() + VERIFY_TIMEOUT_MS, () =>
       this.state.requestOwner<VerifyCommand, number | ErrorName>(id, command),
     );
     gone.throwIfAborted();
     return answer;
   }
 
-  #carryOut([id, transaction]: Named): void {
+  #startEnding([id, transaction]: TransactionEntry): void {
     if (this.#endings.has(id)) return;
     const ending = this.#end(id, transaction)
       .catch((err: unknown) => {
         this.#retries.value++;
-        this.#options.logger.debug({ transactionalId: id, err }, 'a transaction is ended later');
+        this.#options.logger.debug({ transactionalId: id, err }, 'ending a transaction failed and will be retried');
       })
       .finally(() => this.#endings.delete(id));
     this.#endings.set(id, ending);
@@ -93,37 +97,37 @@ export class TransactionHost {
 
   async #end(id: string, transaction: Transaction): Promise<void> {
     const { partitions, groups, number } = transaction;
-    const tells = [
-      ...groups.map((group) => () => this.#tellGroup(group, transaction)),
+    const notifications = [
+      ...groups.map((group) => () => this.#notifyGroup(group, transaction)),
       ...Object.entries(partitions).flatMap(([topicId, indexes]) =>
-        indexes.map((index) => () => this.#tellShard(topicId, index, transaction)),
+        indexes.map((index) => () => this.#notifyShard(topicId, index, transaction)),
       ),
     ];
-    // one that is away holds up the readers of no other
+    // collect errors, so that an unavailable participant does not block readers of the others
     const errors: unknown[] = [];
     await new Pace(this.#options.clock).map(
-      tells,
-      (tell) => tell().catch((error: unknown) => errors.push(error)),
-      AT_ONCE,
+      notifications,
+      (notify) => notify().catch((error: unknown) => errors.push(error)),
+      MAX_CONCURRENT_NOTIFICATIONS,
     );
     if (errors.length > 0) throw errors[0];
-    // nobody waits until this is durable: without it the participants are told once more
+    // no need to wait for durability: if this record is lost, the participants are notified again
     const to = { answered: () => {}, failed: () => {} };
     this.state.run(id, { type: 'complete', id, producer: transaction, number, to });
     this.#ended[outcomeOf(transaction)].value++;
   }
 
-  async #tellShard(topicId: string, index: number, transaction: Transaction): Promise<void> {
+  async #notifyShard(topicId: string, index: number, transaction: Transaction): Promise<void> {
     const { storage } = this.#options;
     const { producerId, producerEpoch, number } = transaction;
     const topic = storage.topicById(topicId);
     const end = { producerId, producerEpoch, outcome: outcomeOf(transaction), transaction: number };
     if (topic !== undefined) await storage.shard(topic, index).endTransaction(end);
     else if ((await storage.isDeleted?.(topicId)) === false)
-      throw new StorageError('TOPIC_UNKNOWN', `this node has not heard of topic ${topicId} yet`);
+      throw new StorageError('TOPIC_UNKNOWN', `this node does not know topic ${topicId} yet`);
   }
 
-  async #tellGroup(group: string, { producerId, number, state }: Transaction): Promise<void> {
+  async #notifyGroup(group: string, { producerId, number, state }: Transaction): Promise<void> {
     const command = {
       type: 'endOffsets',
       group,

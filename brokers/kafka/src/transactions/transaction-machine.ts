@@ -1,4 +1,7 @@
-/** The transactional ids of one shard as a pure machine: it stores what `rules.ts` decides, and keeps the time. */
+/**
+ * The transactional ids of one shard, as a pure state machine. It stores the transitions from `rules.ts` and runs the
+ * timeouts.
+ */
 import {
   type Answer,
   answerTo,
@@ -10,17 +13,28 @@ import {
 } from '@robustmq/broker-common';
 import type { ErrorName } from '../error-codes.ts';
 import { type Participants, type Producer, readRecord, type Transaction, transactionRecord } from './records.ts';
-import { add, complete, end, fence, type Init, includes, init, isEnding, ownedBy, type Ruling } from './rules.ts';
+import {
+  add,
+  complete,
+  end,
+  fence,
+  type Init,
+  includes,
+  init,
+  isEnding,
+  ownedBy,
+  type TransitionResult,
+} from './rules.ts';
 
-/** Of one shard of `__transactions`. */
+/** The limit per shard of `__transactions`. */
 const MAX_IDS = 65_536;
-/** How often the participants of a transaction that is ending are told again. */
+/** The interval at which the participants of an ending transaction are notified again. */
 const RETRY_MS = 500;
-/** What one tick looks after. */
+/** Limits on the work of one tick. */
 const MAX_DUE = 200;
 const TICK_BYTES = 128 * 1024;
 
-/** Each is answered with the state that it leads to. */
+/** Each change is answered with the resulting state. */
 export type Change =
   | ({ readonly type: 'init' } & Init)
   | { readonly type: 'add'; readonly producer: Producer; readonly participants: Participants }
@@ -28,7 +42,7 @@ export type Change =
   | { readonly type: 'complete'; readonly producer: Producer; readonly number: number }
   | { readonly type: 'describe' };
 
-/** Answered with the number of the ongoing transaction, if these take part in it. */
+/** Answered with the number of the ongoing transaction if it includes these participants. */
 export interface VerifyCommand {
   readonly type: 'verify';
   readonly id: string;
@@ -37,12 +51,12 @@ export interface VerifyCommand {
   readonly to: Reply<number | ErrorName>;
 }
 
-export type Named = readonly [id: string, transaction: Transaction];
+export type TransactionEntry = readonly [id: string, transaction: Transaction];
 
 export type TransactionCommand =
-  | (Change & { readonly id: string; readonly to: Reply<Ruling> })
+  | (Change & { readonly id: string; readonly to: Reply<TransitionResult> })
   | VerifyCommand
-  | { readonly type: 'list'; readonly to: Reply<readonly Named[]> };
+  | { readonly type: 'list'; readonly to: Reply<readonly TransactionEntry[]> };
 
 export interface Transactions {
   readonly byId: Map<string, Transaction>;
@@ -51,8 +65,8 @@ export interface Transactions {
 
 export interface MachineOptions {
   readonly idExpiryMs: number;
-  /** Hears of each decision once it is durable, and again until the command `complete` has come. */
-  readonly decided: Reply<Named>;
+  /** Receives each decision once it is durable, and repeatedly until the `complete` command arrives. */
+  readonly decided: Reply<TransactionEntry>;
 }
 
 export function transactionMachine({
@@ -60,7 +74,7 @@ export function transactionMachine({
   decided,
 }: MachineOptions): Machine<Transactions, TransactionCommand, Answer> {
   function dueAt(transaction: Transaction, now = Number.POSITIVE_INFINITY): number {
-    // the clock of the owner before may have been ahead
+    // the previous owner's clock may have been ahead
     if (transaction.state === 'Ongoing') return Math.min(transaction.begunAt, now) + transaction.timeoutMs;
     return Math.min(transaction.changedAt, now) + (isEnding(transaction) ? RETRY_MS : idExpiryMs);
   }
@@ -70,7 +84,7 @@ export function transactionMachine({
     return { records: [transactionRecord(id, { ...next, begunAt: Math.min(next.begunAt, now), changedAt: now })], out };
   }
 
-  function passTime({ due }: Transactions, id: string, current: Transaction, now: number): Step<Answer> {
+  function applyTimeout({ due }: Transactions, id: string, current: Transaction, now: number): Step<Answer> {
     const { state, producerId, producerEpoch } = current;
     if (state === 'Ongoing') return store(id, fence(current, { producerId, producerEpoch }), now);
     if (!isEnding(current)) return { records: [transactionRecord(id, null)], out: [] };
@@ -96,7 +110,8 @@ export function transactionMachine({
       if (command.type === 'verify') return answer(command.to, verify(current, command));
       const next = rule(current, command, now);
       if (typeof next === 'string' || next === current) return answer(command.to, next);
-      if (current === undefined && byId.size >= MAX_IDS) return answer<Ruling>(command.to, 'POLICY_VIOLATION');
+      if (current === undefined && byId.size >= MAX_IDS)
+        return answer<TransitionResult>(command.to, 'POLICY_VIOLATION');
       const { records, out } = store(command.id, next, now);
       return { records, out: [...out, answerTo(command.to, next)] };
     },
@@ -104,11 +119,11 @@ export function transactionMachine({
     tick(transactions, now) {
       const records: StateRecord[] = [];
       const out: Answer[] = [];
-      for (let looks = 0, bytes = 0; looks < MAX_DUE && bytes < TICK_BYTES; looks++) {
+      for (let processed = 0, bytes = 0; processed < MAX_DUE && bytes < TICK_BYTES; processed++) {
         const id = transactions.due.take(now);
         const current = id === undefined ? undefined : transactions.byId.get(id);
         if (id === undefined || current === undefined) break;
-        const step = passTime(transactions, id, current, now);
+        const step = applyTimeout(transactions, id, current, now);
         bytes += step.records[0]?.value?.length ?? 0;
         records.push(...step.records);
         out.push(...step.out);
@@ -122,7 +137,7 @@ export function transactionMachine({
   };
 }
 
-function rule(current: Transaction | undefined, change: Change, now: number): Ruling {
+function rule(current: Transaction | undefined, change: Change, now: number): TransitionResult {
   if (change.type === 'init') return init(current, change);
   if (change.type === 'describe') return current ?? 'TRANSACTIONAL_ID_NOT_FOUND';
   if (change.type === 'complete')
@@ -136,7 +151,7 @@ function rule(current: Transaction | undefined, change: Change, now: number): Ru
 
 function verify(current: Transaction | undefined, { producer, participants }: VerifyCommand): number | ErrorName {
   const own = ownedBy(current, producer);
-  // Produce and TxnOffsetCommit have only the older word for it
+  // Produce and TxnOffsetCommit support only the older error code
   if (typeof own === 'string') return own === 'PRODUCER_FENCED' ? 'INVALID_PRODUCER_EPOCH' : own;
   return includes(own, participants) ? own.number : 'INVALID_TXN_STATE';
 }

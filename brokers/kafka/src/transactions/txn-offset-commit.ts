@@ -1,22 +1,22 @@
 import { type Api, defineApi, type RequestContext } from '../api/api.ts';
 import { isFailure } from '../api/partition.ts';
 import type { ErrorName } from '../error-codes.ts';
-import { groupFor } from '../groups/ask.ts';
+import { groupFor } from '../groups/call-group.ts';
 import { type Committer, commitOffsets } from '../groups/offset-commit.ts';
 import type { Decoded } from '../schema/table.ts';
 import { txnOffsetCommitRequest, txnOffsetCommitResponse } from '../schema/txn-offset-commit.ts';
-import { transactionFor } from './ask.ts';
+import { transactionFor } from './change-transaction.ts';
 
 type Request = Decoded<typeof txnOffsetCommitRequest>;
 
-/** Goes to the group's coordinator, which keeps the offsets aside until the transaction ends. */
+/** Handled by the group coordinator, which keeps the offsets pending until the transaction ends. */
 export const txnOffsetCommit: Api = defineApi({
   key: 28,
   name: 'TxnOffsetCommit',
   request: txnOffsetCommitRequest,
   response: txnOffsetCommitResponse,
   async handle(request, context) {
-    // two commits of one transaction keep their order
+    // keeps two commits of one transaction in order
     const release = context.hold();
     try {
       return await commitOffsets(request.topics, await committerOf(request, context), context);

@@ -7,11 +7,14 @@ import type { Decoded } from '../schema/table.ts';
 import { writeTxnMarkersRequest, writeTxnMarkersResponse } from '../schema/write-txn-markers.ts';
 import { failureOf, type KafkaFailure } from '../storage-errors.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
-import { codeOf } from './ask.ts';
+import { codeOf } from './change-transaction.ts';
 
 type Request = Decoded<typeof writeTxnMarkersRequest>;
 
-/** For `kafka-transactions.sh abort`: an operator ends a transaction that no coordinator knows of, as in a topic restored from an archive. */
+/**
+ * For `kafka-transactions.sh abort`: an operator ends a transaction that no coordinator knows of, as in a topic
+ * restored from an archive.
+ */
 export const writeTxnMarkers: Api = defineApi({
   key: 27,
   name: 'WriteTxnMarkers',

@@ -1,18 +1,18 @@
 import { malformed } from '../errors.ts';
-import { TOO_MUCH_AT_ONCE, weightOf } from './at-once.ts';
+import { SYNC_LIMIT_EXCEEDED, weightOf } from './sync-limit.ts';
 import { readUuid } from './uuid.ts';
 
 /**
- * Elements that one request may hold in all its arrays. An element takes a few bytes on the wire and some hundred in memory, so
- * the size of the frame alone is no bound. Five times what a client with 20,000 partitions sends.
+ * The limit on array elements in one request: five times what a client with 20,000 partitions sends. An element takes a
+ * few bytes on the wire but hundreds in memory, so the frame size alone does not bound memory.
  */
 export const MAX_ELEMENTS = 100_000;
 
-/** What the classic form can say; the compact form is held to the same. */
+/** The limit of the classic string encoding, also applied to compact strings. */
 const MAX_STRING_BYTES = 0x7fff;
 
 /**
- * Reads the primitive types of the protocol. Never reads past its end, never allocates by a length that was only claimed.
+ * Reads the protocol's primitive types. It never reads past the end and never allocates based on an unchecked length.
  * Every failure is a `KAFKA_REQUEST_INVALID`.
  */
 export class Reader {
@@ -21,8 +21,8 @@ export class Reader {
   #at: number;
   readonly #maxElements: number;
   #elements = 0;
-  /** Elements that may still be read in one go. */
-  atOnce: number = Number.POSITIVE_INFINITY;
+  /** How many more elements may be read without yielding. */
+  syncLimit: number = Number.POSITIVE_INFINITY;
 
   constructor(bytes: Buffer, at = 0, maxElements: number = MAX_ELEMENTS) {
     this.#maxElements = maxElements;
@@ -57,8 +57,8 @@ export class Reader {
   }
 
   /**
-   * Offsets, ids and times are safe integers here. Clients send larger ones, such as the largest int64 for "the end of time": nothing lies
-   * beyond the last safe integer, so that one says the same.
+   * Clamps to the safe integer range, which holds all offsets, ids and times here. Clients send larger values, such as
+   * the maximum int64 for "the end of time", and the largest safe integer has the same effect.
    */
   int64(): number {
     const at = this.#take(8);
@@ -87,7 +87,9 @@ export class Reader {
     return readUuid(this.#bytes, this.#take(16));
   }
 
-  /** Strict, so that a name that is echoed is as long as it came, and no two byte strings are one name. */
+  /**
+   * Rejects invalid UTF-8, so that an echoed name keeps its length and different bytes never decode to the same name.
+   */
   string(compact: boolean): string | null {
     const length = compact ? this.uvarint() - 1 : this.int16();
     if (length < 0) return this.#null(length);
@@ -112,12 +114,12 @@ export class Reader {
     const length = compact ? this.uvarint() - 1 : this.int32();
     if (length < 0) return this.#null(length);
     if (length * elementBytes > this.remaining)
-      throw malformed(`an array says ${length} elements, ${this.remaining} bytes are left`);
+      throw malformed(`an array declares ${length} elements, ${this.remaining} bytes are left`);
     this.#count(length);
     return length;
   }
 
-  /** Each counts as an element. */
+  /** Reads the number of tagged fields. Each counts as an array element. */
   tagCount(): number {
     const count = this.uvarint();
     if (count > 0) this.#count(count);
@@ -135,8 +137,8 @@ export class Reader {
   }
 
   #spend(elements: number): void {
-    this.atOnce -= elements;
-    if (this.atOnce < 0) throw TOO_MUCH_AT_ONCE;
+    this.syncLimit -= elements;
+    if (this.syncLimit < 0) throw SYNC_LIMIT_EXCEEDED;
   }
 
   #null(length: number): null {

@@ -1,4 +1,4 @@
-/** 16 bytes on the wire, the usual dashed lower-case form in memory. All zeros stand for "none". */
+/** UUIDs are 16 bytes on the wire and dashed lower-case strings in memory. All zeros means "none". */
 export const ZERO_UUID = '00000000-0000-0000-0000-000000000000';
 
 export function readUuid(bytes: Buffer, at: number): string {

@@ -1,8 +1,8 @@
 import { Kafka, type KafkaMessage, logLevel } from 'kafkajs';
 
 /**
- * kafkajs reads in groups only; its own broker class underneath reads a partition just as well. This is what its consumer does
- * once it has an assignment: the same fetch, the same decoder.
+ * kafkajs reads in groups only; its own broker class underneath reads a partition just as well. This is what its
+ * consumer does once it has an assignment: the same fetch, the same decoder.
  */
 export async function kafkajsFetch(
   address: string,

@@ -1,4 +1,7 @@
-/** Metadata, Fetch, ListOffsets and OffsetForLeaderEpoch agree on the leader epoch in every state of a shard, with no write after the change of state. */
+/**
+ * Metadata, Fetch, ListOffsets and OffsetForLeaderEpoch agree on the leader epoch in every state of a shard, with no
+ * write after the change of state.
+ */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -152,7 +155,8 @@ describe.concurrent('all nodes of a cluster report the leader epoch that the lea
 });
 
 /**
- * Reads as a new consumer does: Metadata first, then the leader with that epoch. The first read may recover the shard and so raise the epoch.
+ * Reads as a new consumer does: Metadata first, then the leader with that epoch. The first read may recover the shard
+ * and so raise the epoch.
  * @param end the high watermark
  * @param atLeast a lower bound for the epoch; above 1, the shard has changed hands, and epoch 0 must be fenced
  * @returns the epoch after the reads

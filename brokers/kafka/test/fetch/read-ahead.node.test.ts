@@ -3,7 +3,7 @@ import { VirtualClock } from '@robustmq/core/testing';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { openNode } from '../../../../core/test/storage/harness.ts';
 import { ERRORS } from '../../src/error-codes.ts';
-import { ReadAhead } from '../../src/fetch/read-ahead.ts';
+import { FetchReadAhead } from '../../src/fetch/read-ahead.ts';
 import { makeBatch } from '../support/batch.ts';
 import { CoreClient, type Message, settled } from '../support/core-client.ts';
 import { fetchOne } from '../support/requests.ts';
@@ -61,7 +61,7 @@ it('what was deleted after it was read ahead is not given out', async () => {
 
 it('no more than 16 MiB are read ahead, and what nobody asks for is dropped after a second', async () => {
   const clock = new VirtualClock();
-  const ahead = new ReadAhead(clock);
+  const ahead = new FetchReadAhead(clock);
   const read = vi.spyOn(shard, 'read');
   const options = { maxBytes: 1024 * 1024, isolation: 'committed' } as const;
   const begin = () => {

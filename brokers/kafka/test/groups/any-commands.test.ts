@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { cases } from '../../../../test/support/seeds.ts';
 import { type GroupCommand, groupMachine } from '../../src/groups/group-machine.ts';
 import type { Groups } from '../../src/groups/groups.ts';
-import type { Out, Reply } from '../../src/groups/turn.ts';
+import type { Out, Reply } from '../../src/groups/step-context.ts';
 import { DEFAULT_SETTINGS } from '../../src/settings.ts';
 import { speaks, storedIn } from './group-script.ts';
 
@@ -136,7 +136,7 @@ interface Numbered {
 
 function named(groups: Groups, { group = '', memberId = 0, generation = 0, members = [] }: Numbered) {
   const known = groups.get(group);
-  const ids = ['', ...(known?.members.keys() ?? []), ...(known?.promised.keys() ?? [])];
+  const ids = ['', ...(known?.members.keys() ?? []), ...(known?.pendingMembers.keys() ?? [])];
   const nameOf = (number: number): string => ids[number] ?? '';
   return {
     ...{ memberId: nameOf(memberId), generation: (known?.generation ?? 0) + generation },

@@ -2,7 +2,10 @@ import { expect, it } from 'vitest';
 import { seed } from '../../../../test/support/seeds.ts';
 import { churn } from './churn.ts';
 
-/** With this seed the simulated consumer once retried a commit after it had joined the same generation again, and so moved its own offsets back. */
+/**
+ * With this seed the simulated consumer once retried a commit after it had joined the same generation again, and so
+ * moved its own offsets back.
+ */
 const COMMIT_RETRIED_AFTER_JOIN = 621_321_435;
 
 it.each([...new Set([seed, COMMIT_RETRIED_AFTER_JOIN])])(

@@ -1,6 +1,7 @@
 /**
- * Members that come, crash, leave, come back and dawdle, on a clock of their own: the machine of groups behind a host that takes a moment to make things
- * durable and is now and then replaced by another. What clients may rely on is checked all the while.
+ * Members that come, crash, leave, come back and dawdle, on a clock of their own: the machine of groups behind a host
+ * that takes a moment to make things durable and is now and then replaced by another. What clients may rely on is
+ * checked all the while.
  */
 import type { Step } from '@robustmq/broker-common';
 import { SeededRandom } from '@robustmq/core/testing';
@@ -9,7 +10,7 @@ import { type GroupCommand, groupMachine } from '../../src/groups/group-machine.
 import type { Groups } from '../../src/groups/groups.ts';
 import type { JoinAnswer, SyncAnswer } from '../../src/groups/members.ts';
 import type { FetchedOffset } from '../../src/groups/offsets.ts';
-import type { Out, Reply } from '../../src/groups/turn.ts';
+import type { Out, Reply } from '../../src/groups/step-context.ts';
 import { DEFAULT_SETTINGS } from '../../src/settings.ts';
 import { speaks, storedIn } from './group-script.ts';
 
@@ -219,8 +220,8 @@ class Client {
   memberId = '';
   #generation = -1;
   /**
-   * Counts its joins. Heartbeats and commits end with the next join, and the generation cannot tell that: a new coordinator continues from the last stable
-   * generation, so a member may join the same one twice.
+   * Counts its joins. Heartbeats and commits end with the next join, and the generation cannot tell that: a new
+   * coordinator continues from the last stable generation, so a member may join the same one twice.
    */
   #joins = 0;
   #positions = new Map<number, number>();
@@ -401,7 +402,8 @@ class Client {
   #ask<A>(command: (to: Reply<A>) => GroupCommand, then: (answer: A) => void): void {
     const life = this.#life;
     const joins = this.#joins;
-    // a commit that was retried after a join would overtake the positions fetched since; real clients finish or drop their commits before they join
+    // a commit that was retried after a join would overtake the positions fetched since; real clients finish or drop
+    // their commits before they join
     const retry = (): void => {
       if (joins === this.#joins) this.#ask(command, then);
     };

@@ -4,7 +4,7 @@ import { type GroupCommand, groupMachine } from '../../src/groups/group-machine.
 import type { Groups } from '../../src/groups/groups.ts';
 import type { JoinCommand } from '../../src/groups/join-group.ts';
 import type { JoinAnswer, SyncAnswer } from '../../src/groups/members.ts';
-import type { Out, Reply } from '../../src/groups/turn.ts';
+import type { Out, Reply } from '../../src/groups/step-context.ts';
 import { DEFAULT_SETTINGS, type KafkaSettings } from '../../src/settings.ts';
 
 /** The smallest host there is: records are durable at once, answers are lines of a transcript. */

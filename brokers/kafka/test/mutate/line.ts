@@ -7,7 +7,9 @@ import { decodeAnswer, framed } from '../support/core-client.ts';
 /** Of a good request that goes behind each frame. */
 const PROBE = 0x5eed_5eed;
 const API_VERSIONS = framed(Buffer.from([0, 18, 0, 0, 0x5e, 0xed, 0x5e, 0xed, 0xff, 0xff]));
-/** Fetch, JoinGroup, SyncGroup and ShareFetch wait for others: as long as the client says, which hangs up before that. */
+/**
+ * Fetch, JoinGroup, SyncGroup and ShareFetch wait for others: as long as the client says, which hangs up before that.
+ */
 const MAY_WAIT = [1, 11, 14, 78];
 const WAIT_MS = 20;
 /** On a busy machine time alone says nothing: so many looks, 10 ms apart, are ten seconds at least. */

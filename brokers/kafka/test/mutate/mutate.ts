@@ -1,6 +1,7 @@
 /**
- * Damaged requests, by seed, to the broker over core on the memory engine: straight into its connections, without sockets. Behind each goes a good one: it
- * is answered, or the connection ends. Frame N of a seed is always the same; what the frames before it have left behind is not.
+ * Damaged requests, by seed, to the broker over core on the memory engine: straight into its connections, without
+ * sockets. Behind each goes a good one: it is answered, or the connection ends. Frame N of a seed is always the same;
+ * what the frames before it have left behind is not.
  */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';

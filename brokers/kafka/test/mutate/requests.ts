@@ -30,7 +30,10 @@ const BATCHES = [
   makeBatch({ records: 3 }),
 ];
 
-/** What clients put into a field, by its name, or by that of its list or its API and its own. What is not here is a small number, or some text. */
+/**
+ * What clients put into a field, by its name, or by that of its list or its API and its own. What is not here is a
+ * small number, or some text.
+ */
 const USUAL: Readonly<Record<string, readonly unknown[]>> = {
   ...{ name: TOPICS, topic: TOPICS, topicNames: TOPICS, resourceName: [...TOPICS, '1', ''] },
   ...{ groupId: GROUPS, groupsNames: GROUPS, groups: GROUPS, coordinatorKeys: GROUPS, key: GROUPS },
@@ -64,7 +67,10 @@ const TEXTS = [
 const EXTREMES = { int8: 2 ** 7, int16: 2 ** 15, int32: 2 ** 31, int64: Number.MAX_SAFE_INTEGER + 1, float64: 2 ** 60 };
 const ENTRIES = [...apis.values()];
 
-/** Any request that a broker announces, as a client would send it; and of `wildness`, a share, its fields have a value that is not for them. */
+/**
+ * Any request that a broker announces, as a client would send it; and of `wildness`, a share, its fields have a value
+ * that is not for them.
+ */
 export function anyRequest(random: Random, wildness: number, topicIds: readonly string[]): Request {
   const pick = <T>(from: readonly T[]): T => from[Math.floor(random.next() * from.length)] as T;
   const { api, min, max } = pick(ENTRIES);

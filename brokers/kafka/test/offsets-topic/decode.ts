@@ -1,6 +1,8 @@
 import { Reader } from '../../src/wire/reader.ts';
 
-/** A record of `__consumer_offsets` as one line. Apache Kafka's own decoders check the format in `test/kafka-clients/`. */
+/**
+ * A record of `__consumer_offsets` as one line. Apache Kafka's own decoders check the format in `test/kafka-clients/`.
+ */
 export function lineOf({ key, value }: { key: Uint8Array | null; value: Uint8Array | null }): string {
   const keyReader = readerOf(key ?? Buffer.alloc(0));
   const isCommit = keyReader.int16() === 1;

@@ -1,6 +1,7 @@
 /**
  * Compares the schema tables, field by field, with Kafka's own message definitions where a copy of them is at hand:
- * `ROBUSTMQ_KAFKA_SCHEMAS=/path/to/clients/src/main/resources/common/message`, or `../shared/kafka-messages` beside the repository.
+ * `ROBUSTMQ_KAFKA_SCHEMAS=/path/to/clients/src/main/resources/common/message`, or `../shared/kafka-messages` beside the
+ * repository.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

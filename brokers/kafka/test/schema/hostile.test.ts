@@ -53,7 +53,7 @@ describe('bytes that are no request', () => {
     const lie = Buffer.alloc(8);
     lie.writeInt32BE(0x7fff_ffff);
     expect(() => codecOf(metadata, 1).decode(new Reader(lie))).toThrow(
-      /an array says 2147483647 elements, 4 bytes are left/,
+      /an array declares 2147483647 elements, 4 bytes are left/,
     );
     lie.writeInt32BE(-2);
     expect(() => codecOf(metadata, 1).decode(new Reader(lie))).toThrow(/a length of -2/);

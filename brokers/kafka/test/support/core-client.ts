@@ -15,7 +15,7 @@ import { Identity } from '../../src/access/identity.ts';
 import { apis } from '../../src/api/registry.ts';
 import { Connection, type ConnectionPort, type ConnectionServices } from '../../src/connection.ts';
 import { Coordinators } from '../../src/coordinator/coordinators.ts';
-import { ReadAhead } from '../../src/fetch/read-ahead.ts';
+import { FetchReadAhead } from '../../src/fetch/read-ahead.ts';
 import { FilteredTopics } from '../../src/filtered/filtered-topics.ts';
 import { FramePool } from '../../src/frame-pool.ts';
 import { createMetrics } from '../../src/metrics.ts';
@@ -78,7 +78,7 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
       memory: surroundings.memory ?? new MemoryShare('in flight', 64 * 1024 * 1024),
       output,
       frames: new FramePool(1024 * 1024),
-      readAhead: new ReadAhead(this.clock),
+      readAhead: new FetchReadAhead(this.clock),
       filtered: new FilteredTopics(this.storage),
       ...{ settings, clock: this.clock, random: systemRandom },
       groups: this.coordinators.groups,

@@ -1,7 +1,7 @@
 import { KnownTexts, topicFilterProblem, topicNameProblem, utf8Text } from '@robustmq/broker-common';
 import { malformed } from '../errors.ts';
 
-/** Reads the fields of one packet's body; whatever is not there, or not as the spec has it, is a malformed packet. */
+/** Reads the fields of one packet's body. A missing or invalid field makes the packet malformed. */
 export class ByteReader {
   readonly bytes: Uint8Array;
   at: number;
@@ -33,21 +33,21 @@ export class ByteReader {
     return this.u16() * 65_536 + this.u16();
   }
 
-  /** Variable byte integer: 7 bits a byte, lowest first, at most 4 bytes, the shortest form only [MQTT-1.5.5-1]. */
+  /** Variable byte integer: 7 bits per byte, lowest first, at most 4 bytes, shortest form only [MQTT-1.5.5-1]. */
   varint(): number {
     let value = 0;
     for (let shift = 0; shift < 28; shift += 7) {
       const byte = this.u8();
       value |= (byte & 0x7f) << shift;
       if (byte < 0x80) {
-        if (byte === 0 && shift > 0) throw malformed('a variable byte integer longer than need be [MQTT-1.5.5-1]');
+        if (byte === 0 && shift > 0) throw malformed('a variable byte integer longer than necessary [MQTT-1.5.5-1]');
         return value;
       }
     }
     throw malformed('a variable byte integer of more than 4 bytes');
   }
 
-  /** A length of two bytes and as many bytes; a view. */
+  /** Bytes with a two-byte length prefix. Returns a view. */
   binary(): Uint8Array {
     const length = this.u16();
     this.#need(length);
@@ -56,7 +56,7 @@ export class ByteReader {
     return bytes;
   }
 
-  /** UTF-8 behind a length of two bytes [MQTT-1.5.4-1], without U+0000 [MQTT-1.5.4-2]. */
+  /** UTF-8 with a two-byte length prefix [MQTT-1.5.4-1], without U+0000 [MQTT-1.5.4-2]. */
   string(): string {
     const length = this.u16();
     this.#need(length);
@@ -67,10 +67,11 @@ export class ByteReader {
     return text;
   }
 
-  /** A string that names something: control characters and non-characters, which the spec lets a server refuse, are refused. */
+  /** A string used as a name. Control characters and non-characters are rejected, as the spec allows. */
   name(): string {
     const text = this.string();
-    if (UNFIT.test(text)) throw malformed('a name with a control character or non-character (section 1.5.4)');
+    if (FORBIDDEN_CHARACTERS.test(text))
+      throw malformed('a name with a control character or non-character (section 1.5.4)');
     return text;
   }
 
@@ -96,7 +97,7 @@ export class ByteReader {
     return filter;
   }
 
-  /** The same bytes up to `end`: fields that reach beyond it are malformed. */
+  /** A reader over the same bytes up to `end`. Fields that extend beyond it are malformed. */
   within(end: number): ByteReader {
     return new ByteReader(this.bytes, this.at, end);
   }
@@ -107,9 +108,9 @@ export class ByteReader {
     return bytes;
   }
 
-  /** Nothing may be left. */
+  /** Checks that no bytes are left. */
   done(): void {
-    if (this.at !== this.end) throw malformed(`${this.left} bytes behind the end of the packet`);
+    if (this.at !== this.end) throw malformed(`${this.left} bytes after the end of the packet`);
   }
 
   #need(bytes: number): void {
@@ -117,6 +118,6 @@ export class ByteReader {
   }
 }
 
-/** Those that were found to be right. */
+/** Cache of topic names that were already validated. */
 const topicNames = new KnownTexts();
-export const UNFIT: RegExp = /[\p{Cc}\p{Noncharacter_Code_Point}]/u;
+export const FORBIDDEN_CHARACTERS: RegExp = /[\p{Cc}\p{Noncharacter_Code_Point}]/u;

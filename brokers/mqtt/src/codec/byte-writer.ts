@@ -1,4 +1,7 @@
-/** Grows as it is written to. For packets whose size is not known beforehand; PUBLISH and PUBACK write into buffers of their exact size. */
+/**
+ * A growing buffer for packets whose size is not known in advance. PUBLISH and PUBACK use buffers of their exact size
+ * instead.
+ */
 export class ByteWriter {
   #bytes: Buffer;
   #at = 0;
@@ -12,25 +15,25 @@ export class ByteWriter {
   }
 
   u8(value: number): this {
-    this.#room(1);
+    this.#ensureCapacity(1);
     this.#at = this.#bytes.writeUInt8(value, this.#at);
     return this;
   }
 
   u16(value: number): this {
-    this.#room(2);
+    this.#ensureCapacity(2);
     this.#at = this.#bytes.writeUInt16BE(value, this.#at);
     return this;
   }
 
   u32(value: number): this {
-    this.#room(4);
+    this.#ensureCapacity(4);
     this.#at = this.#bytes.writeUInt32BE(value, this.#at);
     return this;
   }
 
   varint(value: number): this {
-    this.#room(4);
+    this.#ensureCapacity(4);
     this.#at = writeVarint(this.#bytes, this.#at, value);
     return this;
   }
@@ -41,13 +44,13 @@ export class ByteWriter {
 
   string(text: string): this {
     const length = Buffer.byteLength(text);
-    this.u16(length).#room(length);
+    this.u16(length).#ensureCapacity(length);
     this.#at += this.#bytes.write(text, this.#at);
     return this;
   }
 
   raw(bytes: Uint8Array): this {
-    this.#room(bytes.length);
+    this.#ensureCapacity(bytes.length);
     this.#bytes.set(bytes, this.#at);
     this.#at += bytes.length;
     return this;
@@ -57,7 +60,7 @@ export class ByteWriter {
     return this.#bytes.subarray(0, this.#at);
   }
 
-  #room(bytes: number): void {
+  #ensureCapacity(bytes: number): void {
     if (this.#at + bytes <= this.#bytes.length) return;
     const larger = Buffer.allocUnsafe(Math.max(this.#bytes.length * 2, this.#at + bytes));
     larger.set(this.#bytes.subarray(0, this.#at));

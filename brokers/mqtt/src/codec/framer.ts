@@ -4,24 +4,24 @@ import { MAX_CONNECT_BYTES } from './limits.ts';
 import { REASON } from './reason-codes.ts';
 
 /**
- * Cuts a stream of bytes into packets.
+ * Splits a byte stream into packets.
  *
  *     type and flags u8 | remaining length varint, at most 4 bytes | body
  *
- * A packet that lies whole in one chunk is a view of it. One that is split is gathered in a buffer that doubles as bytes really come, so that
- * the work is linear however the input is cut, and a length that is only claimed costs nothing. A claim above the limit is
- * refused before a byte of the body is kept.
+ * A packet contained in one chunk is returned as a view of it. A split packet is collected in a buffer that doubles as
+ * bytes actually arrive, so the work is linear however the input is split, and a length that is merely declared costs
+ * nothing. A declared length above the limit is rejected before any of the body is buffered.
  */
 export class Framer {
   readonly #maxPacketBytes: number;
-  #chunk: Uint8Array = NOTHING;
+  #chunk: Uint8Array = EMPTY;
   #at = 0;
   /** First byte of the packet that is being read; -1: none yet. */
   #first = -1;
   #length = 0;
   #lengthShift = 0;
   #headerDone = false;
-  /** The part of the body that earlier chunks brought. */
+  /** The part of the body received in earlier chunks. */
   #body: Uint8Array | undefined;
   #bodyBytes = 0;
 
@@ -29,39 +29,42 @@ export class Framer {
     this.#maxPacketBytes = maxPacketBytes;
   }
 
-  /** The first byte of the packet that {@link next} gave. */
+  /** The first byte of the packet that {@link next} returned. */
   firstByte = 0;
 
-  /** True until a CONNECT was accepted: other protocols are known by their first byte. */
+  /** True until a CONNECT is accepted. Other protocols are recognized by their first byte. */
   onlyConnect = true;
 
-  /** The chunk before must be used up: {@link next} has said `undefined`. */
+  /** The previous chunk must be used up, meaning that {@link next} has returned `undefined`. */
   push(chunk: Uint8Array): void {
     this.#chunk = chunk;
     this.#at = 0;
   }
 
-  /** Whether {@link next} has yet to look at some of what was pushed. */
+  /** Whether {@link next} has not yet read all pushed bytes. */
   get hasUnread(): boolean {
     return this.#at < this.#chunk.length;
   }
 
-  /** Bytes kept of a packet that is not complete. */
+  /** Buffered bytes of an incomplete packet. */
   get pending(): number {
     return this.#bodyBytes;
   }
 
-  /** Of the whole body of that packet; 0 when there is none. */
+  /** The full body size of the incomplete packet; 0 if there is none. */
   get expected(): number {
     return this.#headerDone ? this.#length : 0;
   }
 
-  /** Of the buffer they are kept in. */
+  /** The size of the buffer that holds the incomplete packet. */
   get capacity(): number {
     return this.#body?.length ?? 0;
   }
 
-  /** The body of the next packet, or `undefined` when the rest of it has not come yet. @throws MqttError: the stream can't be read any further. */
+  /**
+   * The body of the next packet, or `undefined` if it is still incomplete.
+   * @throws MqttError, after which the stream cannot be read any further.
+   */
   next(): Uint8Array | undefined {
     if (!this.#headerDone && !this.#header()) return undefined;
     const missing = this.#length - this.#bodyBytes;
@@ -69,14 +72,14 @@ export class Framer {
     if (this.#body === undefined && here >= missing) {
       const body = this.#chunk.subarray(this.#at, this.#at + missing);
       this.#at += missing;
-      return this.#whole(body);
+      return this.#complete(body);
     }
     this.#gather(Math.min(missing, here));
     if (this.#bodyBytes < this.#length || this.#body === undefined) return undefined;
-    return this.#whole(this.#body.subarray(0, this.#length));
+    return this.#complete(this.#body.subarray(0, this.#length));
   }
 
-  /** Reads type and length, as far as they have come. */
+  /** Reads as much of the type and length as has arrived. */
   #header(): boolean {
     while (this.#at < this.#chunk.length) {
       const byte = this.#chunk[this.#at++] ?? 0;
@@ -84,7 +87,7 @@ export class Framer {
         if (this.onlyConnect) {
           const hint = otherProtocolHint(byte);
           if (byte >> 4 !== 1 || hint !== undefined)
-            throw protocolError(`the first packet is no CONNECT [MQTT-3.1.0-1]${hint ? `. ${hint}` : ''}`);
+            throw protocolError(`the first packet is not a CONNECT [MQTT-3.1.0-1]${hint ? `. ${hint}` : ''}`);
         }
         if (byte < 0x10) throw protocolError('packet type 0 is reserved (section 2.1.2)');
         this.#first = byte;
@@ -98,7 +101,8 @@ export class Framer {
         if (this.#lengthShift === 28) throw malformed('a remaining length of more than 4 bytes (section 2.1.4)');
         continue;
       }
-      if (byte === 0 && this.#lengthShift > 7) throw malformed('a remaining length longer than need be [MQTT-1.5.5-1]');
+      if (byte === 0 && this.#lengthShift > 7)
+        throw malformed('a remaining length longer than necessary [MQTT-1.5.5-1]');
       const bytes = 1 + this.#lengthShift / 7 + this.#length;
       const limit = this.#first >> 4 === 1 ? Math.min(MAX_CONNECT_BYTES, this.#maxPacketBytes) : this.#maxPacketBytes;
       if (bytes > limit)
@@ -110,7 +114,7 @@ export class Framer {
       this.#headerDone = true;
       return true;
     }
-    this.#chunk = NOTHING;
+    this.#chunk = EMPTY;
     this.#at = 0;
     return false;
   }
@@ -127,11 +131,11 @@ export class Framer {
     this.#bodyBytes = needed;
     this.#at += bytes;
     if (this.#at < this.#chunk.length) return;
-    this.#chunk = NOTHING; // the socket's buffer is not kept for a few bytes
+    this.#chunk = EMPTY; // do not pin the socket's buffer for a few bytes
     this.#at = 0;
   }
 
-  #whole(body: Uint8Array): Uint8Array {
+  #complete(body: Uint8Array): Uint8Array {
     this.firstByte = this.#first;
     this.#first = -1;
     this.#headerDone = false;
@@ -141,4 +145,4 @@ export class Framer {
   }
 }
 
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);

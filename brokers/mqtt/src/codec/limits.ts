@@ -1,12 +1,15 @@
 import { type MqttError, protocolError } from '../errors.ts';
 import { REASON } from './reason-codes.ts';
 
-/** A client sends it before it has logged in. Every CONNECT of MQTT 3.1.1 fits: five fields of 64 KiB. */
+/**
+ * CONNECT has its own limit because it arrives before authentication. Every MQTT 3.1.1 CONNECT fits: five fields of 64
+ * KiB.
+ */
 export const MAX_CONNECT_BYTES: number = 384 * 1024;
 export const MAX_USER_PROPERTIES = 4096;
-/** In one SUBSCRIBE or UNSUBSCRIBE. Some clients renew all their subscriptions in one packet. */
+/** Per SUBSCRIBE or UNSUBSCRIBE. Some clients renew all their subscriptions in one packet. */
 export const MAX_FILTERS = 10_000;
-/** Of all those filters together. Each level of a subscription takes some hundred bytes of memory. */
+/** Total over all filters of one packet. Each level of a subscription takes a few hundred bytes of memory. */
 export const MAX_FILTER_LEVELS = 100_000;
 
 /** Counts the filters of one packet. */
@@ -14,7 +17,7 @@ export class FilterCount {
   #filters = 0;
   #levels = 0;
 
-  /** @throws MqttError beyond a limit */
+  /** @throws MqttError if a limit is exceeded */
   add(filter: string): string {
     this.#levels++;
     for (let at = filter.indexOf('/'); at >= 0; at = filter.indexOf('/', at + 1)) this.#levels++;

@@ -1,12 +1,12 @@
-/** Where packets are written to: small ones side by side into one buffer. */
+/** The destination of encoded packets. Small packets are packed into one buffer. */
 export interface PacketOutput {
   readonly page: Buffer;
-  /** @returns where in {@link page} the next so many bytes belong: they have to be filled before the next call */
+  /** Reserves bytes in {@link page}, which must be filled before the next call. @returns their position */
   claim(bytes: number): number;
   write(chunk: Uint8Array): void;
 }
 
-/** Takes packets to look at them. */
+/** Collects packets for inspection. */
 export class PacketChunks implements PacketOutput {
   readonly chunks: Uint8Array[] = [];
   page: Buffer = Buffer.alloc(0);

@@ -39,18 +39,18 @@ export interface Properties {
 
 export type PropertyName = keyof Properties;
 
-/** Which properties a packet may carry, and what a client hears that sends another one. */
+/** The properties that a packet may carry, and the reason code for any other. */
 export interface PropertyRules {
   readonly packet: string;
   readonly allowed: ReadonlySet<PropertyName>;
-  /** The spec says protocol error; Mosquitto's suite wants malformed packet for SUBSCRIBE and UNSUBSCRIBE. */
+  /** The spec says protocol error; Mosquitto's test suite expects malformed packet for SUBSCRIBE and UNSUBSCRIBE. */
   readonly otherwise: typeof REASON.protocolError | typeof REASON.malformedPacket;
 }
 
 /**
- *     length varint | { identifier varint | value }*
+ * length varint | { identifier varint | value }*
  *
- * Each at most once, but for the user property [MQTT-3.1.2-27 and its like].
+ * Each property may occur at most once, except the user property [MQTT-3.1.2-27 and similar rules].
  */
 export function readProperties(reader: ByteReader, rules: PropertyRules): Properties {
   const length = reader.varint();
@@ -76,7 +76,7 @@ export function readProperties(reader: ByteReader, rules: PropertyRules): Proper
     }
     if (properties[name] !== undefined) throw protocolError(`property ${name} twice in a ${rules.packet} packet`);
     check(name, value);
-    // the table gives the name the type that Properties has for it
+    // the table maps each name to the type that it has in Properties
     Object.assign(properties, { [name]: name === 'subscriptionIdentifiers' ? [value] : value });
   }
   reader.at = end;
@@ -146,7 +146,7 @@ interface Property {
 const ALL: readonly Property[] = TABLE.map(([id, name, type]) => ({ id, name, type }));
 const BY_ID: ReadonlyMap<number, Property> = new Map(ALL.map((property) => [property.id, property]));
 const BY_NAME: ReadonlyMap<PropertyName, Property> = new Map(ALL.map((property) => [property.name, property]));
-/** What clients look for first comes first; the order means nothing to the spec. */
+/** The properties that clients look for first are written first. The spec allows any order. */
 const FIRST: readonly PropertyName[] = ['topicAliasMaximum', 'maximumPacketSize', 'receiveMaximum'];
 const WRITE_ORDER: readonly PropertyName[] = [
   ...FIRST,
@@ -172,7 +172,7 @@ function readValue(reader: ByteReader, type: Type): number | string | Uint8Array
   }
 }
 
-/** Values that the spec makes a protocol error. */
+/** Rejects values that the spec defines as a protocol error. */
 function check(name: PropertyName, value: unknown): void {
   switch (name) {
     case 'payloadFormat':

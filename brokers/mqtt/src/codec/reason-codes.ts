@@ -1,4 +1,4 @@
-/** Reason codes of MQTT 5 (section 2.4) that this broker sends or tells apart. */
+/** The MQTT 5 reason codes (section 2.4) that this broker sends or distinguishes. */
 export const REASON = {
   success: 0x00,
   disconnectWithWill: 0x04,
@@ -36,5 +36,5 @@ export const REASON = {
 
 export type ReasonCode = (typeof REASON)[keyof typeof REASON];
 
-/** Those of a server's DISCONNECT (section 3.14.2.1): clients take any other for a malformed packet. */
+/** The codes allowed in a server's DISCONNECT (section 3.14.2.1). Clients treat any other as a malformed packet. */
 export type DisconnectReason = Exclude<ReasonCode, 0x04 | 0x10 | 0x11 | 0x84 | 0x85 | 0x86 | 0x88 | 0x8c | 0x91 | 0x92>;

@@ -7,10 +7,10 @@ import { toMessage } from '../session/message-packets.ts';
 import type { DelayedWill, FoundSession } from '../session/port.ts';
 import type { Client, Session } from '../session/session.ts';
 
-/** What MQTT 3 asks for with a clean session of 0, and MQTT 5 with the largest number: that the session never ends. */
+/** A session that never expires. MQTT 3 requests it with clean session 0, MQTT 5 with this largest value. */
 const NEVER = 0xffff_ffff;
 
-/** Looks for who connects and for its session; {@link onOpened} goes on. */
+/** Starts authentication and the session lookup. {@link onOpened} continues from there. */
 export function onConnect(session: Session, packet: Connect): void {
   const { port, limits } = session;
   const { version, cleanStart, properties } = packet;
@@ -22,8 +22,8 @@ export function onConnect(session: Session, packet: Connect): void {
       'there are no authentication methods yet [MQTT-4.12.0-1]',
     );
   const id = packet.clientId === '' ? port.newClientId() : packet.clientId;
-  const asked = version === 5 ? (properties.sessionExpiry ?? 0) : cleanStart ? 0 : NEVER;
-  const expiry = Math.min(asked, Math.floor(limits.maxSessionExpiryMs / 1000));
+  const requested = version === 5 ? (properties.sessionExpiry ?? 0) : cleanStart ? 0 : NEVER;
+  const expiry = Math.min(requested, Math.floor(limits.maxSessionExpiryMs / 1000));
   const keepAlive = keepAliveOf(packet, Math.floor(limits.maxKeepAliveMs / 1000));
   const client: Client = { id, version, connect: packet, keepAlive, expiry, will: willOf(session, packet) };
   session.opening(client);
@@ -31,7 +31,7 @@ export function onConnect(session: Session, packet: Connect): void {
   port.open({ clientId: id, user, password, cleanStart, expiry, will: client.will });
 }
 
-/** By the port. `found`: the session as the client left it [MQTT-3.2.2-2, 3.2.2-3]. */
+/** Called by the port. `found` is the session as the client left it [MQTT-3.2.2-2, 3.2.2-3]. */
 export function onOpened(session: Session, found: FoundSession | undefined): void {
   if (session.closed) return;
   const { client } = session;
@@ -39,10 +39,10 @@ export function onOpened(session: Session, found: FoundSession | undefined): voi
     type: 'connack',
     sessionPresent: found !== undefined && client.version > 3, // MQTT 3.1 has no such flag
     code: REASON.success,
-    properties: client.version === 5 ? answers(session) : {},
+    properties: client.version === 5 ? connackProperties(session) : {},
   };
   if (!session.fits(connack)) {
-    session.end('not even the CONNACK fits in the largest packet the client takes'); // [MQTT-3.1.2-24]
+    session.end("the CONNACK exceeds the client's maximum packet size"); // [MQTT-3.1.2-24]
     return;
   }
   session.start();
@@ -51,20 +51,22 @@ export function onOpened(session: Session, found: FoundSession | undefined): voi
   session.port.send(connack);
 }
 
-/** What differs from what the client asked for, or from what the specification takes for granted. */
-function answers({ client, limits }: Session): Properties {
+/** The CONNACK properties: values that differ from the client's request or from the specification's defaults. */
+function connackProperties({ client, limits }: Session): Properties {
   const { clientId, properties } = client.connect;
   return {
     ...(limits.topicAliasMaximum === 0 ? undefined : { topicAliasMaximum: limits.topicAliasMaximum }),
     maximumPacketSize: limits.maxPacketBytes,
     receiveMaximum: limits.receiveMaximum,
-    ...(client.expiry === (properties.sessionExpiry ?? 0) ? undefined : { sessionExpiry: client.expiry }), // [MQTT-3.2.2-21]
-    ...(client.keepAlive === client.connect.keepAlive ? undefined : { serverKeepAlive: client.keepAlive }), // [MQTT-3.2.2-22]
+    // [MQTT-3.2.2-21]
+    ...(client.expiry === (properties.sessionExpiry ?? 0) ? undefined : { sessionExpiry: client.expiry }),
+    // [MQTT-3.2.2-22]
+    ...(client.keepAlive === client.connect.keepAlive ? undefined : { serverKeepAlive: client.keepAlive }),
     ...(clientId === '' ? { assignedClientId: client.id } : undefined), // [MQTT-3.2.2-16]
   };
 }
 
-/** Only MQTT 5 has a word for another one than the client asked for. */
+/** Only MQTT 5 lets the server override the client's keep alive. */
 function keepAliveOf({ version, keepAlive }: Connect, limit: number): number {
   if (version !== 5 || limit === 0) return keepAlive;
   return keepAlive === 0 ? limit : Math.min(keepAlive, limit);

@@ -3,7 +3,7 @@ import { REASON } from '../codec/reason-codes.ts';
 import { protocolError } from '../errors.ts';
 import type { Session } from '../session/session.ts';
 
-/** The client leaves, without its will unless it says otherwise [MQTT-3.14.4-3]. */
+/** The client disconnects. Its will is discarded unless the reason code says otherwise [MQTT-3.14.4-3]. */
 export function onDisconnect(session: Session, { reason, properties }: Disconnect): void {
   const { client, limits } = session;
   const { sessionExpiry } = properties;

@@ -10,7 +10,7 @@ import { onPubrel } from './pubrel.ts';
 import { onSubscribe } from './subscribe.ts';
 import { onUnsubscribe } from './unsubscribe.ts';
 
-/** Does what the packet asks for. One that breaks a rule ends the session. */
+/** Handles one packet. A protocol violation ends the session. */
 export function handle(session: Session, packet: Incoming): void {
   if (session.closed) return;
   try {

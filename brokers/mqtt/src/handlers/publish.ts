@@ -5,14 +5,14 @@ import { toMessage } from '../session/message-packets.ts';
 import { FAILURE, type Session } from '../session/session.ts';
 
 /**
- * A message from the client. It is answered when it is stored: QoS 1 with a PUBACK, QoS 2 with a PUBREC, and then its packet id stands for this message until the client
- * releases it.
+ * A message from the client. It is acknowledged once stored: QoS 1 with a PUBACK, QoS 2 with a PUBREC, after which its
+ * packet id identifies this message until the client releases it.
  */
 export function onPublish(session: Session, packet: Publish): void {
   const { port, acks, arriving, received } = session;
   const { qos, packetId } = packet;
   const topic = nameOf(session, packet);
-  if (qos === 2 && arriving.has(packetId)) return; // its PUBREC is on its way
+  if (qos === 2 && arriving.has(packetId)) return; // its PUBREC is still pending
   if (qos === 2 && received.has(packetId)) {
     port.send({ type: 'pubrec', packetId, reason: REASON.success }); // [MQTT-4.3.3-10]
     return;
@@ -36,8 +36,9 @@ export function onPublish(session: Session, packet: Publish): void {
 }
 
 /**
- * By the port. `reason`: success, or what an MQTT 5 client hears. Older clients are disconnected, so that they send the message again. A forbidden message would be
- * sent again for ever, so it is acknowledged [MQTT-3.3.5-2].
+ * Called by the port. `reason` is success, or the failure code for an MQTT 5 client. Older clients are disconnected
+ * instead, so that they resend the message. A forbidden message would be resent forever, so it is acknowledged
+ * [MQTT-3.3.5-2].
  */
 export function onStored(session: Session, token: number, reason: number): void {
   if (!session.connected) return;
@@ -69,11 +70,14 @@ function nameOf({ aliases, limits }: Session, { topic, properties }: Publish): s
     return topic;
   }
   const known = aliases.get(topicAlias);
-  if (known === undefined) throw protocolError(`topic alias ${topicAlias} stands for nothing`, REASON.protocolError);
+  if (known === undefined) throw protocolError(`topic alias ${topicAlias} is not defined`, REASON.protocolError);
   return known;
 }
 
-/** `$SYS` and the names of shared subscriptions are not for clients to publish to (section 4.7.2), but for the state that a bridge tells of itself. */
+/**
+ * Clients may not publish to `$SYS` or to shared subscription names (section 4.7.2). The exception is the topic where a
+ * bridge reports its own state.
+ */
 export function isServerOnly(topic: string): boolean {
   if (!topic.startsWith('$')) return false;
   if (/^\$SYS\/broker\/connection\/[^/]+\/state$/.test(topic)) return false;

@@ -3,7 +3,10 @@ import { REASON } from '../codec/reason-codes.ts';
 import { protocolError } from '../errors.ts';
 import { FAILURE, type Session } from '../session/session.ts';
 
-/** The client has a message of QoS 2: from now on it is not sent again, whatever happens. Or it refuses it, and then nothing more is to be done. */
+/**
+ * The client has received a QoS 2 message, which is never resent from now on. If the client refuses it instead, the
+ * exchange ends here.
+ */
 export function onPubrec(session: Session, { packetId, reason }: Pubrec): void {
   const { port, outbox } = session;
   const flight = outbox.get(packetId);
@@ -21,7 +24,7 @@ export function onPubrec(session: Session, { packetId, reason }: Pubrec): void {
     if (session.connected) port.send({ type: 'pubrel', packetId, reason: REASON.success });
   };
   if (flight?.state !== 'sent') {
-    release(); // once more
+    release(); // duplicate PUBREC: resend the PUBREL
     return;
   }
   flight.state = 'released';

@@ -4,12 +4,12 @@ import type { Subscribe } from '../codec/packet/subscribe.ts';
 import { REASON } from '../codec/reason-codes.ts';
 import { protocolError } from '../errors.ts';
 import { HISTORY_HELP, historyStart } from '../session/history.ts';
-import type { SubscribeWish } from '../session/port.ts';
+import type { SubscriptionRequest } from '../session/port.ts';
 import { maySubscribe } from '../session/read-rights.ts';
 import type { Session } from '../session/session.ts';
 import { sharedParts } from '../session/shared-filter.ts';
 
-/** Each filter is granted or refused by itself; {@link onSubscribed} answers. */
+/** Each filter is granted or refused individually; {@link onSubscribed} sends the SUBACK. */
 export function onSubscribe(session: Session, packet: Subscribe): void {
   const from = historyStart(packet.user, session.clock.wall());
   const where = recordFilter(packet.user);
@@ -18,18 +18,17 @@ export function onSubscribe(session: Session, packet: Subscribe): void {
     return;
   }
   const codes: number[] = [];
-  const wishes = packet.requests.map((request): SubscribeWish | undefined => {
+  const requests = packet.requests.map((request): SubscriptionRequest | undefined => {
     const { name, filter } = sharedParts(request.filter);
-    if (name !== undefined && request.noLocal)
-      throw protocolError('a shared subscription without its own messages [MQTT-3.8.3-4]');
-    // EMQX's older form of a shared subscription: nobody can publish there, so it would stay silent
+    if (name !== undefined && request.noLocal) throw protocolError('No Local on a shared subscription [MQTT-3.8.3-4]');
+    // EMQX's older shared subscription syntax: no client can publish there, so it would never receive anything
     const isInvalid = filter === undefined || filter.startsWith('$queue/');
     if (isInvalid || !maySubscribe(session.port, request.filter)) {
       codes.push(isInvalid ? REASON.topicFilterInvalid : REASON.notAuthorized);
       return undefined;
     }
     codes.push(request.qos);
-    // a bridge sends on what it gets: its own messages would go round for ever
+    // a bridge forwards what it receives, so its own messages would loop forever
     const { isBridge = false } = session.client.connect;
     const noLocal = request.noLocal || (isBridge && name === undefined);
     if (noLocal) session.isNoLocal = true;
@@ -48,10 +47,10 @@ export function onSubscribe(session: Session, packet: Subscribe): void {
       from,
     };
   });
-  session.port.subscribe(packet.packetId, wishes, codes);
+  session.port.subscribe(packet.packetId, requests, codes);
 }
 
-/** The user property that asks only for records with certain headers or keys. Given several times, all count. */
+/** The user property that selects records by header or key. If it is given several times, all must match. */
 const FILTER = 'robust.filter';
 
 function recordFilter(user: readonly UserProperty[] | undefined): RecordFilter | RobustError | undefined {
@@ -66,7 +65,10 @@ function refuse(session: Session, { packetId, requests }: Subscribe, reason: str
   session.port.send(wantsReason && session.fits(explained) ? explained : bare); // [MQTT-3.9.2-1]
 }
 
-/** By the port: the subscriptions are in force, or refused; messages may follow from now on, not before [MQTT-3.8.4-1]. */
+/**
+ * Called by the port once the subscriptions are active or refused. Messages may follow from now on, not before
+ * [MQTT-3.8.4-1].
+ */
 export function onSubscribed(session: Session, packetId: number, codes: readonly number[]): void {
   if (session.connected) session.port.send({ type: 'suback', packetId, codes });
 }

@@ -1,10 +1,13 @@
 import { inTime } from '@robustmq/broker-common';
 import type { Clock } from '@robustmq/core';
 
-/** A shard that takes no messages must not lock a client out. */
+/** A shard that accepts no messages must not lock a client out. */
 const WAIT_MS = 5000;
 
-/** What a client's next connection waits for: this node is publishing its will, or removing it from shared groups. */
+/**
+ * Work that a client's next connection must wait for: this node is publishing its will, or removing it from shared
+ * groups.
+ */
 export class Cleanups {
   readonly #clock: Clock;
   readonly #byClient = new Map<string, Promise<unknown>>();
@@ -21,7 +24,7 @@ export class Cleanups {
     this.#byClient.set(client, all);
   }
 
-  /** Resolves when the client's cleanups are done, or after the timeout. `undefined`: none is pending. */
+  /** Resolves when the client's cleanups are done, or after the timeout. Returns `undefined` if none is pending. */
   wait(client: string, timeoutMs: number = WAIT_MS): Promise<unknown> | undefined {
     const pending = this.#byClient.get(client);
     return pending && inTime(this.#clock, timeoutMs, pending);

@@ -1,10 +1,10 @@
-/** Commands about sessions on their way to another node. */
+/** Serializes session commands for another node. */
 import { type Clock, type StorageAdapter, StorageError, sleep } from '@robustmq/core';
 import type { ClientCommand, ReceiveCommand } from './commands.ts';
 
-/** A node may hear of a topic later than of messages for it. */
-const TOPIC_PATIENCE_MS = 2000;
-const LOOK_MS = 10;
+/** A node may receive messages for a topic before it learns of the topic. */
+const TOPIC_TIMEOUT_MS = 2000;
+const POLL_INTERVAL_MS = 10;
 
 interface PackedMessage {
   readonly topicId: string;
@@ -26,17 +26,17 @@ export async function unpackCommand(
   const command = packed as Omit<ClientCommand, 'to'> & { readonly message: PackedMessage }; // packed above
   if (command.type !== 'receive') return command;
   const { topicId, shard, record } = command.message;
-  const until = clock.monotonic() + TOPIC_PATIENCE_MS;
+  const until = clock.monotonic() + TOPIC_TIMEOUT_MS;
   for (;;) {
     const topic = storage.topicById(topicId);
     if (topic !== undefined && shard < topic.shards)
       return { ...command, message: { shard: storage.shard(topic, shard), record } } as Omit<ReceiveCommand, 'to'>;
     if (clock.monotonic() >= until) throw new StorageError('TOPIC_UNKNOWN', `no topic ${topicId}`);
-    await sleep({ clock }, LOOK_MS);
+    await sleep({ clock }, POLL_INTERVAL_MS);
   }
 }
 
-/** For large ones: roughly, and rather too little than nothing. */
+/** A rough lower bound that only accounts for large commands. */
 export function bytesOfCommand(command: ClientCommand): number {
   return command.type === 'receive' ? (command.message.record.value?.length ?? 0) : 0;
 }

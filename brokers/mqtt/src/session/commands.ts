@@ -1,11 +1,11 @@
-/** What the machine of sessions is told, and what it answers. */
+/** The commands of the session state machine, and their responses. */
 import type { Publish, Reply } from '@robustmq/broker-common';
 import type { RobustError, SessionInfo, SessionQuery } from '@robustmq/core';
-import type { Standing, StoredFilter, StoredFlight, StoredPlace, StoredWill } from './records.ts';
+import type { Positions, StoredFilter, StoredFlight, StoredPlace, StoredWill } from './records.ts';
 
 export interface Command {
   readonly client: string;
-  /** Of two connections of a client the later one counts: the other's commands are refused. */
+  /** If a client has two connections, the later one wins and the other's commands are refused. */
   readonly connection: string;
 }
 
@@ -14,51 +14,57 @@ export interface ConnectCommand extends Command {
   readonly cleanStart: boolean;
   readonly expiry: number;
   readonly will: StoredWill | undefined;
-  /** Who connects; `null` for an anonymous client. A node of an earlier release does not say. */
+  /** The connecting user; `null` for an anonymous client. A node running an earlier release omits it. */
   readonly user?: string | null;
   /** As in the stored session. */
   readonly isReadmitted?: boolean;
-  /** In a cluster: another connection that has the client has had time to go. */
+  /** In a cluster: the client's other connection has been given time to leave. */
   readonly isForced?: boolean;
-  /** The client did not wait for the answer: a will of its last connection might come behind what it says now. */
+  /**
+   * The client was admitted without waiting for the response, so a will from its previous connection might be stored
+   * after its new messages.
+   */
   readonly isIn?: boolean;
-  /** With `isIn`: until this wall time the client's packets are held back, so a will still comes before them. */
+  /**
+   * With `isIn`: the client's packets are held back until this wall time, so a will published by then still precedes
+   * them.
+   */
   readonly waitsUntil?: number;
   readonly to: Reply<ConnectAnswer>;
 }
 
 export interface ConnectAnswer {
   /** The session as the client left it. */
-  readonly found: LeftSession | undefined;
-  /** False: this session ends with its connection, and has no records. */
+  readonly found: ResumedSession | undefined;
+  /** False if this session ends with its connection, and has no records. */
   readonly isStored: boolean;
-  /** In a cluster: nothing was done, since this connection has the client and is to go first. */
+  /** In a cluster: nothing was done, because the named connection holds the client id and must leave first. */
   readonly heldBy?: string;
 }
 
-export interface LeftSession extends Standing {
+export interface ResumedSession extends Positions {
   readonly filters: readonly StoredFilter[];
   readonly received: readonly number[];
   readonly flights: readonly { readonly packetId: number; readonly flight: StoredFlight }[];
-  /** Messages of QoS 2 below these were sent. */
+  /** QoS 2 messages below these positions were already sent. */
   readonly done: readonly StoredPlace[];
 }
 
-export interface LeaveCommand extends Command, Standing {
+export interface LeaveCommand extends Command, Positions {
   readonly type: 'leave';
   readonly expiry: number;
   readonly hasWill: boolean;
   readonly to: Reply<void>;
 }
 
-export interface SubscribeCommand extends Command, Standing {
+export interface SubscribeCommand extends Command, Positions {
   readonly type: 'subscribe';
   readonly add: readonly StoredFilter[];
   readonly remove: readonly string[];
   readonly to: Reply<void>;
 }
 
-/** A message of QoS 2 from the client: stored together with its packet id. */
+/** A QoS 2 message from the client, stored together with its packet id. */
 export interface ReceiveCommand extends Command {
   readonly type: 'receive';
   readonly packetId: number;
@@ -67,7 +73,7 @@ export interface ReceiveCommand extends Command {
 }
 
 export type ChangeCommand = Command & { readonly to: Reply<void> } & (
-    | ({ readonly type: 'stand' } & Standing)
+    | ({ readonly type: 'stand' } & Positions)
     | { readonly type: 'sending'; readonly packetId: number; readonly flight: StoredFlight }
     | { readonly type: 'done' | 'forgotten' | 'released'; readonly packetId: number }
   );
@@ -77,9 +83,9 @@ export interface WillCommand {
   readonly type: 'will';
   /** See {@link DueWill.id}. */
   readonly id: string;
-  /** Undefined: the row is only deleted. */
+  /** If undefined, the row is only deleted. */
   readonly message: Publish | undefined;
-  /** Is told why the will was not stored. */
+  /** Receives the error if the will was not stored. */
   readonly to: Reply<RobustError | undefined>;
 }
 
@@ -88,11 +94,13 @@ export interface UsersCommand {
   readonly type: 'users';
 }
 
-/** The brokers of the cluster that live: whoever was connected to another one is away. */
-export interface LivingCommand {
+/**
+ * Lists the live brokers of the cluster. Clients that were connected to any other broker are marked as disconnected.
+ */
+export interface LiveGatewaysCommand {
   readonly type: 'living';
   readonly gateways: ReadonlySet<string>;
-  /** Nodes whose brokers are not known: nothing is said of them. */
+  /** Nodes whose brokers are unknown. Their clients are left unchanged. */
   readonly silent: ReadonlySet<number>;
 }
 
@@ -101,9 +109,9 @@ export interface ListCommand extends SessionQuery {
   readonly to: Reply<readonly SessionInfo[]>;
 }
 
-/** What connections say. */
+/** The commands that connections send. */
 export type ClientCommand = ConnectCommand | LeaveCommand | SubscribeCommand | ReceiveCommand | ChangeCommand;
-export type SessionCommand = ClientCommand | WillCommand | UsersCommand | LivingCommand | ListCommand;
+export type SessionCommand = ClientCommand | WillCommand | UsersCommand | LiveGatewaysCommand | ListCommand;
 
 export interface DueWill {
   readonly client: string;

@@ -1,4 +1,7 @@
-/** Connections of a cluster have names: `2-1b4e28ba2fa1.17` is the 17th of a process of node 2, its gateway `2-1b4e28ba2fa1`. */
+/**
+ * Connection ids in a cluster: `2-1b4e28ba2fa1.17` is the 17th connection of gateway `2-1b4e28ba2fa1`, which is one
+ * process of node 2.
+ */
 import type { Random } from '@robustmq/core';
 
 export function newGateway(node: number, random: Random): string {

@@ -1,27 +1,27 @@
 /**
- * A will that is due moves from its session to a row of its own. One transaction then publishes it and deletes that row,
- * so it is published once, whenever the node dies and whatever happens to the session meanwhile. To an earlier release the
- * row is an ended session whose will is due.
+ * A will that is due moves from its session to a row of its own. One transaction then publishes it and deletes that
+ * row, so it is published exactly once, whenever the node crashes and whatever happens to the session meanwhile. An
+ * earlier release reads the row as an ended session whose will is due.
  */
 import type { Reply } from '@robustmq/broker-common';
 import type { RobustError } from '@robustmq/core';
 import type { DueWill, WillCommand } from './commands.ts';
 import { type StoredWill, sessionRecord } from './records.ts';
 import type { Sessions } from './sessions.ts';
-import { Turn } from './turn.ts';
+import { StepContext } from './step-context.ts';
 
 /** The caller removes the will from its session in the same step. */
 export function storeDueWill(
   sessions: Sessions,
   { client, will: given }: { readonly client: string; readonly will: StoredWill },
   now: number,
-  turn: Turn,
+  context: StepContext,
   willIsDue: Reply<DueWill>,
 ): void {
   const id = sessions.newWillId(now);
   const filters = [...(sessions.get(client)?.filters ?? []), ...(sessions.extras(client)?.filters.values() ?? [])];
   const will: StoredWill = filters.some(({ noLocal }) => noLocal) ? { ...given, isNoLocal: true } : given;
-  turn.put(id, {
+  context.put(id, {
     due: now,
     isBrief: true,
     expiry: 0,
@@ -33,10 +33,10 @@ export function storeDueWill(
     sent: [],
     filters: [],
   });
-  turn.answer(willIsDue, { id, client, will });
+  context.answer(willIsDue, { id, client, will });
 }
 
-/** Those that the shard's previous owner has left. */
+/** The due wills that the shard's previous owner left unpublished. */
 export function* dueWills(sessions: Sessions): Iterable<DueWill> {
   for (const id of sessions.willIds()) {
     const { will, willOf: client } = sessions.get(id) ?? {};
@@ -44,22 +44,22 @@ export function* dueWills(sessions: Sessions): Iterable<DueWill> {
   }
 }
 
-export function publishWill(sessions: Sessions, { id, message, to }: WillCommand, turn: Turn): void {
-  const settle = (step: Turn, error?: RobustError): Turn => {
+export function publishWill(sessions: Sessions, { id, message, to }: WillCommand, context: StepContext): void {
+  const settle = (step: StepContext, error?: RobustError): StepContext => {
     sessions.publishingWills.delete(id);
     step.records.push(sessionRecord(id, null));
     step.answer(to, error);
     return step;
   };
-  // a will is handed over again whenever the shard's state is loaded
-  if (sessions.get(id)?.will === undefined || sessions.publishingWills.has(id)) turn.answer(to, undefined);
-  else if (message === undefined) settle(turn);
+  // a will is submitted again whenever the shard's state is loaded
+  if (sessions.get(id)?.will === undefined || sessions.publishingWills.has(id)) context.answer(to, undefined);
+  else if (message === undefined) settle(context);
   else {
     sessions.publishingWills.add(id);
-    turn.publish = {
+    context.publish = {
       messages: [message],
-      published: () => settle(new Turn()),
-      refused: (error) => settle(new Turn(), error),
+      published: () => settle(new StepContext()),
+      refused: (error) => settle(new StepContext(), error),
     };
   }
 }

@@ -1,6 +1,7 @@
 /**
- * One node of several to which clients connect. A session belongs to the owner of its shard, so what a connection says of it goes there; the owner knows of clients without a
- * session, too, since a client id is unique in the cluster.
+ * The entry point for clients on one node of a cluster. A session belongs to the owner of its shard, so a connection's
+ * session commands are sent there. The owner also tracks clients without a persistent session, since a client id is
+ * unique in the cluster.
  */
 import { decodeValue, encodeValue, inTime, type Lane, Lanes, type LanesOptions } from '@robustmq/broker-common';
 import {
@@ -13,19 +14,27 @@ import {
   StorageError,
 } from '@robustmq/core';
 import { bytesOfCommand, packCommand, unpackCommand } from './command-codec.ts';
-import type { ClientCommand, ConnectAnswer, LivingCommand } from './commands.ts';
+import type { ClientCommand, ConnectAnswer, LiveGatewaysCommand } from './commands.ts';
 import { connectionOf, newGateway, nodeOf } from './connection-id.ts';
 import { OtherGateways } from './other-gateways.ts';
-import { standingIn } from './records.ts';
-import { type ConnectWish, NOBODY, type OpenedSession, type SessionWay, type TakenOver } from './way.ts';
+import { positionsIn } from './records.ts';
+import {
+  type ConnectRequest,
+  IGNORE_REPLY,
+  type OpenedSession,
+  type SessionChannel,
+  type TakenOver,
+} from './session-channel.ts';
 
-/** How long a client waits for an owner of its session. */
-const PATIENCE_MS = 20_000;
-/** How long another node may take to end a connection and to write down where it stood. */
+/** How long a client waits for its session to have an owner. */
+const CONNECT_TIMEOUT_MS = 20_000;
+/** How long another node may take to close a connection and store its positions. */
 export const RELEASE_MS = 2000;
 /** How long a clean session waits for the owner of its client id, and so for the will of its previous connection. */
 const CONFIRM_MS = 3000;
-/** A will that is not on its way after this is dropped: it might be stored behind the client's next message. */
+/**
+ * A will that is not being published by then is dropped, because it might be stored after the client's next message.
+ */
 const WILL_DUE_MS = 2000;
 
 export interface GatewayOptions {
@@ -35,12 +44,12 @@ export interface GatewayOptions {
   readonly logger: Logger;
   readonly nodes: Nodes;
   readonly node: number;
-  /** Begins the names of services. */
+  /** The prefix of service names. */
   readonly broker: string;
   readonly coordinator: LanesOptions<ClientCommand>['coordinator'];
-  /** Tells the sessions of this node which brokers live. @returns false when it has to be said again */
-  tell(living: LivingCommand): boolean;
-  /** Another node has taken this one for dead: its clients are here all the same. */
+  /** Notifies this node's sessions of the live brokers. @returns false if it has to be repeated */
+  tell(living: LiveGatewaysCommand): boolean;
+  /** Called when another node has presumed this one dead, to register its clients again. */
   noteAll(): void;
 }
 
@@ -49,13 +58,13 @@ interface Release {
   readonly hasWill: boolean;
 }
 
-interface Here extends SessionWay {
+interface LocalConnection extends SessionChannel {
   readonly takenOver: TakenOver;
-  /** The connection has ended, or ends. */
+  /** The connection has ended or is ending. */
   isOver: boolean;
-  /** The connection ends before it has a session. @returns false when its owner may know of it */
+  /** Cancels a connection that ends before it has a session. @returns false if the owner may already know of it */
   withdraw(): boolean;
-  /** Resolves when its owner knows that the connection is gone. */
+  /** Resolves when the owner knows that the connection is gone. */
   readonly gone: Promise<void>;
 }
 
@@ -65,7 +74,7 @@ export class Gateway {
   readonly #lanes: Lanes<ClientCommand>;
   readonly #others: OtherGateways;
   /** By connection. */
-  readonly #here = new Map<string, Here>();
+  readonly #local = new Map<string, LocalConnection>();
   readonly #unserve: () => void;
   #count = 0;
 
@@ -83,41 +92,52 @@ export class Gateway {
     this.#others = new OtherGateways({ ...options, own: this.#name });
     this.#unserve = nodes.serve(`${broker}.release`, async (request) => {
       const { connection, hasWill } = decodeValue(request) as Release; // encoded below
-      const here = this.#here.get(connection);
-      here?.takenOver(hasWill);
-      await here?.gone;
+      const local = this.#local.get(connection);
+      local?.takenOver(hasWill);
+      await local?.gone;
       return new Uint8Array(0);
     });
   }
 
-  /** Sessions were read whose clients may be connected to other nodes. */
+  /** Called after loading sessions whose clients may be connected to other nodes. */
   restored(): void {
-    this.#others.tellAgain();
+    this.#others.notifyAgain();
   }
 
-  /** `takenOver` is called when the client has come by another node. @throws TIMEOUT and others: its session cannot be opened now */
-  async connect(wish: ConnectWish, takenOver: TakenOver): Promise<OpenedSession> {
-    const way = this.#enter(wish.client, takenOver);
-    // it needs nothing of the owner, who hears of it all the same
-    const isIn = wish.cleanStart && wish.expiry === 0;
-    const opening = this.#open(way, wish, isIn);
+  /**
+   * `takenOver` is called when the client connects through another node.
+   * @throws TIMEOUT and others if its session cannot be opened now
+   */
+  async connect(request: ConnectRequest, takenOver: TakenOver): Promise<OpenedSession> {
+    const way = this.#register(request.client, takenOver);
+    // a clean session needs nothing from the owner, but the owner is still notified
+    const isIn = request.cleanStart && request.expiry === 0;
+    const opening = this.#open(way, request, isIn);
     if (isIn) {
       const settled = opening.catch((err) => {
         if (isStorageError(err, 'FENCED')) takenOver(false);
-        else this.#options.logger.debug({ err }, 'the owner of a client id does not know of it');
+        else this.#options.logger.debug({ err }, 'failed to register a client id with its owner');
       });
       const confirmed = inTime(this.#options.clock, CONFIRM_MS, settled);
-      // its previous connection will have had a will too, which another node may be publishing
-      if (wish.will !== undefined) await confirmed;
+      // its previous connection probably had a will too, which another node may be publishing
+      if (request.will !== undefined) await confirmed;
       return { isStored: false, found: undefined, way, confirmed };
     }
-    if (await inTime(this.#options.clock, PATIENCE_MS, opening)) return { ...(await opening), way };
+    if (await inTime(this.#options.clock, CONNECT_TIMEOUT_MS, opening)) return { ...(await opening), way };
     way.isOver = true;
-    // once it is open, nobody is there any more
+    // if the session opens after all, its client is already gone
     const leave = ({ found }: ConnectAnswer): void => {
-      const { client, expiry } = wish;
-      const standing = standingIn(found ?? { next: [], sent: [] });
-      way.run({ type: 'leave', client, connection: way.connection, expiry, hasWill: false, ...standing, to: NOBODY });
+      const { client, expiry } = request;
+      const standing = positionsIn(found ?? { next: [], sent: [] });
+      way.run({
+        type: 'leave',
+        client,
+        connection: way.connection,
+        expiry,
+        hasWill: false,
+        ...standing,
+        to: IGNORE_REPLY,
+      });
     };
     if (!way.withdraw()) opening.then(leave, () => {});
     throw new StorageError('TIMEOUT', 'no node answers for the session', {
@@ -131,53 +151,53 @@ export class Gateway {
     this.#unserve();
   }
 
-  async #open(way: Here, wish: ConnectWish, isIn: boolean): Promise<ConnectAnswer> {
+  async #open(way: LocalConnection, request: ConnectRequest, isIn: boolean): Promise<ConnectAnswer> {
     const { clock } = this.#options;
     const waitsUntil = clock.wall() + WILL_DUE_MS;
-    const ask = (isForced: boolean): Promise<ConnectAnswer> =>
+    const sendConnect = (isForced: boolean): Promise<ConnectAnswer> =>
       new Promise((answered, failed) => {
         const to = { answered, failed };
-        way.run({ ...wish, type: 'connect', connection: way.connection, isForced, isIn, waitsUntil, to });
+        way.run({ ...request, type: 'connect', connection: way.connection, isForced, isIn, waitsUntil, to });
       });
     try {
-      let answer = await ask(false);
-      // a newer connection is not to go for one that has ended meanwhile
+      let answer = await sendConnect(false);
+      // do not evict a newer connection for one that has ended meanwhile
       if (answer.heldBy !== undefined && !way.isOver) {
         await this.#release({ connection: answer.heldBy, hasWill: !isIn || clock.wall() < waitsUntil });
-        answer = await ask(true);
+        answer = await sendConnect(true);
       }
       return answer;
     } catch (error) {
-      this.#here.delete(way.connection);
+      this.#local.delete(way.connection);
       throw error;
     }
   }
 
-  /** Ends the client's other connection; one that can't be reached hears of it when it wants something of the session. */
+  /** Closes the client's other connection. If that cannot be reached, it finds out at its next session command. */
   async #release(release: Release): Promise<void> {
     const { nodes, broker, logger, storage } = this.#options;
     const { connection } = release;
-    // a node that is cut off has closed its connections, and waiting for its answer would only delay this client
+    // an isolated node has closed its connections, and waiting for its answer would only delay this client
     if (storage.nodes?.().some(({ id, isCutOff }) => id === nodeOf(connection) && isCutOff === true)) return;
     await nodes
       .call(nodeOf(connection), `${broker}.release`, encodeValue(release), { timeoutMs: RELEASE_MS })
-      .catch((err) => logger.debug({ err, connection }, 'a connection that was taken over could not be told'));
+      .catch((err) => logger.debug({ err, connection }, 'failed to notify a connection that was taken over'));
   }
 
-  #enter(client: string, takenOver: TakenOver): Here {
+  #register(client: string, takenOver: TakenOver): LocalConnection {
     const connection = connectionOf(this.#name, ++this.#count);
     const lane = this.#lanes.open(client);
     // a shard that takes no message for now holds up nothing but messages
     let receiving: Lane<ClientCommand> | undefined;
     let isOpen = false;
     let gone = (): void => {};
-    const here: Here = {
+    const local: LocalConnection = {
       connection,
       takenOver,
       isOver: false,
       gone: new Promise((resolve) => {
         gone = () => {
-          this.#here.delete(connection);
+          this.#local.delete(connection);
           resolve();
         };
       }),
@@ -191,8 +211,8 @@ export class Gateway {
           receiving ??= this.#lanes.open(client);
           receiving.run(command);
         } else if (command.type === 'leave') {
-          here.isOver = true;
-          if (!here.withdraw()) lane.run({ ...command, to: { answered: gone, failed: gone } });
+          local.isOver = true;
+          if (!local.withdraw()) lane.run({ ...command, to: { answered: gone, failed: gone } });
         } else if (command.type === 'connect') {
           const { answered, failed } = command.to;
           const opened = (answer: ConnectAnswer): void => {
@@ -203,7 +223,7 @@ export class Gateway {
         } else lane.run(command);
       },
     };
-    this.#here.set(connection, here);
-    return here;
+    this.#local.set(connection, local);
+    return local;
   }
 }

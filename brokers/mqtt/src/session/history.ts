@@ -1,13 +1,14 @@
 import type { HistoryStart, UserProperty } from '@robustmq/broker-common';
 
-/** The user property of a SUBSCRIBE that asks for what was there before it. */
+/** The SUBSCRIBE user property that requests earlier messages. */
 const NAME = 'from';
-export const HISTORY_HELP = 'from is 24h (s, m, h, d), a date such as 2026-01-31, beginning, or an offset';
+export const HISTORY_HELP =
+  'from must be a duration such as 24h (s, m, h, d), a date such as 2026-01-31, beginning, or an offset';
 const MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 /**
- * Where history begins that a client asked for: `24h` (s, m, h, d) before `now`, a date such as `2026-01-31T12:00:00Z`, `beginning`, or the offset of a shard. `undefined` when it
- * asked for none.
+ * The start of the history that a client requested: `24h` (s, m, h, d) before `now`, a date such as
+ * `2026-01-31T12:00:00Z`, `beginning`, or a shard offset. `undefined` if it requested none.
  */
 export function historyStart(
   user: readonly UserProperty[] | undefined,
@@ -21,7 +22,7 @@ export function historyStart(
   const span = MS[unit];
   if (count !== undefined && span !== undefined) return { timestamp: Math.max(0, now - Number(count) * span) };
   const date = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN;
-  // Date.parse takes 31 February for a day in March
+  // Date.parse treats 31 February as a day in March
   const isDay = new Date(text.slice(0, 10)).getUTCDate() === Number(text.slice(8, 10));
   return Number.isNaN(date) || !isDay ? 'unclear' : { timestamp: Math.max(0, date) };
 }

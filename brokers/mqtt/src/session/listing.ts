@@ -1,9 +1,9 @@
-/** Sessions and subscriptions, as an operator is shown them. */
+/** Lists sessions and subscriptions for operators. */
 import type { SessionInfo, SessionQuery, Subscriptions } from '@robustmq/core';
 import type { Sessions } from './sessions.ts';
 
-const MOST_FILTERS = 20;
-const MOST_CHARACTERS = 256;
+const MAX_FILTERS = 20;
+const MAX_FILTER_LENGTH = 256;
 
 export function listSessions(sessions: Sessions, { most, search }: SessionQuery): SessionInfo[] {
   const found: SessionInfo[] = [];
@@ -27,8 +27,8 @@ export function shownSubscriptions(count: number, ...lists: Iterable<string>[]):
   const filters: string[] = [];
   for (const list of lists)
     for (const filter of list) {
-      if (filters.length === MOST_FILTERS) break;
-      filters.push(filter.length > MOST_CHARACTERS ? `${filter.slice(0, MOST_CHARACTERS)}…` : filter);
+      if (filters.length === MAX_FILTERS) break;
+      filters.push(filter.length > MAX_FILTER_LENGTH ? `${filter.slice(0, MAX_FILTER_LENGTH)}…` : filter);
     }
   return { count, filters };
 }

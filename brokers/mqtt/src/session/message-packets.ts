@@ -4,7 +4,10 @@ import type { Publish } from '../codec/packet/publish.ts';
 import type { Properties } from '../codec/properties.ts';
 import type { Outbound } from './outbox.ts';
 
-/** Up to here bytes are copied out of the socket's buffer: as a view they would keep all of it until they are stored. */
+/**
+ * Payloads up to this size are copied out of the socket's buffer, because a view would pin all of it until they are
+ * stored.
+ */
 const COPY_BYTES = 4096;
 
 /** A PUBLISH (or will) as a message. A large payload stays a view. */
@@ -15,7 +18,7 @@ export function toMessage(
 ): Message {
   return {
     topic,
-    payload: own(packet.payload),
+    payload: copyIfSmall(packet.payload),
     qos: packet.qos,
     retain: packet.retain,
     timestamp,
@@ -31,12 +34,12 @@ function toMessageProperties(from: Properties): MessageProperties {
     ...(messageExpiry === undefined ? undefined : { expiry: messageExpiry }),
     ...(contentType === undefined ? undefined : { contentType }),
     ...(responseTopic === undefined ? undefined : { responseTopic }),
-    ...(correlationData === undefined ? undefined : { correlationData: own(correlationData) }),
+    ...(correlationData === undefined ? undefined : { correlationData: copyIfSmall(correlationData) }),
     ...(user === undefined ? undefined : { user }),
   };
 }
 
-function own(bytes: Uint8Array): Uint8Array {
+function copyIfSmall(bytes: Uint8Array): Uint8Array {
   return bytes.length > COPY_BYTES ? bytes : Buffer.from(bytes);
 }
 

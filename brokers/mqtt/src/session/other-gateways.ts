@@ -1,10 +1,10 @@
 import { decodeValue, encodeValue, reachableNodes } from '@robustmq/broker-common';
 import type { Clock, Nodes, StorageAdapter, Timer } from '@robustmq/core';
-import type { LivingCommand } from './commands.ts';
+import type { LiveGatewaysCommand } from './commands.ts';
 import { nodeOf } from './connection-id.ts';
 
 const INTERVAL_MS = 1000;
-/** Of those that were taken for dead. */
+/** How many gateways that were presumed dead are remembered. */
 const MAX_LOST = 100;
 
 export interface OtherGatewaysOptions {
@@ -14,19 +14,22 @@ export interface OtherGatewaysOptions {
   readonly node: number;
   readonly broker: string;
   readonly own: string;
-  tell(living: LivingCommand): boolean;
+  tell(living: LiveGatewaysCommand): boolean;
   noteAll(): void;
 }
 
-/** Which brokers of the cluster live. One that was started again has another name: its old connections are gone, though its node was never seen to be down. */
+/**
+ * Tracks which brokers of the cluster are alive. A restarted broker has a new name, so its old connections count as
+ * gone even if its node was never seen to be down.
+ */
 export class OtherGateways {
   readonly #options: OtherGatewaysOptions;
   readonly #service: string;
   /** By node. */
   readonly #known = new Map<number, string>();
   readonly #lost = new Set<string>();
-  /** What was told last. */
-  #told = '';
+  /** The state that was last reported. */
+  #lastReported = '';
   #timer: Timer | undefined;
   #isClosed = false;
   readonly #unserve: () => void;
@@ -43,8 +46,8 @@ export class OtherGateways {
     void this.#round();
   }
 
-  tellAgain(): void {
-    this.#told = '';
+  notifyAgain(): void {
+    this.#lastReported = '';
   }
 
   close(): void {
@@ -57,27 +60,27 @@ export class OtherGateways {
     const { storage, clock, node, own } = this.#options;
     const up = new Set(reachableNodes(storage).map(({ id }) => id));
     up.delete(node);
-    for (const [id, gateway] of this.#known) if (!up.has(id)) this.#lose(gateway);
-    await Promise.all([...up].map((id) => this.#ask(id)));
+    for (const [id, gateway] of this.#known) if (!up.has(id)) this.#markLost(gateway);
+    await Promise.all([...up].map((id) => this.#probe(id)));
     if (this.#isClosed) return;
     const gateways = new Set([own, ...this.#known.values()]);
     const silent = new Set([...up].filter((id) => !this.#known.has(id)));
     const text = [...gateways, ...silent].join();
-    if (text !== this.#told) {
-      this.#told = text; // before it is told: it may have to be told again at once
-      if (!this.#options.tell({ type: 'living', gateways, silent })) this.#told = '';
+    if (text !== this.#lastReported) {
+      this.#lastReported = text; // set before the call, which may reset it to request another notification
+      if (!this.#options.tell({ type: 'living', gateways, silent })) this.#lastReported = '';
     }
     this.#timer = clock.timer(INTERVAL_MS, () => void this.#round());
   }
 
-  #lose(gateway: string): void {
+  #markLost(gateway: string): void {
     this.#known.delete(nodeOf(gateway));
     this.#lost.add(gateway);
-    for (const longest of this.#lost) if (this.#lost.size > MAX_LOST) this.#lost.delete(longest);
+    for (const oldest of this.#lost) if (this.#lost.size > MAX_LOST) this.#lost.delete(oldest);
   }
 
-  /** One that does not answer is as it was: its node decides. */
-  async #ask(node: number): Promise<void> {
+  /** A gateway that does not answer keeps its state; its node's liveness decides. */
+  async #probe(node: number): Promise<void> {
     const request = encodeValue({ lost: [...this.#lost] });
     const answer = await this.#options.nodes
       .call(node, this.#service, request, { timeoutMs: INTERVAL_MS })

@@ -1,72 +1,86 @@
 import type { Delivery, GroupSeat, Message, Place, RetainedMessage } from '@robustmq/broker-common';
 import type { Shard } from '@robustmq/core';
 
-/** A message for the client: of the feed, or from elsewhere (retained, `$SYS`), and then without a place in a shard. */
+/**
+ * A message for the client. It comes from the feed, or from elsewhere (retained, `$SYS`) and then has no position in a
+ * shard.
+ */
 export interface Outbound extends Pick<Delivery, 'message' | 'qos' | 'retain' | 'identifiers'> {
   readonly tail?: { readonly shard: Shard };
   readonly offset?: number;
-  /** Of a shared subscription: whoever takes it over if this client goes. */
+  /** For a shared subscription: the group that takes the message over if this client disconnects. */
   readonly group?: GroupSeat;
   /** Called when it leaves the queue. From then on it is in flight, or done. */
   readonly onSent?: () => void;
   readonly copy?: RetainedMessage['copy'];
 }
 
-/** What was sent with QoS 1 or 2 and is not done. */
+/** A message sent with QoS 1 or 2 whose exchange is not complete. */
 export interface InFlight {
   readonly packetId: number;
   readonly qos: 1 | 2;
-  /** `storing`: its packet id is being made as safe as the session; `sent`: the client has not answered; `released`: it has the message, and is to forget the id. */
+  /**
+   * `storing`: its packet id is being stored with the session; `sent`: the client has not answered; `released`: the
+   * client has the message, and has yet to release the id.
+   */
   state: 'storing' | 'sent' | 'released';
-  /** Does it count against the client's receive maximum? */
+  /** Whether it counts against the client's receive maximum. */
   counts: boolean;
-  /** The client has refused it, and its dead letter is not certain yet. */
+  /** The client has refused it, and its dead letter is not durable yet. */
   isRejected?: boolean;
   readonly shard: Shard | undefined;
   readonly offset: number;
   readonly group: GroupSeat | undefined;
-  /** Of a retained message: its name. */
+  /** For a retained message: its name. */
   readonly retained: string | undefined;
-  /** And where it is stored, since another message may take that name. */
+  /** Where the retained message is stored, since another message may replace it under that name. */
   readonly copy?: RetainedMessage['copy'];
 }
 
 export interface OutboxLimits {
-  /** Messages that may be unacknowledged: the client's receive maximum, or our own limit if that is lower [MQTT-3.3.4-9]. */
+  /**
+   * Messages that may be unacknowledged: the client's receive maximum, or our own limit if that is lower
+   * [MQTT-3.3.4-9].
+   */
   readonly window: number;
-  /** Of messages that wait for the socket or the window. */
+  /** Limits on the messages that wait for the socket or the window. */
   readonly maxBytes: number;
   readonly maxMessages: number;
 }
 
 export interface OutboxPort {
-  /** False when the message was not for this client after all (too large, expired); its packet id is free again then. */
+  /** False if the message was not sent after all (too large, expired). Its packet id is then free again. */
   send(outbound: Outbound, packetId: number, isRepeated: boolean): boolean;
-  /** Calls `then` once the packet id of a QoS 2 message is stored: a client tells a repetition by its id alone. */
+  /**
+   * Calls `then` once the packet id of a QoS 2 message is stored, because a client detects a duplicate by its id alone.
+   */
   sending(flight: InFlight, then: () => void): void;
 }
 
 interface Queued {
   readonly outbound: Outbound;
-  /** Set: it was sent under this id before. */
+  /** Set if it was sent under this id before. */
   readonly packetId: number | undefined;
 }
 
-/** Messages on their way to one client: at once when socket and window allow, else from a bounded queue, in order. */
+/**
+ * Outgoing messages for one client, in order. They are sent at once if the socket and window allow, otherwise from a
+ * bounded queue.
+ */
 export class Outbox {
   readonly #limits: OutboxLimits;
   readonly #port: OutboxPort;
   /** In the order in which they were sent. */
   readonly #inFlight = new Map<number, InFlight>();
-  /** Packet ids that are being stored: what comes behind them waits, so that messages of one name keep their order. */
+  /** The number of packet ids being stored. Later messages wait, so that messages of one name keep their order. */
   #storing = 0;
-  /** Of those in flight, how many count. */
+  /** How many in-flight messages count against the window. */
   #unanswered = 0;
   #queue: Queued[] = [];
   #head = 0;
   #bytes = 0;
   #lastId = 0;
-  /** Does the socket take more? */
+  /** Whether the socket accepts more data. */
   writable = true;
 
   constructor(limits: OutboxLimits, port: OutboxPort) {
@@ -82,7 +96,10 @@ export class Outbox {
     return this.#queue.length - this.#head;
   }
 
-  /** Where in the log lies what a group may give to others. What was sent with QoS 2 is no one else's any more [MQTT-4.8.2-5]. */
+  /**
+   * The log positions of the messages that a group may reassign to other members. A message sent with QoS 2 cannot be
+   * reassigned [MQTT-4.8.2-5].
+   */
   open(group: GroupSeat): Place[] {
     const found: Place[] = [];
     for (const each of this.#inFlight.values())
@@ -92,8 +109,8 @@ export class Outbox {
   }
 
   /**
-   * The same when the client has gone. It had to answer in order [MQTT-4.6.0-2], so only the oldest message in flight can be what it failed on; those behind it are
-   * not blamed.
+   * Like `open`, after the client has disconnected. It had to acknowledge in order [MQTT-4.6.0-2], so only the oldest
+   * message in flight can have caused its failure; later ones are not marked as failed.
    */
   left(group: GroupSeat): Place[] {
     const [oldest] = this.#inFlight.values();
@@ -103,7 +120,7 @@ export class Outbox {
     return found;
   }
 
-  /** Where in the log lies what waits to be sent, of a group's messages or of the client's own. */
+  /** The log positions of the queued messages of a group, or of the client's own subscriptions. */
   unsent(group: GroupSeat | undefined): Place[] {
     const found: Place[] = [];
     for (const { outbound, packetId } of this.#queue.slice(this.#head)) {
@@ -130,24 +147,27 @@ export class Outbox {
     return this.#bytes < this.#limits.maxBytes && this.queued < this.#limits.maxMessages;
   }
 
-  /** The caller has asked {@link hasRoom}. */
+  /** The caller must have checked {@link hasRoom}. */
   take(outbound: Outbound): void {
     if (this.queued === 0 && this.#isSendable(outbound)) this.#sendNow({ outbound, packetId: undefined });
     else this.#push(outbound, undefined);
   }
 
-  /** From an earlier connection: the id is taken, until it is sent {@link again}, or done. */
+  /**
+   * Restores an in-flight message of an earlier connection. Its id stays reserved until it is sent {@link again}, or
+   * done.
+   */
   restore(flight: Omit<InFlight, 'counts'>): void {
     this.#inFlight.set(flight.packetId, { ...flight, counts: false });
   }
 
-  /** Sends what an earlier connection had in flight, under its id. */
+  /** Resends a message that an earlier connection had in flight, under the same id. */
   again(outbound: Outbound, packetId: number): void {
     this.#push(outbound, packetId);
     this.pump();
   }
 
-  /** The client has the message, and knows nothing of its id any more. */
+  /** The client has the message and has released its id. */
   done(packetId: number): void {
     const flight = this.#inFlight.get(packetId);
     if (flight === undefined) return;
@@ -201,7 +221,7 @@ export class Outbox {
       this.#port.send(outbound, 0, false);
       return;
     }
-    // the client has answered while it waited here [MQTT-4.3.3-6]
+    // the client acknowledged it while it was queued [MQTT-4.3.3-6]
     if (earlierId !== undefined && this.#inFlight.get(earlierId)?.state !== 'sent') return;
     const packetId = earlierId ?? this.#freeId();
     const isRepeated = earlierId !== undefined;
@@ -234,7 +254,7 @@ export class Outbox {
     isLater = true;
   }
 
-  /** [MQTT-2.2.1-4]; the window is smaller than the number of ids, so there is one. */
+  /** [MQTT-2.2.1-4]; the window is smaller than the number of ids, so a free one exists. */
   #freeId(): number {
     do this.#lastId = (this.#lastId % 65_535) + 1;
     while (this.#inFlight.has(this.#lastId));
@@ -242,17 +262,17 @@ export class Outbox {
   }
 }
 
-/** What a queued message holds in memory, roughly and rather too much than too little. */
+/** A generous estimate of the memory that a queued message uses. */
 function weight({ topic, payload, properties }: Message): number {
   let bytes = 256 + topic.length + payload.length + (properties.correlationData?.length ?? 0);
   for (const [name, value] of properties.user ?? []) bytes += 64 + name.length + value.length;
   return bytes;
 }
 
-/** Bytes of its own, shared by all who queue the message: a view would keep the whole chunk it was read with. */
+/** A copy shared by all clients that queue the message. A view would pin the whole chunk that it was read in. */
 function ownCopy(message: Message): Message {
   const { correlationData, ...properties } = message.properties;
-  // cheaper to copy than to remember
+  // cheaper to copy than to cache
   if (correlationData === undefined && message.payload.length <= SMALL_BYTES)
     return { ...message, payload: Buffer.from(message.payload) };
   const known = copies.get(message);

@@ -47,12 +47,15 @@ export class ReadCheck {
     return true;
   }
 
-  /** Ends the connection over a forbidden message that cannot just be left out. Nothing more is sent until then. */
+  /**
+   * Closes the connection because of a forbidden message that cannot simply be skipped. Nothing more is sent until
+   * then.
+   */
   refuse({ message: { topic } }: Outbound): void {
     const session = this.#session;
     session.port.authorize('read', topic); // for the audit log
     session.writable(false);
-    // not at once: the caller is going through its subscribers
+    // deferred, because the caller is iterating over its subscribers
     queueMicrotask(() => session.kick(REASON.notAuthorized, `it may not read ${topic.slice(0, 200)}`));
   }
 }

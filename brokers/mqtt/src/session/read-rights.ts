@@ -3,8 +3,9 @@ import type { SessionPort } from './port.ts';
 import { sharedParts } from './shared-filter.ts';
 
 /**
- * A wildcard subscription is always accepted, and its messages are checked one by one. A member of a shared subscription has to be allowed everything that its filter
- * matches: a message that it dropped would be lost to the whole group.
+ * A wildcard subscription is always accepted, and its messages are checked one by one. A member of a shared
+ * subscription has to be allowed everything that its filter matches: a message that it dropped would be lost to the
+ * whole group.
  */
 export function maySubscribe(port: Pick<SessionPort, 'authorize'>, written: string): boolean {
   const { name, filter = written } = sharedParts(written);

@@ -1,39 +1,43 @@
 /**
- * What `__sessions` holds, by client id. Keys are a letter and the parts, joined by U+0000; values are rows as in Meta.
+ * The contents of `__sessions`, by client id. Keys are a letter and the parts, joined by U+0000; values are rows as in
+ * Meta.
  *
- *     s client              the session: how long it is kept, its will, where it stands, its first filters
+ *     s client              the session: its expiry, its will, its positions, its first filters
  *     s U+0001 number       a will that is due and not yet published (due-wills.ts)
  *     f client, filter      each further filter
- *     i client, packet id   a message of QoS 2 from the client: stored, and not released
- *     u client, packet id   a message that is being sent to it with QoS 2
- *     d client              how far it has been sent messages of QoS 2
+ *     i client, packet id   a QoS 2 message from the client: stored, and not released
+ *     u client, packet id   a QoS 2 message that is being sent to the client
+ *     d client              the positions up to which QoS 2 messages were sent to the client
  */
 import type { RetainedMessage, StateRecord } from '@robustmq/broker-common';
 import { type Principal, type RowCodec, rowCodec, StorageError } from '@robustmq/core';
 
 const SEPARATOR = '\u0000';
 
-/** A place in a log: topic id, shard, offset. */
+/** A position in a log: topic id, shard, offset. */
 export type StoredPlace = readonly [topicId: string, shard: number, offset: number];
 
 export interface StoredWill {
   readonly topic: string;
   readonly qos: 0 | 1 | 2;
   readonly retain: boolean;
-  /** When it was given, wall time in ms. */
+  /** When the will was set, wall time in ms. */
   readonly timestamp: number;
   /** Seconds from the end of the connection. */
   readonly delay: number;
-  /** Base64, as `correlationData` in the properties. */
+  /** Base64, as is `correlationData` in the properties. */
   readonly payload: string;
   readonly properties: Readonly<Record<string, unknown>>;
-  /** Whose rights it is published with. Earlier releases stored none: their wills are published unchecked. */
+  /**
+   * The user whose permissions apply when it is published. Earlier releases stored none, so their wills are published
+   * unchecked.
+   */
   readonly author?: Principal;
-  /** Set once it is due, if its session has a subscription with No Local: its record must say whose it is. */
+  /** Set once it is due, if its session has a No Local subscription. Its record must then name its client. */
   readonly isNoLocal?: true;
 }
 
-/** As the client wrote it, `$share/name/` included. */
+/** The filter is as the client wrote it, including `$share/name/`. */
 export interface StoredFilter {
   readonly filter: string;
   readonly qos: 0 | 1 | 2;
@@ -42,11 +46,11 @@ export interface StoredFilter {
   readonly identifier?: number;
   /** The record filter. */
   readonly where?: string;
-  /** Where it begins, in the shards in which its client had a backlog when it subscribed. */
+  /** Its start positions in the shards where its client had a backlog when it subscribed. */
   readonly since?: readonly StoredPlace[];
 }
 
-/** Where a message lies that is on its way to a client: in a user's log, or among the retained ones, by its name. */
+/** Where an in-flight message is stored: at a position in a topic, or by name among the retained messages. */
 export interface StoredSource {
   readonly place?: StoredPlace;
   readonly retained?: string;
@@ -54,9 +58,9 @@ export interface StoredSource {
   readonly copy?: RetainedMessage['copy'];
 }
 
-/** Where a client stands in the log. */
-export interface Standing {
-  /** In each shard that it reads, the first message that it was not sent. */
+/** A client's positions in the log. */
+export interface Positions {
+  /** For each shard that it reads, the first message not sent to it. */
   readonly next: readonly StoredPlace[];
   /** The same for each shared subscription, by the filter as the client wrote it. */
   readonly groups?: Readonly<Record<string, readonly StoredPlace[]>> | undefined;
@@ -68,38 +72,44 @@ export interface Standing {
   readonly sent: readonly ({ readonly packetId: number } & StoredSource)[];
 }
 
-export interface StoredSession extends Standing {
-  /** Wall time in ms when there is something to do; null while the client is connected. It comes first: the heads of all rows are looked through. */
+export interface StoredSession extends Positions {
+  /**
+   * Wall time in ms of the next scheduled action; null while the client is connected. It is the first field, because
+   * the beginnings of all rows are scanned for it.
+   */
   readonly due: number | null;
-  /** In a cluster: the connection that has it, or had it when its node was taken for dead. */
+  /** In a cluster: the connection that holds the session, or held it when its node was presumed dead. */
   readonly by?: string;
-  /** It began with that connection. */
+  /** The session began with that connection. */
   readonly isNew?: true;
-  /** It ends with its connection, and is here so that all nodes know of the client. */
+  /** The session ends with its connection. It is stored only so that all nodes know of the client. */
   readonly isBrief?: true;
-  /** Its owner. A session of an anonymous client, or of an earlier release, has none and goes to whoever resumes it. */
+  /**
+   * The user who owns it. A session of an anonymous client, or from an earlier release, has none and can be resumed by
+   * any user.
+   */
   readonly user?: string;
   /** Its owner logged in with a token or through the hook after a user of the same name was deleted. */
   readonly isReadmitted?: true;
   /** Seconds that it outlives its connection. */
   readonly expiry: number;
-  /** Since when the client is away, wall time in ms. */
+  /** When the client disconnected, wall time in ms. */
   readonly away?: number;
   readonly will?: StoredWill;
   readonly willAt?: number;
-  /** Set if the row is no session and only holds the due will of this client. */
+  /** Set if the row is not a session and only holds the due will of this client. */
   readonly willOf?: string;
   readonly filters: readonly StoredFilter[];
 }
 
-/** A message of QoS 2 on its way to the client. */
+/** A QoS 2 message in flight to the client. */
 export interface StoredFlight extends StoredSource {
-  /** The client has it. */
+  /** The client has received it. */
   readonly released?: true;
 }
 
-/** Only the fields of a standing. Spread over a stored session, it also clears those that no longer apply. */
-export function standingIn({ next, sent, groups, retainedOwed, retainedSent }: Standing): Standing {
+/** Picks only the position fields. Spread over a stored session, the result also clears those that no longer apply. */
+export function positionsIn({ next, sent, groups, retainedOwed, retainedSent }: Positions): Positions {
   return { next, sent, groups, retainedOwed, retainedSent };
 }
 
@@ -163,7 +173,8 @@ export function readRecord({ key, value }: StateRecord): ReadRecord {
 
 const sessionCodec: RowCodec<StoredSession> = rowCodec('s', 1, (json) => {
   expectLists(json, 'next', 'sent', 'filters');
-  return json as unknown as StoredSession; // the rest is looked at where it is used, and what a newer build added stays
+  // other fields are checked where they are used, and fields added by a newer build are preserved
+  return json as unknown as StoredSession;
 });
 
 const filterCodec: RowCodec<StoredFilter> = rowCodec('f', 1, (json) => json as unknown as StoredFilter); // as above

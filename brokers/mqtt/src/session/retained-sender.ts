@@ -2,15 +2,18 @@ import { type Filterable, Match, type RetainedMessage, type Subscription, wants 
 import { Pace } from '@robustmq/core';
 import type { MqttServices } from '../services.ts';
 import type { Outbound } from './outbox.ts';
-import type { Standing } from './records.ts';
+import type { Positions } from './records.ts';
 import type { Session } from './session.ts';
 
-/** Characters of the filters that a stored session lists as owed retained messages: the session is one record. */
+/**
+ * Limits the total length of the filters that a stored session lists as awaiting retained messages, since the session
+ * is one record.
+ */
 const MAX_OWED_LENGTH = 65_536;
-const PIECE_MS = 2;
+const TIME_SLICE_MS = 2;
 
 export interface RetainedSink {
-  /** Resolves when the queue has room; to false when the connection has ended. */
+  /** Resolves to true when the queue has capacity, or to false when the connection has ended. */
   room(): Promise<boolean>;
   /** @returns false when the client may not read the message */
   take(outbound: Outbound): boolean;
@@ -21,7 +24,7 @@ interface Job {
   readonly subscription: Subscription;
   /** Names that an earlier connection left in flight. */
   readonly inFlight: ReadonlySet<string | undefined> | undefined;
-  /** The last name that has left the queue; '' before the first. Undefined where no session keeps track of it. */
+  /** The last name that has left the queue; '' before the first. Undefined if no persistent session tracks it. */
   sent: string | undefined;
   /** Its messages in the client's queue. */
   queued: number;
@@ -29,13 +32,16 @@ interface Job {
   isRead: boolean;
 }
 
-/** Sends retained messages to one client, subscription by subscription, and tracks what a kept session is still owed. */
+/**
+ * Sends retained messages to one client, one subscription at a time, and tracks which ones a persistent session has yet
+ * to receive.
+ */
 export class RetainedSender {
   readonly #session: Session;
   readonly #services: Pick<MqttServices, 'retained' | 'clock' | 'logger'>;
   readonly #sink: RetainedSink;
   readonly #waiting: Job[] = [];
-  /** Of a kept session, by filter, in the order in which they are sent. */
+  /** The unfinished jobs of a persistent session, by filter, in sending order. */
   readonly #owed = new Map<string, Job>();
   #isSending = false;
 
@@ -45,18 +51,18 @@ export class RetainedSender {
     this.#sink = sink;
   }
 
-  /** While it is, live messages stay in the log. */
+  /** While this is true, live messages stay in the log. */
   get isBusy(): boolean {
     return this.#isSending || this.#waiting.length > 0;
   }
 
   add(subscription: Subscription): void {
-    const isKept = subscription.qos > 0 && this.#session.client.expiry > 0;
-    this.#add({ subscription, inFlight: undefined, sent: isKept ? '' : undefined, queued: 0, isRead: false });
+    const isPersistent = subscription.qos > 0 && this.#session.client.expiry > 0;
+    this.#add({ subscription, inFlight: undefined, sent: isPersistent ? '' : undefined, queued: 0, isRead: false });
   }
 
   /** Continues where an earlier connection stopped. */
-  resume({ retainedOwed = [], retainedSent }: Standing, subscriptions: ReadonlyMap<string, Subscription>): void {
+  resume({ retainedOwed = [], retainedSent }: Positions, subscriptions: ReadonlyMap<string, Subscription>): void {
     if (retainedOwed.length === 0) return;
     const inFlight = new Set([...this.#session.outbox.inFlight()].map(({ retained }) => retained));
     for (const filter of retainedOwed) {
@@ -74,8 +80,8 @@ export class RetainedSender {
     if (!this.#isSending && this.#waiting.length > 0) void this.#run();
   }
 
-  /** What a kept session stores. Only the first filter can be partly sent. */
-  owed(): Pick<Standing, 'retainedOwed' | 'retainedSent'> | undefined {
+  /** The progress that a persistent session stores. Only the first filter can be partly sent. */
+  owed(): Pick<Positions, 'retainedOwed' | 'retainedSent'> | undefined {
     const [first] = this.#owed.values();
     if (first === undefined) return undefined;
     let length = 0;
@@ -99,7 +105,7 @@ export class RetainedSender {
   async #run(): Promise<void> {
     const { clock, logger } = this.#services;
     this.#isSending = true;
-    const pace = new Pace(clock, PIECE_MS);
+    const pace = new Pace(clock, TIME_SLICE_MS);
     try {
       for (let job = this.#waiting.shift(); job !== undefined; job = this.#waiting.shift()) {
         if (!(await this.#send(job))) return;

@@ -9,13 +9,16 @@ const RETRY_MS = 1000;
 
 export interface ResendOptions {
   readonly inbox: Inbox;
-  /** Resolves when the queue has room, or the connection has ended. */
+  /** Resolves when the queue has capacity, or the connection has ended. */
   room(): Promise<unknown>;
-  /** Called when all that can be read now is queued: other messages may follow. */
+  /** Called when everything that can be read now is queued, so other messages may follow. */
   resumed(): void;
 }
 
-/** Sends what an earlier connection left in flight. Messages whose shard cannot be read follow when it is back. Never rejects. */
+/**
+ * Resends the messages that an earlier connection left in flight. Those whose shard cannot be read follow when it is
+ * available again. Never rejects.
+ */
 export async function resend(
   session: Session,
   { clock, logger, retained }: Pick<MqttServices, 'clock' | 'logger' | 'retained'>,
@@ -28,7 +31,7 @@ export async function resend(
   };
   const send = (flights: readonly InFlight[]): Promise<InFlight[]> =>
     sendAgain(session, flights, { find, room }).catch((err: unknown) => {
-      logger.error({ err, client: session.clientId }, 'what a client had not acknowledged was not sent again');
+      logger.error({ err, client: session.clientId }, 'failed to resend the unacknowledged messages of a client');
       return [];
     });
   let unread = await send([...outbox.inFlight()]);
@@ -60,12 +63,12 @@ async function read(
 }
 
 interface SendAgainOptions extends Pick<ResendOptions, 'room'> {
-  /** `undefined`: the message is gone, or the client may not read it. @throws when it can't be read for now */
+  /** `undefined` if the message is gone, or the client may not read it. @throws if it cannot be read for now */
   find(flight: InFlight): Promise<Outbound | undefined>;
 }
 
 /**
- * What the client was sent and has not acknowledged, in the order in which it was, under the same packet ids [MQTT-4.4.0-1, 4.6.0-1].
+ * Resends unacknowledged messages in their original order, under the same packet ids [MQTT-4.4.0-1, 4.6.0-1].
  * @returns the messages that cannot be read now; they keep their ids
  */
 async function sendAgain(
@@ -74,8 +77,8 @@ async function sendAgain(
   { find, room }: SendAgainOptions,
 ): Promise<InFlight[]> {
   const { outbox, port } = session;
-  /** On a node that is down. */
-  const away = new Set<Shard | undefined>();
+  /** Shards on a node that is down. */
+  const unavailable = new Set<Shard | undefined>();
   const unread = new Set<InFlight>();
   for (const flight of flights) {
     const { packetId } = flight;
@@ -87,20 +90,20 @@ async function sendAgain(
       continue;
     }
     unread.add(flight);
-    if (away.has(flight.shard)) continue;
+    if (unavailable.has(flight.shard)) continue;
     const outbound = await find(flight).catch((error: unknown) => {
       if (!isStorageError(error)) throw error;
-      away.add(flight.shard);
+      unavailable.add(flight.shard);
       return undefined;
     });
-    if (away.has(flight.shard)) continue;
+    if (unavailable.has(flight.shard)) continue;
     unread.delete(flight);
     await room();
     if (!session.connected) return [];
     if (outbound !== undefined) outbox.again(outbound, packetId);
     else if (flight.qos === 1) outbox.done(packetId);
     else {
-      // retention has removed it: the client has nothing to do but to forget the id
+      // retention has removed the message, so the client only has to release the id
       flight.state = 'released';
       port.remember({ type: 'done', packetId }, release);
     }

@@ -25,23 +25,23 @@ import {
 } from '@robustmq/core';
 import type { Sender } from '../publishing.ts';
 import { Cleanups } from './cleanups.ts';
-import type { ConnectAnswer, DueWill, EndedSession, LivingCommand, SessionCommand } from './commands.ts';
+import type { ConnectAnswer, DueWill, EndedSession, LiveGatewaysCommand, SessionCommand } from './commands.ts';
 import { Gateway } from './gateway.ts';
+import type { ConnectRequest, OpenedSession, SessionChannel, TakenOver } from './session-channel.ts';
 import { sessionMachine } from './session-machine.ts';
 import type { Sessions } from './sessions.ts';
 import { groupName, sharedParts } from './shared-filter.ts';
-import type { ConnectWish, OpenedSession, SessionWay, TakenOver } from './way.ts';
 import { willMessage, willOf } from './will.ts';
 
 const TOPIC = '__sessions';
-/** How long a client waits for the state of its session to be read. */
-const PATIENCE_MS = 10_000;
-/** Between two rounds that note where connected clients stand, */
-const NOTE_MS = 1000;
-/** and how many of them in a round. */
-const MAX_NOTED = 1000;
-/** How long the event loop is kept for it at a time. */
-const TURN_MS = 0.5;
+/** How long a client waits for the state of its session to be loaded. */
+const LOAD_TIMEOUT_MS = 10_000;
+/** The interval between rounds that checkpoint the positions of connected clients. */
+const CHECKPOINT_INTERVAL_MS = 1000;
+/** Maximum clients checkpointed per round. */
+const MAX_CHECKPOINTS_PER_ROUND = 1000;
+/** How long such work may block the event loop at a time. */
+const TIME_SLICE_MS = 0.5;
 
 export interface SessionHostOptions {
   readonly storage: StorageAdapter;
@@ -49,11 +49,11 @@ export interface SessionHostOptions {
   readonly random: Random;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** In a cluster: the same broker on the other nodes, this node, and what begins the names of services. */
+  /** In a cluster: access to the same broker on other nodes, this node's id, and the prefix of service names. */
   readonly cluster: { readonly nodes: Nodes; readonly node: number; readonly broker: string } | undefined;
   readonly wills: {
     mayPublish(author: Principal, name: string): boolean;
-    /** `undefined`: there is nothing to store. @throws why it is refused */
+    /** `undefined` if there is nothing to store. @throws if the will is refused */
     prepare(will: Message, sender: Sender): Promise<Publish | undefined>;
   };
   /** Resolves when the group no longer waits for the client. Never rejects. */
@@ -61,22 +61,25 @@ export interface SessionHostOptions {
   isDeleted(user: string): boolean;
 }
 
-/** A connected client of which the owner of its client id knows. */
-export interface Connected {
-  /** Notes where it stands. */
-  note(): void;
+/** A connected client that is registered with the owner of its client id. */
+export interface ConnectedSession {
+  /** Stores its current positions. */
+  checkpoint(): void;
 }
 
 type SessionCoordinator = Coordinator<Sessions, SessionCommand, Answer>;
 
-/** Sessions that outlive their connections; in a cluster, all clients. A single node that no such client has ever used has no topic for them, either. */
+/**
+ * Hosts persistent sessions and, in a cluster, the registrations of all clients. A single node creates their topic only
+ * when the first persistent session is opened.
+ */
 export class SessionHost {
   readonly cleanups: Cleanups;
   readonly #options: SessionHostOptions;
-  /** Whoever was sent something since it was last noted where they stand, longest ago first. */
-  readonly #moved = new Set<Connected>();
+  /** Clients that were sent something since their last checkpoint, oldest first. */
+  readonly #dirty = new Set<ConnectedSession>();
   /** In a cluster. */
-  readonly #connected = new Set<Connected>();
+  readonly #connected = new Set<ConnectedSession>();
   readonly #coordinator = new Lazy(() => this.#open());
   #gateway: Gateway | undefined;
   #connections = 0;
@@ -99,30 +102,31 @@ export class SessionHost {
   }
 
   /**
-   * Resolves when what the answer rests on is stored. `takenOver` is called when the client has come by another node.
+   * Resolves when the state that the response depends on is stored. `takenOver` is called when the client connects
+   * through another node.
    * @throws NOT_COORDINATOR, COORDINATOR_LOADING, BACKPRESSURE, META_UNAVAILABLE, TIMEOUT
    */
-  async connect(wish: ConnectWish, takenOver: TakenOver): Promise<OpenedSession> {
+  async connect(request: ConnectRequest, takenOver: TakenOver): Promise<OpenedSession> {
     const coordinator = await this.#coordinator.get();
-    if (this.#gateway !== undefined) return this.#gateway.connect(wish, takenOver);
-    const { client } = wish;
-    await coordinator.loading(coordinator.shardOf(client), PATIENCE_MS);
+    if (this.#gateway !== undefined) return this.#gateway.connect(request, takenOver);
+    const { client } = request;
+    await coordinator.loading(coordinator.shardOf(client), LOAD_TIMEOUT_MS);
     const connection = `${++this.#connections}`;
-    const way: SessionWay = { connection, run: (command) => coordinator.run(client, command) };
+    const way: SessionChannel = { connection, run: (command) => coordinator.run(client, command) };
     const answer = await new Promise<ConnectAnswer>((answered, failed) =>
-      way.run({ ...wish, type: 'connect', connection, to: { answered, failed } }),
+      way.run({ ...request, type: 'connect', connection, to: { answered, failed } }),
     );
     return { ...answer, way };
   }
 
-  /** Of the shards that this node answers for. @throws as {@link connect} */
+  /** Lists the sessions in the shards that this node owns. @throws as {@link connect} */
   async list({ most, search }: SessionQuery): Promise<readonly SessionInfo[]> {
     if (!this.isUsed) return [];
     const coordinator = await this.#coordinator.get();
-    const pace = new Pace(this.#options.clock, TURN_MS);
+    const pace = new Pace(this.#options.clock, TIME_SLICE_MS);
     let found: readonly SessionInfo[] = [];
     for (const shard of coordinator.shards()) {
-      await coordinator.loading(shard, PATIENCE_MS);
+      await coordinator.loading(shard, LOAD_TIMEOUT_MS);
       const some = await new Promise<readonly SessionInfo[]>((answered, failed) =>
         coordinator.runOn(shard, { type: 'list', most: most - found.length, search, to: { answered, failed } }),
       );
@@ -136,29 +140,29 @@ export class SessionHost {
   async usersChanged(): Promise<void> {
     const { clock, logger } = this.#options;
     const coordinator = this.#coordinator.value;
-    const pace = new Pace(clock, TURN_MS);
+    const pace = new Pace(clock, TIME_SLICE_MS);
     for (const shard of coordinator?.shards() ?? []) {
       const run = async (): Promise<void> => coordinator?.runOn(shard, { type: 'users' });
       // a shard that is loading or has moved checks its users when it is loaded
-      await retried(clock, clock.monotonic() + PATIENCE_MS, run).catch((err) =>
+      await retried(clock, clock.monotonic() + LOAD_TIMEOUT_MS, run).catch((err) =>
         logger.debug({ shard, err }, 'sessions of deleted users are removed later'),
       );
       await pace.turn();
     }
   }
 
-  /** It is there from now on. */
-  came(connected: Connected): void {
+  /** Registers a connected client. */
+  register(connected: ConnectedSession): void {
     if (this.isCluster) this.#connected.add(connected);
   }
 
-  moved(connected: Connected): void {
-    this.#moved.add(connected);
-    this.#timer ??= this.#noteLater();
+  markDirty(connected: ConnectedSession): void {
+    this.#dirty.add(connected);
+    this.#timer ??= this.#scheduleCheckpoints();
   }
 
-  left(connected: Connected): void {
-    this.#moved.delete(connected);
+  unregister(connected: ConnectedSession): void {
+    this.#dirty.delete(connected);
     this.#connected.delete(connected);
   }
 
@@ -171,18 +175,18 @@ export class SessionHost {
     await coordinator?.close();
   }
 
-  #noteLater(): Timer {
-    return this.#options.clock.timer(NOTE_MS, () => void this.#note());
+  #scheduleCheckpoints(): Timer {
+    return this.#options.clock.timer(CHECKPOINT_INTERVAL_MS, () => void this.#checkpointRound());
   }
 
-  async #note(): Promise<void> {
-    const pace = new Pace(this.#options.clock, TURN_MS);
-    for (const connected of [...this.#moved].slice(0, MAX_NOTED)) {
+  async #checkpointRound(): Promise<void> {
+    const pace = new Pace(this.#options.clock, TIME_SLICE_MS);
+    for (const connected of [...this.#dirty].slice(0, MAX_CHECKPOINTS_PER_ROUND)) {
       if (this.#isClosed) break;
-      if (this.#moved.delete(connected)) connected.note();
+      if (this.#dirty.delete(connected)) connected.checkpoint();
       await pace.turn();
     }
-    this.#timer = this.#moved.size === 0 || this.#isClosed ? undefined : this.#noteLater();
+    this.#timer = this.#dirty.size === 0 || this.#isClosed ? undefined : this.#scheduleCheckpoints();
   }
 
   async #open(): Promise<SessionCoordinator> {
@@ -203,25 +207,25 @@ export class SessionHost {
     if (cluster !== undefined)
       this.#gateway = new Gateway({
         ...{ ...rest, ...cluster, coordinator },
-        tell: (living) => this.#tell(coordinator, living),
+        tell: (living) => this.#notifyShards(coordinator, living),
         noteAll: () => {
-          for (const connected of this.#connected) this.moved(connected);
+          for (const connected of this.#connected) this.markDirty(connected);
         },
       });
     return coordinator;
   }
 
-  /** @returns false when a shard could not hear it now */
-  #tell(coordinator: SessionCoordinator, living: LivingCommand): boolean {
-    let isTold = true;
+  /** @returns false if a shard could not be notified now */
+  #notifyShards(coordinator: SessionCoordinator, living: LiveGatewaysCommand): boolean {
+    let allNotified = true;
     for (const shard of coordinator.shards())
       try {
         coordinator.runOn(shard, living);
       } catch (error) {
         if (!(error instanceof RobustError)) throw error;
-        isTold = false;
+        allNotified = false;
       }
-    return isTold;
+    return allNotified;
   }
 
   #afterCleanup(client: string, to: Reply<ConnectAnswer>): Reply<ConnectAnswer> {
@@ -243,7 +247,9 @@ export class SessionHost {
     }
   }
 
-  /** Never rejects. If this node stops or loses the shard first, the will stays stored, and the next owner publishes it. */
+  /**
+   * Never rejects. If this node stops or loses the shard first, the will stays stored, and the next owner publishes it.
+   */
   async #publishWill(due: DueWill): Promise<void> {
     if (this.#isClosed) return;
     const { clock, logger } = this.#options;
@@ -268,7 +274,7 @@ export class SessionHost {
     }
   }
 
-  /** `undefined`: there is nothing to store. */
+  /** `undefined` if there is nothing to store. */
   async #prepareWill({ client, will }: DueWill): Promise<Publish | undefined> {
     const { wills, logger, clock } = this.#options;
     if (will.author !== undefined && !wills.mayPublish(will.author, will.topic)) {

@@ -1,6 +1,7 @@
 /**
- * What a connection knows of its client, from the CONNECT to the end. What each packet does lies in `../handlers`, one file a packet. All of it is a pure machine: packets and
- * outcomes in, calls on {@link SessionPort} out; no socket, no timer, no storage, and the clock is handed in. The shell around it is `connection.ts`.
+ * A connection's protocol state, from the CONNECT to the end. The packet handlers are in `../handlers`, one file per
+ * packet. Together they form a pure state machine: packets and outcomes go in, calls on {@link SessionPort} come out.
+ * It has no socket, timer or storage, and the clock is injected. Its I/O layer is `connection.ts`.
  */
 import type { Delivery, DeliverySink, GroupSeat, Place } from '@robustmq/broker-common';
 import { type Clock, deletionTime } from '@robustmq/core';
@@ -17,7 +18,7 @@ export interface SessionLimits {
   readonly receiveMaximum: number;
   readonly topicAliasMaximum: number;
   readonly maxPacketBytes: number;
-  /** Messages of QoS 1 and 2 in flight to a client that names no receive maximum, or a larger one. */
+  /** Maximum QoS 1 and 2 messages in flight to a client that sets no receive maximum, or a larger one. */
   readonly maxInflight: number;
   readonly maxQueuedBytes: number;
   readonly maxQueuedMessages: number;
@@ -25,7 +26,7 @@ export interface SessionLimits {
   readonly maxKeepAliveMs: number;
 }
 
-/** Who is connected. */
+/** The connected client. */
 export interface Client {
   readonly id: string;
   readonly version: Version;
@@ -34,28 +35,28 @@ export interface Client {
   readonly keepAlive: number;
   /** Seconds that the session outlives the connection. */
   expiry: number;
-  /** Taken back by a DISCONNECT. */
+  /** Cancelled by a DISCONNECT. */
   will: DelayedWill | undefined;
 }
 
-/** Mosquitto's receive maximum. As a bridge with MQTT 3 it can't tell it, and loses messages of QoS 2 beyond it. */
+/** Mosquitto's receive maximum. As an MQTT 3 bridge it cannot announce it, and loses QoS 2 messages beyond it. */
 const BRIDGE_WINDOW = 20;
 
 export class Session implements DeliverySink {
   readonly limits: SessionLimits;
   readonly port: SessionPort;
   readonly clock: Clock;
-  /** What the client is owed for its PUBLISHes. */
+  /** Pending acknowledgements of the client's PUBLISHes. */
   readonly acks: AckQueue = new AckQueue();
-  /** Packet ids of QoS 2 that are on their way into the log, */
+  /** Packet ids of QoS 2 messages that are being stored. */
   readonly arriving: Set<number> = new Set();
-  /** and those that are there: until the client releases the id, a PUBLISH with it is a repetition. */
+  /** Packet ids of stored QoS 2 messages. Until the client releases an id, a PUBLISH with it is a duplicate. */
   readonly received: Set<number> = new Set();
-  /** Those whose last message was refused. */
+  /** Packet ids whose last message was refused. */
   refused: Set<number> | undefined;
   /** Topic aliases that the client has set. */
   readonly aliases: Map<number, string> = new Map();
-  /** One of its subscriptions does not want the client's own messages: its records must say whose they are. */
+  /** One of its subscriptions has No Local, so its records must name their client. */
   isNoLocal = false;
   readonly #ownAliases = new Map<string, number>();
   #state: 'waiting' | 'opening' | 'connected' | 'closed' = 'waiting';
@@ -68,13 +69,13 @@ export class Session implements DeliverySink {
     this.clock = clock;
   }
 
-  /** Of a connected session. */
+  /** Throws before the CONNECT. */
   get client(): Client {
     if (this.#client === undefined) throw new Error('there is no client before its CONNECT');
     return this.#client;
   }
 
-  /** Of a connected session. */
+  /** Throws before the session has started. */
   get outbox(): Outbox {
     if (this.#outbox === undefined) throw new Error('nothing is sent before a CONNACK');
     return this.#outbox;
@@ -103,22 +104,25 @@ export class Session implements DeliverySink {
     return seconds === 0 ? Number.POSITIVE_INFINITY : seconds * 1500;
   }
 
-  /** The client id when its records must say whose they are. */
+  /** The client id, if its records must name their client. */
   get publisherNote(): string | undefined {
     return this.isNoLocal ? this.clientId : undefined;
   }
 
-  /** What the client has not acknowledged of a group's messages. */
+  /** The group's messages that the client has not acknowledged. */
   open(group: GroupSeat): Place[] {
     return this.#outbox?.open(group) ?? [];
   }
 
-  /** The same when it has gone. */
+  /** Like `open`, after the client has disconnected. */
   left(group: GroupSeat): Place[] {
     return this.#outbox?.left(group) ?? [];
   }
 
-  /** The client refuses a message. Nobody else gets it [MQTT-4.8.2-6]; that of a group stays in flight until its dead letter is certain. */
+  /**
+   * The client refuses a message. No other client gets it [MQTT-4.8.2-6]; a group's message stays in flight until its
+   * dead letter is durable.
+   */
   rejected(flight: InFlight, then: () => void): void {
     const { group, shard, offset } = flight;
     if (group === undefined || shard === undefined) then();
@@ -132,13 +136,13 @@ export class Session implements DeliverySink {
     return this.#outbox?.queuedBytes ?? 0;
   }
 
-  /** The CONNECT is good; the session is being looked for. */
+  /** Called when the CONNECT is valid and the session lookup begins. */
   opening(client: Client): void {
     this.#client = client;
     this.#state = 'opening';
   }
 
-  /** The CONNACK follows. */
+  /** Called just before the CONNACK is sent. */
   start(): void {
     const { properties, isBridge } = this.client.connect;
     const { receiveMaximum = isBridge ? BRIDGE_WINDOW : this.limits.maxInflight } = properties;
@@ -156,7 +160,7 @@ export class Session implements DeliverySink {
     this.#state = 'connected';
   }
 
-  /** What came in could not be read, or broke a rule. Errors of other kinds are not the client's: they are thrown on. */
+  /** Handles malformed input or a protocol violation. Other errors are not the client's fault, and are rethrown. */
   failed(error: unknown): void {
     if (!(error instanceof MqttError)) throw error;
     if (this.#state === 'closed') return;
@@ -176,24 +180,24 @@ export class Session implements DeliverySink {
     this.#fail(error.reason, error.message);
   }
 
-  /** The broker ends the connection: taken over, shutting down, too long silent. */
+  /** The broker closes the connection, for example after a takeover, at shutdown or on a keep alive timeout. */
   kick(reason: DisconnectReason, why: string): void {
     if (this.#state !== 'closed') this.#fail(reason, why);
   }
 
-  /** The socket is gone, or going. */
+  /** The socket is closed or closing. */
   lost(why: string): void {
     if (this.#state !== 'closed') this.end(why);
   }
 
-  /** `isGoodbye`: the client said so. */
-  end(why: string, isGoodbye = false): void {
+  /** `isGraceful`: the client sent a DISCONNECT. */
+  end(why: string, isGraceful = false): void {
     const hasSession = this.#state === 'connected';
     this.#state = 'closed';
     this.port.close({
       why,
       will: hasSession ? this.#client?.will : undefined,
-      isGoodbye,
+      isGraceful,
       expiry: this.#client?.expiry ?? 0,
     });
     this.#outbox?.clear();
@@ -213,13 +217,13 @@ export class Session implements DeliverySink {
     if (yes) this.pump();
   }
 
-  /** The client has taken something: on with what waits. */
+  /** Sends waiting messages after the client has freed capacity. */
   pump(): void {
     this.#outbox?.pump();
     if (this.hasRoom()) this.port.drained();
   }
 
-  /** [MQTT-3.1.2-24]: what the client does not take is not sent. */
+  /** [MQTT-3.1.2-24]: packets above the client's maximum packet size are not sent. */
   fits(packet: Outgoing): boolean {
     const limit = this.#client?.connect.properties.maximumPacketSize;
     if (limit === undefined) return true;
@@ -234,7 +238,7 @@ export class Session implements DeliverySink {
     const packet = toPublish(outbound, packetId, this.client.version, now, isRepeated);
     if (packet === undefined) this.port.messageExpired?.();
     if (packet === undefined || !this.fits(packet)) {
-      // as if it had been sent [MQTT-3.1.2-25]: its id is stored by now, and the next connection would get it as a repetition
+      // treat it as sent [MQTT-3.1.2-25]: its id is stored by now, and the next connection would get it as a duplicate
       if (outbound.qos === 2) this.port.remember({ type: 'forgotten', packetId }, () => {});
       return false;
     }
@@ -242,7 +246,7 @@ export class Session implements DeliverySink {
     return true;
   }
 
-  /** The names that come first get the aliases that the client has room for [MQTT-3.1.2-26]. */
+  /** Assigns aliases to the first names sent, up to the client's maximum [MQTT-3.1.2-26]. */
   #aliased<P extends ReturnType<typeof toPublish> & object>(packet: P): P {
     const { topicAliasMaximum = 0 } = this.client.connect.properties;
     if (topicAliasMaximum === 0) return packet;
@@ -262,5 +266,5 @@ export class Session implements DeliverySink {
   }
 }
 
-/** Reasons of MQTT 5 from here on are failures. */
+/** MQTT 5 reason codes from this value up are failures. */
 export const FAILURE: number = REASON.unspecifiedError;

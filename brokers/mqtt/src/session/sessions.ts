@@ -9,36 +9,39 @@ import {
   type StoredSession,
 } from './records.ts';
 
-/** What few sessions have beside their row. */
+/** Additional state that only a few sessions have besides their row. */
 export interface Extras {
   readonly filters: Map<string, StoredFilter>;
   readonly received: Set<number>;
   readonly flights: Map<number, StoredFlight>;
-  /** By topic id and shard: the first message of QoS 2 that was not sent. */
+  /** By topic id and shard: the first QoS 2 message that was not sent. */
   readonly done: Map<string, StoredPlace>;
 }
 
-/** Due times are kept for what is due so soon; all others are looked through once in that time. */
+/** Due times are indexed only within this horizon. All rows are scanned once per horizon. */
 const HORIZON_MS = 3_600_000;
-/** Where the due time stands in a row, behind `RM`, version, kind and `{"due":`. */
+/** The position of the due time in a row, after `RM`, version, kind and `{"due":`. */
 const DUE_AT = 11;
-/** Begins the key of a due will's row. No client id has a control character. */
+/** The key prefix of a due will's row. No client id has a control character. */
 const WILL_PREFIX = '\u0001';
 /** The owner in an encoded row. Quotes within strings are escaped, so nothing else matches. */
 const USER = /"user":("(?:[^"\\]|\\.)*")/;
 
-/** The sessions of one shard of `__sessions`, as its records say. Most are away, and stay encoded until their client comes back: a million take 0.3 GB. */
+/**
+ * The sessions of one shard of `__sessions`, built from its records. Most are offline, and stay encoded until their
+ * client reconnects: a million take 0.3 GB.
+ */
 export class Sessions {
-  /** Not stored: the connection that has a session now. */
+  /** Not stored: the connection that currently holds each session. */
   readonly connections: Map<string, string> = new Map();
-  /** In a cluster: the newest connection of a client that waits until an older one has gone, or came meanwhile. */
+  /** In a cluster: a client's newest connection, which is waiting for an older one to leave or arrived meanwhile. */
   readonly newest: Map<string, string> = new Map();
-  /** Not stored: by client and packet id, who waits for a message of QoS 2 that is being published. */
+  /** Not stored: by client and packet id, the callers waiting for a QoS 2 message that is being published. */
   readonly receiving: Map<string, Map<number, ReceiveCommand['to'][]>> = new Map();
   /** Not stored: rows of due wills whose transaction is running. */
   readonly publishingWills: Set<string> = new Set();
   readonly #due = new DueTimes<string>();
-  /** The bytes of each row, a character a byte. */
+  /** The bytes of each row, one character per byte. */
   readonly #rows = new Map<string, string>();
   readonly #extras = new Map<string, Extras>();
   #horizon = 0;
@@ -91,33 +94,33 @@ export class Sessions {
     return this.#extras.get(client);
   }
 
-  /** When somebody is due, or the others have to be looked through. */
+  /** When the next session is due, or the next scan. */
   get next(): number {
     return this.size === 0 ? Number.POSITIVE_INFINITY : Math.min(this.#due.next, this.#horizon);
   }
 
-  /** A client whose row is due; it is out of the list then. */
+  /** Removes and returns a client whose row is due. */
   takeDue(now: number): string | undefined {
-    // first those that were woken: a look replaces their times
+    // take woken sessions first, because a scan overwrites their due times
     const client = this.#due.take(now);
     if (client !== undefined || now < this.#horizon) return client;
-    this.look(now);
+    this.scan(now);
     return this.#due.take(now);
   }
 
-  /** Finds what is due soon. */
-  look(now: number): void {
+  /** Scans all rows for sessions that are due within the horizon. */
+  scan(now: number): void {
     this.#horizon = now + HORIZON_MS;
     for (const [client, row] of this.#rows) this.#schedule(client, row);
   }
 
-  /** Whatever the row says. */
+  /** Schedules the session, regardless of the due time in its row. */
   wake(client: string, at: number): void {
     this.#due.set(client, at);
   }
 
-  /** Clients whose connection was there when the log ended. */
-  *left(): Iterable<string> {
+  /** Clients that were connected at the end of the log. */
+  *connectedAtEnd(): Iterable<string> {
     for (const [client, row] of this.#rows) if (row.startsWith('null', DUE_AT)) yield client;
   }
 
@@ -134,18 +137,18 @@ export class Sessions {
     for (const id of this.#rows.keys()) if (id.startsWith(WILL_PREFIX)) yield id;
   }
 
-  /** Clients whose session belongs to one of these users. No row is decoded for it. */
-  *ownedBy(isMeant: (user: string) => boolean): Iterable<string> {
+  /** Clients whose session belongs to one of these users. No row is decoded for this. */
+  *ownedBy(matchesUser: (user: string) => boolean): Iterable<string> {
     const known = new Map<string, boolean>();
     for (const [client, row] of this.#rows) {
       const user = USER.exec(row)?.[1];
       if (user === undefined) continue;
-      if (!known.has(user)) known.set(user, isMeant(JSON.parse(Buffer.from(user, 'latin1').toString())));
+      if (!known.has(user)) known.set(user, matchesUser(JSON.parse(Buffer.from(user, 'latin1').toString())));
       if (known.get(user) === true) yield client;
     }
   }
 
-  /** Clients with this in their id whose session outlives their connection. */
+  /** Clients with a persistent session whose id contains `search`. */
   *kept(search: string): Iterable<string> {
     for (const [client, row] of this.#rows)
       if (client.includes(search) && !row.includes('"isBrief":true')) yield client;

@@ -1,6 +1,6 @@
 import { topicFilterProblem } from '@robustmq/broker-common';
 
-/** `$share/name/filter`; without a filter where that is not one [MQTT-4.8.2-1, 4.8.2-2]. */
+/** Splits `$share/name/filter`. The filter is undefined if the syntax is invalid [MQTT-4.8.2-1, 4.8.2-2]. */
 export function sharedParts(written: string): {
   readonly name: string | undefined;
   readonly filter: string | undefined;
@@ -12,12 +12,15 @@ export function sharedParts(written: string): {
   return { name, filter: isValid ? filter : undefined };
 }
 
-/** As the client wrote it: the way back. */
+/** The inverse of `sharedParts`: the filter as the client wrote it. */
 export function writtenFilter(name: string | undefined, filter: string): string {
   return name === undefined ? filter : `$share/${name}/${filter}`;
 }
 
-/** Members with different record filters are different groups. No share name has a `#`, and the result has no `/`, as names of groups must not. */
+/**
+ * Members with different record filters form different groups. No share name contains `#`, and the result contains no
+ * `/`, which group names must not.
+ */
 export function groupName(share: string, where: string | undefined): string {
   return where === undefined ? share : `${share}#${encodeURIComponent(where)}`;
 }

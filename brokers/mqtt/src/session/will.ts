@@ -3,7 +3,7 @@ import type { Clock, Principal } from '@robustmq/core';
 import type { DelayedWill } from './port.ts';
 import type { StoredWill } from './records.ts';
 
-/** As it is stored with a session. */
+/** Converts a will to the form stored with a session. */
 export function storedWill({ message, delay }: DelayedWill, principal: Principal): StoredWill {
   const { topic, qos, retain, timestamp, payload, properties } = message;
   const { correlationData, ...rest } = properties;
@@ -27,14 +27,17 @@ export function willOf({ payload, delay, properties, author: _, isNoLocal: __, .
       ...message,
       payload: Buffer.from(payload, 'base64'),
       properties: {
-        ...(rest as MessageProperties), // they were written above
+        ...(rest as MessageProperties), // encoded by storedWill
         ...(typeof correlationData === 'string' && { correlationData: Buffer.from(correlationData, 'base64') }),
       },
     },
   };
 }
 
-/** A will has the time of its publication, not of the CONNECT: its expiry counts from then (section 3.1.3.2.4). */
+/**
+ * A will is stamped with the time of its publication, not of the CONNECT, and its expiry counts from then (section
+ * 3.1.3.2.4).
+ */
 export function willMessage({ message }: DelayedWill, clock: Clock): DelayedWill['message'] {
   return { ...message, timestamp: clock.wall() };
 }

@@ -45,8 +45,9 @@ export async function play(sequence: Sequence, port: number): Promise<string | u
 }
 
 /**
- * Packets in a row, byte for byte, with one freedom: the spec orders PUBACKs among themselves and PUBLISHes among themselves, not one among the other.
- * A PUBACK waits for the storage here, and a message for the reader behind it, so either may be first.
+ * Packets in a row, byte for byte, with one freedom: the spec orders PUBACKs among themselves and PUBLISHes among
+ * themselves, not one among the other. A PUBACK waits for the storage here, and a message for the reader behind it, so
+ * either may be first.
  */
 async function receive(wire: Wire, expected: readonly Buffer[]): Promise<string | undefined> {
   const open = [...expected];

@@ -13,7 +13,7 @@ import type {
   SessionEnd,
   SessionPort,
   SessionRequest,
-  SubscribeWish,
+  SubscriptionRequest,
 } from '../../src/session/port.ts';
 import { Session, type SessionLimits } from '../../src/session/session.ts';
 
@@ -126,7 +126,7 @@ export class Transcript implements SessionPort {
     this.#lines.push(`= publish ${message.topic} qos ${message.qos}${message.retain ? ' retain' : ''} token ${token}`);
   }
 
-  subscribe(packetId: number, wishes: readonly (SubscribeWish | undefined)[], codes: readonly number[]): void {
+  subscribe(packetId: number, wishes: readonly (SubscriptionRequest | undefined)[], codes: readonly number[]): void {
     const wanted = wishes.map((wish) => {
       if (wish === undefined) return '-';
       const { filter, qos, noLocal } = wish.subscription;

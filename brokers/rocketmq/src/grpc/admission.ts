@@ -1,4 +1,4 @@
-/** What happens to each call before its handler: the client logs in by its headers, and only then is its request read. */
+/** Runs before each call's handler. The client is authenticated from the headers before the request body is read. */
 import {
   status as grpc,
   type Metadata,
@@ -6,7 +6,7 @@ import {
   type ServerInterceptingCallInterface,
   type ServerInterceptor,
 } from '@grpc/grpc-js';
-import type { Services } from '../front.ts';
+import type { Services } from '../frontend.ts';
 import type { Caller, Credentials } from '../model/port.ts';
 import type { RocketSettings } from '../settings.ts';
 import { isSigned } from '../signatures.ts';
@@ -18,8 +18,8 @@ import { Refused, statusOf } from './status.ts';
 
 const MAX_CLIENT_ID_LENGTH = 1024;
 
-/** Who asks, as handlers see it. */
-export interface Asker extends Services {
+/** The context of a call, as handlers see it. */
+export interface CallContext extends Services {
   readonly caller: Caller;
   readonly session: Session;
   readonly connection: Connection;
@@ -27,18 +27,21 @@ export interface Asker extends Services {
 
 /** What handlers get in place of a request. */
 export interface Admitted {
-  readonly asker: Asker;
+  readonly asker: CallContext;
   readonly bytes: Buffer;
 }
 
-export type Ends = ReturnType<ServerInterceptingCallInterface['getConnectionInfo']>;
+export type ConnectionInfo = ReturnType<ServerInterceptingCallInterface['getConnectionInfo']>;
 
-/** `find` gives nothing while the node stops. */
-export function admission(services: Services, find: (ends: Ends) => Connection | undefined): ServerInterceptor {
+/** `find` returns undefined while the node is shutting down. */
+export function admission(
+  services: Services,
+  find: (ends: ConnectionInfo) => Connection | undefined,
+): ServerInterceptor {
   return (method, call) => {
     const ends = call.getConnectionInfo();
     const connection = find(ends);
-    let asker: Asker;
+    let asker: CallContext;
     let isOver = false;
     let arrived = (): void => {};
 
@@ -53,15 +56,15 @@ export function admission(services: Services, find: (ends: Ends) => Connection |
         if (isOver || find(ends) === undefined) return call.sendStatus(stopping);
         asker = { ...services, caller, connection, session: connection.session(caller, clientId) };
       } catch (error) {
-        // every kind of answer has its status in the first field
+        // every response type has its status in field 1
         const answer = encode('HeartbeatResponse', { status: statusOf(error, connection.log) });
         return call.sendMessage(answer, () => call.sendStatus({ code: grpc.OK, details: 'OK' }));
       }
       if (method.requestStream) read();
-      else arrived = connection.inTurn(read);
+      else arrived = connection.scheduleRead(read);
     }
 
-    const intercepted = new PromptCall(call, {
+    const intercepted = new BufferedCall(call, {
       start: (next) =>
         next({
           onReceiveMetadata: (metadata, pass) => void admit(metadata, () => pass(metadata)),
@@ -82,9 +85,12 @@ export function admission(services: Services, find: (ends: Ends) => Connection |
   };
 }
 
-/** gRPC waits for each message to be written before it takes the next. An answer that is complete goes out in one write instead. */
-class PromptCall extends ServerInterceptingCall {
-  /** Which counts what is unsent. Without one, messages wait as usual. */
+/**
+ * gRPC waits for each message to be written before it accepts the next. This class sends a complete response in one
+ * write instead.
+ */
+class BufferedCall extends ServerInterceptingCall {
+  /** The connection that counts unsent bytes. If undefined, messages wait as usual. */
   connection: Connection | undefined;
   #bytes = 0;
 
@@ -99,7 +105,7 @@ class PromptCall extends ServerInterceptingCall {
     written();
   }
 
-  /** The call is over, in whatever way. */
+  /** Releases the call's unsent bytes when it ends for any reason. */
   settle(): void {
     if (this.connection !== undefined) this.connection.unsentBytes -= this.#bytes;
     this.connection = undefined;
@@ -120,8 +126,8 @@ function credentialsIn(metadata: Metadata, settings: RocketSettings): Credential
   if (authorization === undefined) return { securityToken };
   const from = authorization.indexOf('Credential=');
   const to = authorization.lastIndexOf(', SignedHeaders=');
-  if (from < 0 || to < from) throw new Refused('UNAUTHORIZED', 'the header authorization names no Credential');
-  // Go's client names a region and the service behind the key
+  if (from < 0 || to < from) throw new Refused('UNAUTHORIZED', 'the authorization header has no Credential');
+  // the Go client appends a region and the service name to the key
   const accessKey = authorization.slice(from + 'Credential='.length, to).replace(/\/[^/]*\/Rocketmq$/, '');
   const read = () => ({
     signature: Buffer.from(/Signature=(\w*)$/.exec(authorization.slice(to))?.[1] ?? '', 'hex'),

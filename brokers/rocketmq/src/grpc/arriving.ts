@@ -2,16 +2,19 @@ import { constants, type ServerHttp2Stream } from 'node:http2';
 import { PacketRoom } from '@robustmq/broker-common';
 import type { BrokerContext, Timer } from '@robustmq/core';
 
-/** Of each message: `compressed u8 | length u32`. */
+/** The prefix of each message: `compressed u8 | length u32`. */
 const PREFIX_BYTES = 5;
 
-/** Counts the large messages of a call in the node's memory while grpc-js gathers them, and pauses the call while there is no room. */
+/**
+ * Charges a call's large messages to the node's memory while grpc-js buffers them, and pauses the call while no memory
+ * is available.
+ */
 export function countArriving(
   stream: ServerHttp2Stream,
   { memory, clock }: Pick<BrokerContext, 'memory' | 'clock'>,
   maxBytes: number,
 ): void {
-  const room = new PacketRoom(memory, clock);
+  const reservation = new PacketRoom(memory, clock);
   let [prefixSeen, length, missing] = [0, 0, 0];
   let isWaiting = false;
   let deadline: Timer | undefined;
@@ -30,12 +33,12 @@ export function countArriving(
       prefixSeen = (prefixSeen + 1) % PREFIX_BYTES;
       if (prefixSeen === 0) missing = length;
     }
-    // grpc-js refuses a larger message, and discards what comes once the call is answered
+    // grpc-js rejects larger messages, and discards data that arrives after the response
     if (missing > 0 && length <= maxBytes && !stream.writableEnded) enter();
   }
 
   function enter(): void {
-    const waiting = isWaiting ? undefined : room.enter(length);
+    const waiting = isWaiting ? undefined : reservation.enter(length);
     if (waiting !== undefined) {
       isWaiting = true;
       void waiting.then(() => {
@@ -50,18 +53,18 @@ export function countArriving(
   }
 
   function setDeadline(): void {
-    if (Number.isFinite(room.dueAt))
-      deadline ??= clock.timer(room.dueAt - clock.monotonic(), () => stream.close(constants.NGHTTP2_CANCEL));
+    if (Number.isFinite(reservation.dueAt))
+      deadline ??= clock.timer(reservation.dueAt - clock.monotonic(), () => stream.close(constants.NGHTTP2_CANCEL));
   }
 
   function leave(): void {
-    room.leave();
+    reservation.leave();
     deadline?.cancel();
     deadline = undefined;
   }
 
   stream.on('data', received).once('close', () => {
-    room.close();
+    reservation.close();
     leave();
   });
 }

@@ -1,9 +1,12 @@
-/** Bytes to the messages of `messages.ts` and back, with types that follow from that table. */
+/** Encodes and decodes the messages of `messages.ts`, with types derived from that table. */
 import protobuf from 'protobufjs';
 import { MESSAGES } from './messages.ts';
 import { Refused } from './status.ts';
 
-/** A field takes two bytes on the wire and a hundred in memory. This is room for 1,024 messages with 50 properties each. */
+/**
+ * A field takes two bytes on the wire but a hundred in memory. This limit allows 1,024 messages with 50 properties
+ * each.
+ */
 const MAX_FIELDS = 200_000;
 
 /** Field 1, length-delimited. */
@@ -12,7 +15,7 @@ const MESSAGES_TAG = (1 << 3) | 2;
 type Table = typeof MESSAGES;
 export type Name = keyof Table;
 
-/** What is missing on the wire reads as 0 or empty; a message as `null`. */
+/** Absent scalar fields decode as 0 or empty, and absent messages as `null`. */
 export type Read<N extends Name> = { readonly [Field in keyof Table[N]]: ReadField<Table[N][Field]> };
 type ReadField<Spec> = Spec extends `repeated ${infer Type} ${number}`
   ? readonly ReadValue<Type>[]
@@ -46,7 +49,7 @@ const TYPES = typesOf(MESSAGES);
 /** Bytes in the result are views of `bytes`. @throws Refused */
 export function decode<N extends Name>(name: N, bytes: Buffer): Read<N> {
   try {
-    // protobufjs was given the table that the type is made of
+    // safe because the protobufjs types and `Read` come from the same table
     return TYPES[name].decode(new CountingReader(bytes)) as unknown as Read<N>;
   } catch (error) {
     throw refusalOf(name, error);
@@ -72,12 +75,12 @@ export function encode<N extends Name>(name: N, message: Written<N>): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-/** Of a duration or a timestamp. */
+/** Converts a Duration or Timestamp to milliseconds. */
 export function msOf({ seconds, nanos }: Read<'Duration'>): number {
   return (typeof seconds === 'number' ? seconds : seconds.toNumber()) * 1000 + Math.trunc(nanos / 1e6);
 }
 
-/** A duration or a timestamp. */
+/** Converts milliseconds to a Duration or Timestamp. */
 export function timeOf(ms: number): Written<'Duration'> {
   const seconds = Math.floor(ms / 1000);
   return { seconds, nanos: Math.floor(ms - seconds * 1000) * 1e6 };
@@ -85,7 +88,10 @@ export function timeOf(ms: number): Written<'Duration'> {
 
 function refusalOf(name: Name, error: unknown): Refused {
   if (error instanceof Refused) return error;
-  return new Refused('BAD_REQUEST', `the request is no ${name}: ${error instanceof Error ? error.message : error}`);
+  return new Refused(
+    'BAD_REQUEST',
+    `the request is not a valid ${name}: ${error instanceof Error ? error.message : error}`,
+  );
 }
 
 class CountingReader extends protobuf.BufferReader {
@@ -100,14 +106,14 @@ class CountingReader extends protobuf.BufferReader {
 
 function typesOf(table: Table): Record<Name, protobuf.Type> {
   const nested: Record<string, protobuf.IType> = {};
-  // as in proto2, all that is set is written: clients ask whether an offset of 0 is there
+  // proto2 writes every field that is set, which matters because clients check for the presence of an offset of 0
   for (const [name, fields] of Object.entries(table))
     nested[name] = {
       edition: 'proto2',
       fields: Object.fromEntries(Object.entries(fields).map(([field, spec]) => [field, fieldOf(spec)])),
     };
   const root = protobuf.Root.fromJSON({ nested });
-  // one for each name of the table
+  // the entries cover every name in the table
   return Object.fromEntries(Object.keys(table).map((name) => [name, root.lookupType(name)])) as Record<
     Name,
     protobuf.Type

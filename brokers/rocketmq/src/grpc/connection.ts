@@ -1,24 +1,24 @@
 import type { Duplex } from 'node:stream';
 import type { ClientLog, Peer } from '@robustmq/broker-common';
-import type { Services } from '../front.ts';
+import type { Services } from '../frontend.ts';
 import type { Caller } from '../model/port.ts';
 import { Session } from './session.ts';
 import { Refused } from './status.ts';
 
 /** All clients of a Node.js process share one connection. */
 const MAX_CLIENTS = 1024;
-/** Requests that are being received. The others are held back by flow control, at 64 KiB each. */
+/** How many requests are received concurrently. Flow control holds the others at 64 KiB each. */
 const MAX_ARRIVING = 32;
 /** Calls that may wait for the connection's first login. Each may have sent 64 KiB meanwhile. */
 const MAX_CALLS_BEFORE_LOGIN = 64;
-/** For TLS, HTTP/2 and the first request that logs in. */
+/** The time allowed for the TLS handshake, HTTP/2 setup and the first login. */
 const LOGIN_MS = 30_000;
 
 /** One HTTP/2 connection, and the clients that use it. */
 export class Connection {
   readonly peer: Peer;
   readonly log: ClientLog;
-  /** Of answers that the client has not taken yet. */
+  /** Response bytes that the client has not read yet. */
   unsentBytes = 0;
   readonly #stream: Duplex;
   readonly #services: Services;
@@ -26,14 +26,14 @@ export class Connection {
   readonly #waiting = new Set<() => void>();
   #arriving = 0;
   #loggingIn = 0;
-  #loginBy: number;
+  #loginDeadline: number;
 
   constructor(stream: Duplex, peer: Peer, log: ClientLog, services: Services) {
     this.peer = peer;
     this.log = log;
     this.#stream = stream;
     this.#services = services;
-    this.#loginBy = services.ctx.clock.monotonic() + LOGIN_MS;
+    this.#loginDeadline = services.ctx.clock.monotonic() + LOGIN_MS;
   }
 
   get sessions(): Iterable<Session> {
@@ -42,7 +42,7 @@ export class Connection {
 
   /** @throws Refused */
   async logIn(login: () => Promise<Caller>): Promise<Caller> {
-    if (Number.isFinite(this.#loginBy) && this.#loggingIn >= MAX_CALLS_BEFORE_LOGIN)
+    if (Number.isFinite(this.#loginDeadline) && this.#loggingIn >= MAX_CALLS_BEFORE_LOGIN)
       throw new Refused('TOO_MANY_REQUESTS', `${MAX_CALLS_BEFORE_LOGIN} calls are waiting for the login: try again`);
     this.#loggingIn++;
     try {
@@ -54,7 +54,7 @@ export class Connection {
 
   /** @throws Refused */
   session(caller: Caller, clientId: string): Session {
-    this.#loginBy = Number.POSITIVE_INFINITY;
+    this.#loginDeadline = Number.POSITIVE_INFINITY;
     const key = `${caller.principal.name}\n${clientId}`;
     let session = this.#sessions.get(key);
     if (session === undefined) {
@@ -67,35 +67,38 @@ export class Connection {
     return session;
   }
 
-  /** Calls `read` when there is room for one more request to arrive. @returns to be called when it has, or is given up */
-  inTurn(read: () => void): () => void {
-    let hasRoom = false;
+  /**
+   * Calls `read` once another request may be received.
+   * @returns a function to call when the request has arrived or is cancelled
+   */
+  scheduleRead(read: () => void): () => void {
+    let hasSlot = false;
     const begin = (): void => {
-      hasRoom = true;
+      hasSlot = true;
       this.#arriving++;
       read();
     };
     if (this.#arriving < MAX_ARRIVING) begin();
     else this.#waiting.add(begin);
     return () => {
-      if (this.#waiting.delete(begin) || !hasRoom) return;
-      hasRoom = false;
+      if (this.#waiting.delete(begin) || !hasSlot) return;
+      hasSlot = false;
       this.#arriving--;
       const [next] = this.#waiting;
       if (next !== undefined && this.#waiting.delete(next)) next();
     };
   }
 
-  /** Does what is due at this monotonic time. */
+  /** Applies the timeouts that are due at this monotonic time. */
   sweep(now: number): void {
-    if (now >= this.#loginBy) this.destroy();
+    if (now >= this.#loginDeadline) this.destroy();
     for (const session of this.#sessions.values()) session.sweep(now);
   }
 
-  /** Ends the calls that wait. Resolves when the connection has closed. */
+  /** Ends waiting calls. Resolves when the connection has closed. */
   drain(): Promise<void> {
     const closed = new Promise<void>((resolve) => this.#stream.once('close', () => resolve()));
-    if (Number.isFinite(this.#loginBy)) this.#stream.destroy();
+    if (Number.isFinite(this.#loginDeadline)) this.#stream.destroy();
     for (const session of this.#sessions.values()) session.end();
     return closed;
   }

@@ -1,6 +1,6 @@
 import { RocketError } from '../errors.ts';
 import type { Filter } from '../model/port.ts';
-import type { Asker } from './admission.ts';
+import type { CallContext } from './admission.ts';
 import { msOf, type Read, timeOf, type Written } from './codec.ts';
 import { LEASE_MS } from './leases.ts';
 import { wireMessage } from './message.ts';
@@ -9,11 +9,14 @@ import { OK, Refused, status } from './status.ts';
 
 const MAX_BATCH = 1024;
 const MAX_POLL_MS = 20_000;
-/** An empty answer is to arrive before the client gives up. */
-const ANSWER_MS = 500;
+/** The margin that lets an empty response arrive before the client's deadline. */
+const RESPONSE_MARGIN_MS = 500;
 const MAX_UNSENT_BYTES = 64 * 1024 * 1024;
 
-/** In front of the handles of push consumers: their failures may come to another node than the one that renews the lease. */
+/**
+ * Prefix of push consumers' receipt handles. Their failure reports may reach a different node than the one that renews
+ * the lease.
+ */
 const LEASED = '+';
 
 const NO_MESSAGE = status('MESSAGE_NOT_FOUND', 'no new message');
@@ -21,15 +24,18 @@ const STALE_HANDLE = status('INVALID_RECEIPT_HANDLE', 'the receipt handle is unk
 const MIXED = status('MULTIPLE_RESULTS', 'see the status of each entry');
 
 export interface Poll {
-  /** The client has gone, or the node stops. */
+  /** Aborted when the client disconnects or the node stops. */
   readonly signal: AbortSignal;
   /** Wall time; may be infinite. */
   readonly deadline: number;
 }
 
-/** From all queues, as in Apache's proxy: a simple consumer that took them in turn would wait at each empty one. */
+/**
+ * Receives from all queues, as Apache's proxy does. A simple consumer polling them in turn would wait at each empty
+ * one.
+ */
 export async function receiveMessage(
-  { ctx: { clock }, model, caller, session, connection }: Asker,
+  { ctx: { clock }, model, caller, session, connection }: CallContext,
   request: Read<'ReceiveMessageRequest'>,
   { signal, deadline }: Poll,
 ): Promise<readonly Written<'ReceiveMessageResponse'>[]> {
@@ -46,10 +52,10 @@ export async function receiveMessage(
     filter: filterOf(request.filterExpression),
     max: Math.min(batchSize, MAX_BATCH, autoRenew ? session.leases.nextBatch() : MAX_BATCH),
     invisibleMs: autoRenew ? LEASE_MS : invisibleDuration === null ? 0 : msOf(invisibleDuration),
-    maxWaitMs: Math.max(0, Math.min(askedMs, MAX_POLL_MS, deadline - clock.wall() - ANSWER_MS)),
+    maxWaitMs: Math.max(0, Math.min(askedMs, MAX_POLL_MS, deadline - clock.wall() - RESPONSE_MARGIN_MS)),
   });
   if (signal.aborted) {
-    // nobody will work on them, and their message groups would wait
+    // release them, because nobody will process them and their message groups would be blocked
     await Promise.allSettled(deliveries.map(({ handle }) => model.release(caller, group, topic, handle, 0)));
     return [{ status: NO_MESSAGE }];
   }
@@ -65,11 +71,11 @@ export async function receiveMessage(
 }
 
 export async function ackMessage(
-  { model, caller, session }: Asker,
+  { model, caller, session }: CallContext,
   { group, topic, entries }: Read<'AckMessageRequest'>,
 ): Promise<Written<'AckMessageResponse'>> {
   if (entries.length === 0 || entries.length > MAX_BATCH)
-    throw new Refused('BAD_REQUEST', `a request acknowledges 1 to ${MAX_BATCH} messages`);
+    throw new Refused('BAD_REQUEST', `a request must acknowledge 1 to ${MAX_BATCH} messages`);
   const handles = entries.map(({ receiptHandle }) => handleIn(receiptHandle));
   const wereGood = await model.ack(caller, group?.name ?? '', topic?.name ?? '', handles);
   for (const handle of handles) session.leases.delete(handle);
@@ -82,9 +88,9 @@ export async function ackMessage(
   };
 }
 
-/** This is also how a push consumer says that it has failed, and when it wants the message again. */
+/** Push consumers also use this call to report a failure and set the retry delay. */
 export async function changeInvisibleDuration(
-  { model, caller, session }: Asker,
+  { model, caller, session }: CallContext,
   { group, topic, receiptHandle, invisibleDuration }: Read<'ChangeInvisibleDurationRequest'>,
 ): Promise<Written<'ChangeInvisibleDurationResponse'>> {
   const handle = handleIn(receiptHandle);
@@ -96,13 +102,14 @@ export async function changeInvisibleDuration(
 }
 
 export async function forwardToDeadLetterQueue(
-  { model, caller, session }: Asker,
+  { model, caller, session }: CallContext,
   { group, topic, receiptHandle }: Read<'ForwardMessageToDeadLetterQueueRequest'>,
 ): Promise<Written<'ForwardMessageToDeadLetterQueueResponse'>> {
   try {
     await model.deadLetter(caller, group?.name ?? '', topic?.name ?? '', handleIn(receiptHandle));
   } catch (error) {
-    // clients repeat this call until it succeeds, and work on nothing else of the batch. The message is a dead letter already, or comes again
+    // Clients repeat this call until it succeeds and meanwhile process nothing else in the batch. With a stale handle,
+    // the message is already dead-lettered or will be redelivered.
     if (!(error instanceof RocketError && error.refusal === 'HANDLE_INVALID')) throw error;
   }
   session.leases.delete(handleIn(receiptHandle));

@@ -1,42 +1,45 @@
-/** The protocol of RocketMQ 5: the service `apache.rocketmq.v2.MessagingService`, on connections that the broker hands over. */
+/**
+ * The protocol of RocketMQ 5: the service `apache.rocketmq.v2.MessagingService`, on connections that the broker hands
+ * over.
+ */
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { createServer, TLSSocket, type Server as TlsServer } from 'node:tls';
 import { type ConnectionInjector, Server, ServerCredentials } from '@grpc/grpc-js';
 import type { ClientLog, Peer } from '@robustmq/broker-common';
 import type { ConnectedClient, Timer } from '@robustmq/core';
-import type { Front, Services } from '../front.ts';
-import { admission, type Ends } from './admission.ts';
+import type { Frontend, Services } from '../frontend.ts';
+import { admission, type ConnectionInfo } from './admission.ts';
 import { countArriving } from './arriving.ts';
 import { Connection } from './connection.ts';
-import { mendHeaders } from './headers.ts';
+import { sanitizeHeaders } from './headers.ts';
 import { selfSigned } from './self-signed.ts';
 import { serve } from './service.ts';
 
 const SWEEP_MS = 1000;
-/** Beside the largest body. */
+/** Allowed in addition to the maximum body size. */
 const REQUEST_OVERHEAD_BYTES = 4 * 1024 * 1024;
-/** The first byte of a TLS handshake. That of HTTP/2 is a P. */
+/** The first byte of a TLS handshake. An HTTP/2 preface starts with P. */
 const TLS_RECORD = 0x16;
 
 const SETTINGS = {
   'grpc.enable_channelz': 0,
   'grpc.max_concurrent_streams': 4096,
-  // finds consumers that have vanished, whose messages are kept invisible
+  // detects vanished consumers, whose messages would otherwise stay invisible
   'grpc.keepalive_time_ms': 60_000,
   'grpc.keepalive_timeout_ms': 30_000,
   'grpc.max_connection_idle_ms': 300_000,
 } as const;
 
-export function openGrpc(services: Services): Front {
-  return new GrpcFront(services);
+export function openGrpc(services: Services): Frontend {
+  return new GrpcFrontend(services);
 }
 
-class GrpcFront implements Front {
+class GrpcFrontend implements Frontend {
   readonly #services: Services;
   readonly #server: Server;
   readonly #injector: ConnectionInjector;
-  /** By the addresses of both ends, which is all that gRPC tells of a call's connection. */
+  /** Keyed by the addresses of both ends, which is all that gRPC exposes about a call's connection. */
   readonly #connections = new Map<string, Connection>();
   #tls: TlsServer | undefined;
   #timer: Timer | undefined;
@@ -44,7 +47,7 @@ class GrpcFront implements Front {
 
   constructor(services: Services) {
     this.#services = services;
-    const find = (ends: Ends) => (this.#isStopping ? undefined : this.#connections.get(keyOf(ends)));
+    const find = (ends: ConnectionInfo) => (this.#isStopping ? undefined : this.#connections.get(keyOf(ends)));
     const maxBytes = services.ctx.config.maxMessageBytes + REQUEST_OVERHEAD_BYTES;
     this.#server = new Server({
       ...SETTINGS,
@@ -53,11 +56,11 @@ class GrpcFront implements Front {
     });
     serve(this.#server);
     this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
-    mendHeaders(this.#server, (stream) => countArriving(stream, services.ctx, maxBytes));
+    sanitizeHeaders(this.#server, (stream) => countArriving(stream, services.ctx, maxBytes));
   }
 
   accept(stream: Duplex, peer: Peer, log: ClientLog): void {
-    stream.on('error', () => {}); // it closes next
+    stream.on('error', () => {}); // a close event follows
     if (this.#isStopping || !(stream instanceof Socket) || stream.remoteAddress === undefined) {
       stream.destroy();
       return;
@@ -70,8 +73,8 @@ class GrpcFront implements Front {
       connection.destroy();
     });
     this.#timer ??= this.#services.ctx.clock.timer(SWEEP_MS, () => this.#sweep());
-    if (stream instanceof TLSSocket) this.#speak(stream);
-    else stream.once('readable', () => this.#speakAsItBegins(stream));
+    if (stream instanceof TLSSocket) this.#inject(stream);
+    else stream.once('readable', () => this.#detectTls(stream));
   }
 
   *list(): Iterable<ConnectedClient> {
@@ -95,7 +98,7 @@ class GrpcFront implements Front {
   async drain(): Promise<void> {
     this.#isStopping = true;
     const closed = [...this.#connections.values()].map((connection) => connection.drain());
-    // tells clients to go away. It may call back before their calls are answered
+    // sends GOAWAY to clients. The callback may fire before their calls are answered.
     this.#server.tryShutdown(() => {});
     await Promise.all(closed);
   }
@@ -107,8 +110,8 @@ class GrpcFront implements Front {
     for (const connection of this.#connections.values()) connection.destroy();
   }
 
-  /** A port without a certificate takes TLS too, as Apache's proxy does. */
-  #speakAsItBegins(socket: Socket): void {
+  /** Detects TLS from the first byte. Like Apache's proxy, a port without a certificate also accepts TLS. */
+  #detectTls(socket: Socket): void {
     const first: Buffer | null = socket.read(1);
     if (first === null) {
       socket.destroy();
@@ -116,14 +119,14 @@ class GrpcFront implements Front {
     }
     socket.unshift(first);
     if (first[0] !== TLS_RECORD) {
-      this.#speak(socket);
+      this.#inject(socket);
       return;
     }
-    this.#tls ??= createServer({ ...selfSigned(), ALPNProtocols: ['h2'] }, (secured) => this.#speak(secured));
+    this.#tls ??= createServer({ ...selfSigned(), ALPNProtocols: ['h2'] }, (secured) => this.#inject(secured));
     this.#tls.emit('connection', socket);
   }
 
-  #speak(socket: Socket): void {
+  #inject(socket: Socket): void {
     if (this.#isStopping) socket.destroy();
     else this.#injector.injectConnection(socket);
   }
@@ -136,6 +139,6 @@ class GrpcFront implements Front {
   }
 }
 
-function keyOf({ remoteAddress, remotePort, localAddress, localPort }: Ends): string {
+function keyOf({ remoteAddress, remotePort, localAddress, localPort }: ConnectionInfo): string {
   return `${remoteAddress} ${remotePort} ${localAddress} ${localPort}`;
 }

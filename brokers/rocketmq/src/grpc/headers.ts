@@ -1,4 +1,4 @@
-/** Sees each call before grpc-js does, and mends its headers. */
+/** Sanitizes each call's headers before grpc-js sees them. */
 import { EventEmitter } from 'node:events';
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import type { Server } from '@grpc/grpc-js';
@@ -13,14 +13,15 @@ export const HEADERS = {
 
 const TIMEOUT = 'grpc-timeout';
 const USED = new Set([...Object.values(HEADERS), TIMEOUT, 'grpc-encoding', 'content-type']);
-/** A time-out has eight digits, so smaller units do not reach 2^31 ms. */
+/** A timeout has at most eight digits, so smaller units cannot reach 2^31 ms. */
 const UNIT_MS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000 };
 
 /**
- * Nothing public runs that early, so this reaches for the HTTP/2 servers that the connection injectors have made.
- * @throws NOT_SUPPORTED with a grpc-js that keeps them elsewhere: going on would put passwords into the log
+ * No public hook runs early enough, so this accesses the private HTTP/2 servers that the connection injectors created.
+ * @throws NOT_SUPPORTED if this grpc-js version stores them elsewhere, because continuing could leak passwords into the
+ * log
  */
-export function mendHeaders(server: Server, opened?: (stream: ServerHttp2Stream) => void): void {
+export function sanitizeHeaders(server: Server, opened?: (stream: ServerHttp2Stream) => void): void {
   const field: unknown = Reflect.get(server, 'http2Servers');
   const servers = field instanceof Map ? [...field.keys()] : [];
   if (servers.length === 0 || !servers.every((one) => one instanceof EventEmitter))
@@ -29,17 +30,18 @@ export function mendHeaders(server: Server, opened?: (stream: ServerHttp2Stream)
     });
   for (const http2 of servers)
     http2.prependListener('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
-      mend(headers);
+      sanitize(headers);
       opened?.(stream);
     });
 }
 
-function mend(headers: IncomingHttpHeaders): void {
-  // grpc-js prints each header that it does not like, and that may be a password
+function sanitize(headers: IncomingHttpHeaders): void {
+  // grpc-js logs every header it rejects, and a header may hold a password
   for (const name in headers)
     if (USED.has(name)) headers[name] = String(headers[name]).replace(/[^ -~]/g, '?');
     else if (!name.startsWith(':')) delete headers[name];
-  // it also keeps a time-out in 32 bits, and ends the call at once if that overflows. Java's client gives its telemetry a year
+  // grpc-js stores the timeout in 32 bits and ends the call immediately on overflow. The Java client sets one year for
+  // telemetry.
   const timeout = String(headers[TIMEOUT]);
   if (Number.parseInt(timeout, 10) * (UNIT_MS[timeout.slice(-1)] ?? 0) >= 2 ** 31) delete headers[TIMEOUT];
 }

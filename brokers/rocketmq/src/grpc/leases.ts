@@ -1,16 +1,16 @@
 import { RocketError } from '../errors.ts';
-import type { Services } from '../front.ts';
+import type { Services } from '../frontend.ts';
 import type { Caller } from '../model/port.ts';
 
 /** The invisible time of a push consumer's messages. */
 export const LEASE_MS = 30_000;
 const RENEW_AFTER_MS = 15_000;
-/** A listener that has not returned by then is taken to hang. */
+/** A message listener that has not returned after this long is assumed to hang. */
 const MAX_HELD_MS = 3 * 3_600_000;
 /** A client that shuts down still acknowledges what its listeners finish. */
 const GRACE_MS = 1000;
-/** What Apache's proxy gives at once. */
-export const LEAST_BATCH = 32;
+/** The batch size of Apache's proxy. */
+export const MIN_BATCH = 32;
 
 interface Lease {
   readonly group: string;
@@ -19,12 +19,15 @@ interface Lease {
   renewAt: number;
 }
 
-/** A push consumer names no invisible time: the broker keeps its messages invisible for as long as it works on them. */
+/**
+ * A push consumer specifies no invisible time. The broker keeps its messages invisible for as long as it processes
+ * them.
+ */
 export class Leases {
   readonly #services: Services;
   /** By receipt handle. */
   readonly #leases = new Map<string, Lease>();
-  /** Since the last poll began. */
+  /** Messages finished since the last poll began. */
   #finished = 0;
 
   constructor(services: Services) {
@@ -40,9 +43,12 @@ export class Leases {
     if (this.#leases.delete(handle)) this.#finished++;
   }
 
-  /** A consumer has one poll at a time. A fast one needs large batches to keep up; a slow one is to leave messages to the others. */
+  /**
+   * A consumer has one poll at a time. A fast one needs large batches to keep up, while a slow one should leave
+   * messages for the others.
+   */
   nextBatch(): number {
-    const batch = Math.max(LEAST_BATCH, 2 * this.#finished);
+    const batch = Math.max(MIN_BATCH, 2 * this.#finished);
     this.#finished = 0;
     return batch;
   }
@@ -55,8 +61,8 @@ export class Leases {
     }
   }
 
-  /** Those that cannot be given back run out. */
-  async giveBack(caller: Caller): Promise<void> {
+  /** Leases that cannot be released expire by themselves. */
+  async releaseAll(caller: Caller): Promise<void> {
     const leases = [...this.#leases];
     this.#leases.clear();
     const { model } = this.#services;

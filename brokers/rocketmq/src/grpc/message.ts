@@ -1,11 +1,11 @@
-/** Messages of this protocol as those of the model, and back. */
+/** Converts between gRPC messages and the model's messages. */
 import { hash } from 'node:crypto';
 import type { Delivery, Outgoing, Stored } from '../model/port.ts';
 import { msOf, type Read, timeOf, type Written } from './codec.ts';
 import { DigestType, Encoding, MessageType } from './messages.ts';
 import { type CodeName, Refused } from './status.ts';
 
-/** Clients of remoting find these among the properties, with a meaning for RocketMQ. */
+/** Property names that are reserved because they have a meaning for remoting clients. */
 const SYSTEM_PROPERTIES = new Set(
   `TAGS KEYS UNIQ_KEY WAIT DELAY RETRY_TOPIC REAL_TOPIC REAL_QID TRAN_MSG PGROUP MIN_OFFSET MAX_OFFSET ORIGIN_MESSAGE_ID RECONSUME_TIME
   MAX_RECONSUME_TIMES CONSUME_START_TIME POP_CK TIMER_DELAY_MS TIMER_DELAY_SEC TIMER_DELIVER_MS __SHARDINGKEY`.split(
@@ -13,7 +13,7 @@ const SYSTEM_PROPERTIES = new Set(
   ),
 );
 const CONTROL_CHARACTER = /\p{Cc}/u;
-/** Of protobuf's timestamps: the end of the year 9999. Java's client fails on a later one. */
+/** The largest protobuf timestamp, the end of the year 9999. The Java client fails on later ones. */
 const MAX_TIME = 253_402_300_799_999;
 
 /** @throws Refused */
@@ -31,7 +31,7 @@ export function outgoingOf(
   for (const key of keys) checkText('ILLEGAL_MESSAGE_KEY', 'a key', key);
   checkText('ILLEGAL_MESSAGE_GROUP', 'a message group', messageGroup);
   if (messageType > MessageType.TRANSACTION)
-    throw new Refused('UNSUPPORTED', 'lite topics and priorities are not supported: send the message without');
+    throw new Refused('UNSUPPORTED', 'lite topics and priorities are not supported: send the message without them');
   const isHalf = messageType === MessageType.TRANSACTION;
   if (isHalf && deliveryTimestamp !== null)
     throw new Refused('MESSAGE_PROPERTY_CONFLICT_WITH_TYPE', 'a transactional message cannot have a delivery time');
@@ -43,7 +43,7 @@ export function outgoingOf(
     keys,
     messageGroup: messageGroup || undefined,
     properties: propertiesOf(userProperties),
-    bornAt: bornTimestamp === null ? undefined : withinTime(msOf(bornTimestamp)),
+    bornAt: bornTimestamp === null ? undefined : clampTime(msOf(bornTimestamp)),
     bornHost: system.bornHost || peerHost,
     traceContext: system.traceContext || undefined,
     deliverAt: deliveryTimestamp === null ? undefined : msOf(deliveryTimestamp),
@@ -52,7 +52,7 @@ export function outgoingOf(
   };
 }
 
-/** Without a handle it is a half message. */
+/** A message without a receipt handle is a half message. */
 export function wireMessage(
   message: Stored & Partial<Delivery>,
   topic: string,
@@ -69,13 +69,13 @@ export function wireMessage(
       keys: message.keys,
       messageGroup,
       messageType: MessageType[typeOf(message)],
-      // clients disagree about how a CRC is written
+      // MD5, because clients disagree about how to format a CRC
       bodyDigest: { type: DigestType.MD5, checksum: hash('md5', body).toUpperCase() },
       bodyEncoding: Encoding.IDENTITY,
-      bornTimestamp: timeOf(withinTime(message.bornAt ?? message.storedAt)),
+      bornTimestamp: timeOf(clampTime(message.bornAt ?? message.storedAt)),
       bornHost: message.bornHost,
-      storeTimestamp: timeOf(withinTime(message.storedAt)),
-      deliveryTimestamp: deliverAt === undefined ? undefined : timeOf(withinTime(deliverAt)),
+      storeTimestamp: timeOf(clampTime(message.storedAt)),
+      deliveryTimestamp: deliverAt === undefined ? undefined : timeOf(clampTime(deliverAt)),
       queueId: message.queue,
       queueOffset: message.offset,
       receiptHandle,
@@ -95,7 +95,10 @@ function propertiesOf(userProperties: Readonly<Record<string, string>>): Map<str
   const properties = new Map(Object.entries(userProperties));
   for (const [name, value] of properties) {
     if (SYSTEM_PROPERTIES.has(name))
-      throw new Refused('ILLEGAL_MESSAGE_PROPERTY_KEY', `the property ${name} is RocketMQ's own: choose another name`);
+      throw new Refused(
+        'ILLEGAL_MESSAGE_PROPERTY_KEY',
+        `the property ${name} is reserved by RocketMQ: choose another name`,
+      );
     if (CONTROL_CHARACTER.test(name) || CONTROL_CHARACTER.test(value))
       throw new Refused(
         'ILLEGAL_MESSAGE_PROPERTY_KEY',
@@ -111,6 +114,6 @@ function typeOf({ handle, messageGroup, deliverAt }: Partial<Delivery>): keyof t
   return messageGroup === undefined ? 'NORMAL' : 'FIFO';
 }
 
-function withinTime(ms: number): number {
+function clampTime(ms: number): number {
   return Math.min(Math.max(ms, 0), MAX_TIME);
 }

@@ -1,6 +1,7 @@
 /**
- * The messages of `apache.rocketmq.v2` as far as the broker reads or writes them: `TYPE NUMBER`, with `repeated` in front of a list. `map` is
- * one of texts; an enum is an `int32`. A test holds all of this file against the protos of Apache's client.
+ * The parts of `apache.rocketmq.v2` that the broker reads or writes. A field is `TYPE NUMBER`, preceded by `repeated`
+ * for a list. `map` is a string map, and enums are `int32`. A test compares this file with the protos of Apache's
+ * client.
  */
 export const MESSAGES = {
   Duration: { seconds: 'int64 1', nanos: 'int32 2' },

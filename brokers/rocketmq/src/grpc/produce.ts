@@ -1,16 +1,16 @@
 import { mapPaced } from '../model/map-paced.ts';
-import type { Asker } from './admission.ts';
+import type { CallContext } from './admission.ts';
 import type { Read, Written } from './codec.ts';
 import { outgoingOf } from './message.ts';
 import { TransactionResolution } from './messages.ts';
 import { OK, Refused } from './status.ts';
 
-/** The answer, with an entry for each, is encoded in one piece. */
+/** Limited because the response has an entry per message and is encoded without yielding. */
 const MAX_MESSAGES = 4096;
 
-/** The queue that a message names is passed over, as in Apache's proxy: Node's client always names the first. */
+/** Ignores the queue that a message names, as Apache's proxy does. The Node.js client always names the first. */
 export async function sendMessage(
-  { ctx, model, caller, session, connection }: Asker,
+  { ctx, model, caller, session, connection }: CallContext,
   messages: Iterable<Read<'Message'>>,
 ): Promise<Written<'SendMessageResponse'>> {
   let topic = '';
@@ -39,11 +39,11 @@ export async function sendMessage(
 }
 
 export async function endTransaction(
-  { model, caller }: Asker,
+  { model, caller }: CallContext,
   { transactionId, resolution }: Read<'EndTransactionRequest'>,
 ): Promise<Written<'EndTransactionResponse'>> {
-  if (transactionId.trim() === '') throw new Refused('INVALID_TRANSACTION_ID', 'the request names no transaction');
-  // anything else says that the producer does not know yet
+  if (transactionId.trim() === '') throw new Refused('INVALID_TRANSACTION_ID', 'the transaction id is missing');
+  // any other resolution means that the producer does not know yet
   if (resolution === TransactionResolution.COMMIT) await model.endTransaction(caller, transactionId, 'commit');
   else if (resolution === TransactionResolution.ROLLBACK) await model.endTransaction(caller, transactionId, 'rollback');
   return { status: OK };

@@ -1,20 +1,20 @@
-/** Any node serves any queue, so clients are told of one broker. */
+/** Any node serves any queue, so clients see a single broker. */
 import { isIPv4, isIPv6 } from 'node:net';
-import type { Asker } from './admission.ts';
+import type { CallContext } from './admission.ts';
 import type { Read, Written } from './codec.ts';
 import { AddressScheme, MessageType, Permission } from './messages.ts';
 import { OK } from './status.ts';
 
 const BROKER_NAME = 'robustmq';
 const ACCEPTED_TYPES = Object.values(MessageType);
-/** The number of a queue that stands for all of them. */
+/** The queue id that means all queues. */
 const ALL_QUEUES = -1;
-/** Endpoints are repeated for each queue. */
+/** Limited because the endpoints are repeated for each queue. */
 const MAX_ADDRESSES = 32;
 const MAX_HOST_LENGTH = 255;
 
 export async function queryRoute(
-  asker: Asker,
+  asker: CallContext,
   request: Read<'QueryRouteRequest'>,
 ): Promise<Written<'QueryRouteResponse'>> {
   const { queues } = await asker.model.route(asker.caller, request.topic?.name ?? '', { create: true });
@@ -22,9 +22,12 @@ export async function queryRoute(
   return { status: OK, messageQueues: Array.from({ length: queues }, (_, id) => ({ ...queue, id })) };
 }
 
-/** The broker shares out messages, not queues: each push consumer receives from all of them, in order where its group says so. */
+/**
+ * The broker distributes messages, not queues. Each push consumer receives from all queues, in order if its group is
+ * FIFO.
+ */
 export async function queryAssignment(
-  asker: Asker,
+  asker: CallContext,
   request: Read<'QueryAssignmentRequest'>,
 ): Promise<Written<'QueryAssignmentResponse'>> {
   await asker.model.group(asker.caller, request.group?.name ?? '');
@@ -32,8 +35,11 @@ export async function queryAssignment(
   return { status: OK, assignments: [{ messageQueue: { ...queueFor(asker, request), id: ALL_QUEUES } }] };
 }
 
-/** Open to all: a client that may not write learns why from its first message, not from a route without queues. */
-function queueFor(asker: Asker, { topic, endpoints }: Read<'QueryRouteRequest'>): Written<'MessageQueue'> {
+/**
+ * Always reports READ_WRITE, so that a client without write permission gets a clear error on its first send instead of
+ * a route without queues.
+ */
+function queueFor(asker: CallContext, { topic, endpoints }: Read<'QueryRouteRequest'>): Written<'MessageQueue'> {
   return {
     topic: { name: topic?.name, resourceNamespace: topic?.resourceNamespace.slice(0, MAX_HOST_LENGTH) },
     permission: Permission.READ_WRITE,
@@ -42,8 +48,14 @@ function queueFor(asker: Asker, { topic, endpoints }: Read<'QueryRouteRequest'>)
   };
 }
 
-/** Those that the client was given, unless an address is advertised: they work behind NAT, and it fails over between them itself. */
-function endpointsFor({ ctx: { config }, connection }: Asker, own: Read<'Endpoints'> | null): Written<'Endpoints'> {
+/**
+ * Echoes the client's own endpoints unless an address is advertised. They work behind NAT, and the client fails over
+ * between them itself.
+ */
+function endpointsFor(
+  { ctx: { config }, connection }: CallContext,
+  own: Read<'Endpoints'> | null,
+): Written<'Endpoints'> {
   const { host, port } = connection.peer.endpoint;
   const isAdvertised = (config.listeners ?? [config]).some(
     ({ advertised }) => advertised === `${host}:${port}` || advertised === `[${host}]:${port}`,

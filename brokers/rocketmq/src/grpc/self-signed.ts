@@ -1,4 +1,6 @@
-/** The clients for Java and Go speak TLS unless they are told not to, and accept any certificate. This is one, made in memory. */
+/**
+ * Generates an in-memory certificate for the Java and Go clients, which use TLS by default and accept any certificate.
+ */
 import { generateKeyPairSync, sign } from 'node:crypto';
 import type { SecureContextOptions } from 'node:tls';
 
@@ -6,7 +8,7 @@ const TAG = { integer: 2, bits: 3, text: 12, utcTime: 23, time: 24, sequence: 48
 const ECDSA_WITH_SHA256 = Buffer.from('06082a8648ce3d040302', 'hex');
 const COMMON_NAME = Buffer.from('0603550403', 'hex');
 
-/** RFC 5280, 4.1: version 1, without an end. */
+/** RFC 5280, 4.1: a version 1 certificate that never expires. */
 export function selfSigned(): SecureContextOptions {
   const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const algorithm = der('sequence', ECDSA_WITH_SHA256);

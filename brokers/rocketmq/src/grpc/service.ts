@@ -1,6 +1,6 @@
-/** Which function answers which call. Calls that are not here get gRPC's UNIMPLEMENTED. */
+/** Maps each gRPC call to its handler. Other calls get gRPC's UNIMPLEMENTED. */
 import type { handleServerStreamingCall, handleUnaryCall, Server, UntypedHandleCall } from '@grpc/grpc-js';
-import type { Admitted, Asker } from './admission.ts';
+import type { Admitted, CallContext } from './admission.ts';
 import { decode, decodeMessages, encode, type Name, type Read, type Written } from './codec.ts';
 import { ackMessage, changeInvisibleDuration, forwardToDeadLetterQueue, receiveMessage } from './consume.ts';
 import { endTransaction, sendMessage } from './produce.ts';
@@ -8,16 +8,16 @@ import { queryAssignment, queryRoute } from './route.ts';
 import { OK, Refused, statusOf } from './status.ts';
 import { notifyClientTermination, telemetry } from './telemetry.ts';
 
-/** What a call costs beside its request. */
+/** The memory overhead of a call, in addition to its request. */
 const CALL_BYTES = 4096;
 
 type CallOf<Request> = Request extends `${infer Call}Request` ? Call : never;
 type Call = CallOf<Name>;
-type Answer<C extends Call> = (asker: Asker, request: Read<`${C}Request`>) => Promise<Written<`${C}Response`>>;
+type Answer<C extends Call> = (asker: CallContext, request: Read<`${C}Request`>) => Promise<Written<`${C}Response`>>;
 
 export function serve(server: Server): void {
   const asIs = (bytes: Buffer): Buffer => bytes;
-  // bytes in and out: handlers decode, so that a request that they cannot read gets an answer
+  // pass raw bytes and let the handlers decode, so that a malformed request still gets a response
   const add = (call: string, handler: UntypedHandleCall, streams = {}): void => {
     const method = {
       ...{
@@ -30,7 +30,7 @@ export function serve(server: Server): void {
     };
     server.addService({ [call]: method }, { [call]: handler });
   };
-  // of all requests that are being worked on; one is taken whatever its size
+  // the total of all in-flight requests; a request of any size is admitted while the total is below the limit
   const open = { bytes: 0 };
   const addUnary = <C extends Call>(call: C, answer: Answer<C>): void =>
     add(
@@ -56,7 +56,7 @@ export function serve(server: Server): void {
 
 function unary<C extends Call>(
   name: C,
-  answer: (asker: Asker, bytes: Buffer) => ReturnType<Answer<C>>,
+  answer: (asker: CallContext, bytes: Buffer) => ReturnType<Answer<C>>,
   open: { bytes: number },
 ): handleUnaryCall<Admitted, Buffer> {
   const response = `${name}Response` as const;

@@ -1,24 +1,27 @@
-import type { Services } from '../front.ts';
+import type { Services } from '../frontend.ts';
 import type { Caller } from '../model/port.ts';
 import { Leases } from './leases.ts';
 
 /** Clients send a heartbeat every ten seconds. */
-const SILENCE_MS = 120_000;
+const SESSION_TIMEOUT_MS = 120_000;
 const MAX_HALF_TOPICS = 1024;
 
-/** `left`: the client has said that it shuts down. */
+/** `left`: the client announced its shutdown. */
 export type Ending = 'left' | 'ended';
 
-/** A producer or consumer, from its first request on a connection. No request depends on an earlier one: it may come to any node. */
+/**
+ * The state of a producer or consumer on one connection. No request depends on an earlier one, because it may reach any
+ * node.
+ */
 export class Session {
   readonly clientId: string;
   /** Monotonic. */
   readonly since: number;
   readonly leases: Leases;
-  /** Of its newest request. */
+  /** The caller of the latest request. */
   caller: Caller;
   readonly #services: Services;
-  readonly #forget: () => void;
+  readonly #unregister: () => void;
   readonly #calls = new Set<(how: Ending) => void>();
   readonly #halfTopics = new Set<string>();
   #seenAt: number;
@@ -31,7 +34,7 @@ export class Session {
     this.leases = new Leases(services);
     this.#seenAt = this.since;
     this.#services = services;
-    this.#forget = forget;
+    this.#unregister = forget;
   }
 
   seen(caller: Caller): void {
@@ -39,7 +42,7 @@ export class Session {
     this.#seenAt = this.#services.ctx.clock.monotonic();
   }
 
-  /** A producer need not name its topics in its settings. */
+  /** Tracked because a producer need not list its topics in its settings. */
   sendsHalfTo(topic: string): void {
     if (this.#halfTopics.size < MAX_HALF_TOPICS) this.#halfTopics.add(topic);
   }
@@ -48,7 +51,10 @@ export class Session {
     return this.#halfTopics.has(topic);
   }
 
-  /** For calls that stay open: `end` is called when the session ends. @returns what takes that back */
+  /**
+   * Registers `end` to be called when the session ends, for long-lived calls.
+   * @returns a function that unregisters it
+   */
   whenEnded(end: (how: Ending) => void): () => void {
     if (this.#hasEnded) end('ended');
     else this.#calls.add(end);
@@ -57,15 +63,18 @@ export class Session {
 
   sweep(now: number): void {
     const isValid = this.#services.ctx.authenticator?.isValid?.(this.caller.principal) ?? true;
-    if (!isValid || now - this.#seenAt >= SILENCE_MS) this.end();
+    if (!isValid || now - this.#seenAt >= SESSION_TIMEOUT_MS) this.end();
     else this.leases.renew(this.caller, now);
   }
 
-  /** Its messages stay invisible until their leases run out: it may still acknowledge them over another connection. */
+  /**
+   * Ends the session. Its messages stay invisible until their leases expire, because the client may still acknowledge
+   * them over another connection.
+   */
   end(how: Ending = 'ended'): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
-    this.#forget();
+    this.#unregister();
     for (const end of this.#calls) end(how);
     this.#calls.clear();
   }

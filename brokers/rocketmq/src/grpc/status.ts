@@ -1,4 +1,4 @@
-/** A refusal travels in the answer, as RocketMQ's status: gRPC's own says OK. */
+/** Errors are reported in RocketMQ's status field of the response. The gRPC status stays OK. */
 import type { Logger } from '@robustmq/core';
 import { type Refusal, RocketError } from '../errors.ts';
 import { Code } from './messages.ts';
@@ -12,7 +12,7 @@ export interface Status {
 
 export const OK: Status = { code: Code.OK, message: 'OK' };
 
-/** A message may quote what the client has sent. */
+/** Limited because a message may quote client input. */
 const MAX_MESSAGE_LENGTH = 2000;
 
 const CODES: Readonly<Record<Refusal, CodeName>> = {
@@ -36,7 +36,7 @@ const CODES: Readonly<Record<Refusal, CodeName>> = {
   INTERNAL: 'INTERNAL_SERVER_ERROR',
 };
 
-/** What only this protocol refuses, or has a code of its own for. */
+/** An error that only the gRPC protocol raises or has a specific code for. */
 export class Refused extends Error {
   readonly code: CodeName;
 
@@ -50,10 +50,10 @@ export function statusOf(error: unknown, log: Logger): Status {
   if (error instanceof Refused) return status(error.code, error.message);
   if (error instanceof RocketError) return status(CODES[error.refusal], error.message);
   log.error({ err: error }, 'a RocketMQ request has failed because of an error in the broker');
-  return status('INTERNAL_SERVER_ERROR', 'an error in the broker: see its log');
+  return status('INTERNAL_SERVER_ERROR', 'internal error in the broker: see its log');
 }
 
 export function status(code: CodeName, message: string): Status {
-  // by way of bytes: Java's client takes no half of a surrogate pair
+  // the round trip through bytes replaces a split surrogate pair, which the Java client rejects
   return { code: Code[code], message: Buffer.from(message.slice(0, MAX_MESSAGE_LENGTH)).toString() };
 }

@@ -1,18 +1,21 @@
-/** The stream that each client keeps open. It sends its settings and gets them back completed; a producer is asked here about open transactions. */
+/**
+ * The stream that each client keeps open. The client sends its settings and gets them back with the broker's values
+ * filled in. Producers also receive transaction checks here.
+ */
 import type { ServerDuplexStream } from '@grpc/grpc-js';
-import type { Admitted, Asker } from './admission.ts';
+import type { Admitted, CallContext } from './admission.ts';
 import { decode, encode, type Read, timeOf, type Written } from './codec.ts';
 import { filterOf } from './consume.ts';
-import { LEAST_BATCH } from './leases.ts';
+import { MIN_BATCH } from './leases.ts';
 import { wireMessage } from './message.ts';
 import { Language } from './messages.ts';
 import { OK, Refused, statusOf } from './status.ts';
 
 const MAX_SETTINGS_BYTES = 1024 * 1024;
-/** Commands that a client has not read. It is asked about no further transaction meanwhile. */
+/** A client with this many unread commands gets no further transaction checks. */
 const MAX_UNREAD = 256;
 
-/** Clients insist on this kind of policy for producers. */
+/** Clients require an exponential backoff policy for producers. */
 const SEND_BACKOFF: Written<'RetryPolicy'> = {
   maxAttempts: 3,
   exponentialBackoff: { initial: timeOf(10), max: timeOf(1000), multiplier: 2 },
@@ -23,11 +26,11 @@ const RETRY_BACKOFF = {
     seconds,
   })),
 };
-/** Node's client knows no list of delays. Given one, it would give up a FIFO message at its first failure. */
+/** The Node.js client does not support a list of delays. Given one, it abandons a FIFO message at the first failure. */
 const NODE_RETRY_BACKOFF = { initial: timeOf(1000), max: timeOf(7_200_000), multiplier: 2 };
-/** At most; see `Leases.nextBatch`. Not for FIFO, where a client works through each batch with one thread. */
+/** An upper bound; see `Leases.nextBatch`. Not used for FIFO, where a client processes each batch on one thread. */
 const PUSH_BATCH = 512;
-/** A push consumer that shuts down waits for its poll to end. */
+/** Kept short because a push consumer waits for its poll to end when it shuts down. */
 const PUSH_POLL_MS = 5000;
 
 type Call = ServerDuplexStream<Admitted, Buffer>;
@@ -39,9 +42,9 @@ export function telemetry(call: Call): void {
 export async function notifyClientTermination({
   session,
   caller,
-}: Asker): Promise<Written<'NotifyClientTerminationResponse'>> {
+}: CallContext): Promise<Written<'NotifyClientTerminationResponse'>> {
   session.end('left');
-  await session.leases.giveBack(caller);
+  await session.leases.releaseAll(caller);
   return { status: OK };
 }
 
@@ -58,23 +61,26 @@ class Telemetry {
     call.once('end', () => this.#end()).once('cancelled', () => this.#end());
   }
 
-  /** The next command is read when the answer to this one is written. */
+  /** Handles one command. The next is read once the response is written. */
   async #take({ asker, bytes }: Admitted): Promise<void> {
     const call = this.#call.pause();
-    // one that leaves ends the stream itself: Node's client would open another
+    // let a departing client end the stream itself, because the Node.js client would otherwise open another
     this.#leaveSession ??= asker.session.whenEnded((how) => (how === 'left' ? this.#endChecks() : this.#end()));
     try {
       if (bytes.length > MAX_SETTINGS_BYTES)
-        throw new Refused('PAYLOAD_TOO_LARGE', `settings have at most ${MAX_SETTINGS_BYTES} bytes: use fewer topics`);
+        throw new Refused(
+          'PAYLOAD_TOO_LARGE',
+          `settings may have at most ${MAX_SETTINGS_BYTES} bytes: use fewer topics`,
+        );
       const { settings } = decode('TelemetryCommand', bytes);
       if (settings === null) return void call.resume();
-      const answer = { status: OK, settings: await completed(asker, settings) };
+      const answer = { status: OK, settings: await completeSettings(asker, settings) };
       if (settings.publishing !== null) this.#produce(asker, settings.publishing);
       this.#write(answer, () => call.resume());
     } catch (error) {
       const { log } = asker.connection;
       const status = statusOf(error, log);
-      // Java's client only says that it could not start
+      // logged because the Java client reports only that it could not start
       log.info(
         { clientId: asker.session.clientId, why: status.message },
         'the settings of a RocketMQ client are refused',
@@ -84,7 +90,7 @@ class Telemetry {
     }
   }
 
-  #produce({ model, caller, session }: Asker, { topics }: Read<'Publishing'>): void {
+  #produce({ model, caller, session }: CallContext, { topics }: Read<'Publishing'>): void {
     if (this.#hasEnded) return;
     this.#topics = new Set(topics.map(({ name }) => name));
     this.#stopChecks ??= model.addProducer({
@@ -112,7 +118,7 @@ class Telemetry {
     this.#stopChecks = undefined;
   }
 
-  /** Never with an error: Node's client crashes on one that comes after its shutdown. */
+  /** Never ends with an error, because the Node.js client crashes on an error that arrives after its shutdown. */
   #end(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
@@ -122,7 +128,10 @@ class Telemetry {
   }
 }
 
-async function completed({ ctx, model, caller }: Asker, settings: Read<'Settings'>): Promise<Written<'Settings'>> {
+async function completeSettings(
+  { ctx, model, caller }: CallContext,
+  settings: Read<'Settings'>,
+): Promise<Written<'Settings'>> {
   const { publishing, subscription } = settings;
   const common = { ...settings, metric: { on: false } };
   if (publishing !== null)
@@ -148,7 +157,7 @@ async function completed({ ctx, model, caller }: Asker, settings: Read<'Settings
     subscription: {
       ...subscription,
       fifo,
-      receiveBatchSize: fifo ? LEAST_BATCH : PUSH_BATCH,
+      receiveBatchSize: fifo ? MIN_BATCH : PUSH_BATCH,
       longPollingTimeout: timeOf(PUSH_POLL_MS),
     },
   };

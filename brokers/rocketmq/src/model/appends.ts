@@ -1,11 +1,14 @@
 import { Publisher, sizeOf } from '@robustmq/broker-common';
 import { type BrokerContext, type Clock, encodeBatchPaced, Pace, type RecordToWrite, type Shard } from '@robustmq/core';
-import { PIECE_MS } from './map-paced.ts';
-import { PATIENCE_MS } from './parts.ts';
+import { TIME_SLICE_MS } from './map-paced.ts';
+import { RETRY_TIMEOUT_MS } from './parts.ts';
 
 const MAX_PENDING_BYTES = 8 * 1024 * 1024;
 
-/** The way into shards. Single messages share batches with those of other clients; a client's batch is one of its own. */
+/**
+ * Appends messages to shards. Single messages are batched with those of other clients, while a client's batch is stored
+ * as its own batch.
+ */
 export class Appends {
   readonly #clock: Clock;
   readonly #publisher: Publisher;
@@ -13,11 +16,11 @@ export class Appends {
 
   constructor({ clock, memory, metrics }: BrokerContext) {
     this.#clock = clock;
-    const limits = { maxPendingBytes: MAX_PENDING_BYTES, retryForMs: PATIENCE_MS };
+    const limits = { maxPendingBytes: MAX_PENDING_BYTES, retryForMs: RETRY_TIMEOUT_MS };
     this.#publisher = new Publisher({ protocol: 'rocketmq', clock, memory, metrics, ...limits });
   }
 
-  /** `placed` is called when nothing that comes later can get before them. @returns the offset of the first */
+  /** `placed` is called once later appends can no longer overtake these records. @returns the first record's offset */
   append(shard: Shard, records: readonly RecordToWrite[], placed?: () => void): Promise<number> {
     const [record] = records;
     if (record !== undefined && records.length === 1) return this.#single(shard, record, placed);
@@ -43,8 +46,8 @@ export class Appends {
   }
 
   async #batch(shard: Shard, records: readonly RecordToWrite[], placed?: () => void): Promise<number> {
-    const batch = await encodeBatchPaced(records, new Pace(this.#clock, PIECE_MS));
-    // its own sender hears of a failure
+    const batch = await encodeBatchPaced(records, new Pace(this.#clock, TIME_SLICE_MS));
+    // a failure is reported to that message's own sender
     await this.#lastSingle.get(shard)?.catch(() => {});
     for (let credit = shard.ready(batch.length); credit; credit = shard.ready(batch.length)) await credit;
     const appended = shard.append([batch]);
@@ -53,11 +56,14 @@ export class Appends {
   }
 }
 
-/** Keeps the order of calls that each may have to wait for something else: a new topic, decompression, a schema. */
-export class Line {
+/**
+ * Keeps calls in order when each may wait for something different, such as topic creation, decompression or a schema
+ * check.
+ */
+export class OrderedCalls {
   readonly #last = new Map<string, Promise<void>>();
 
-  /** Wait for `ahead`, then `pass`, also after a failure; twice does no harm. */
+  /** The caller awaits `ahead` and must then call `pass`, even after a failure. `pass` is idempotent. */
   join(key: string): { readonly ahead: Promise<void> | undefined; readonly pass: () => void } {
     const ahead = this.#last.get(key);
     let passed = (): void => {};

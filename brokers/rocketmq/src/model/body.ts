@@ -6,7 +6,10 @@ import type { Outgoing } from './port.ts';
 
 const INFLATE = { gzip: zlib.gunzip, zlib: zlib.inflate, zstd: zlib.zstdDecompress };
 
-/** Other protocols, and schemas, are to see what the application sent. @throws BODY_TOO_LARGE, MESSAGE_INVALID */
+/**
+ * Decompresses a body, so that other protocols and schema checks see what the application sent.
+ * @throws BODY_TOO_LARGE, MESSAGE_INVALID
+ */
 export async function plainBody(
   body: Uint8Array,
   compression: NonNullable<Outgoing['compression']>,

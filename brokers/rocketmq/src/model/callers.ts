@@ -1,6 +1,7 @@
 /**
- * Who asks, and what they may do. RocketMQ signs requests with a secret that the server has to keep, and a user's password is not kept. So a user has a secret key in
- * the settings, or its password travels, as with SASL PLAIN, in a field that every client sends unchanged.
+ * Authentication and authorization. RocketMQ signs requests with a secret that the server must know, but user passwords
+ * are not stored. So a user either has a secret key in the settings, or sends the password, as with SASL PLAIN, in a
+ * field that every client transmits unchanged.
  */
 
 import { createHash } from 'node:crypto';
@@ -21,61 +22,64 @@ import { checkGroup, retryingGroupOf, topicNameOf } from './names.ts';
 import type { Caller, Credentials } from './port.ts';
 
 const PROTOCOL = 'rocketmq';
-/** Credentials come with each request; a hook is asked, and the audit log told, this often. */
-const KNOWN_MS = 60_000;
+/**
+ * How long a login is cached. Credentials come with every request, but hooks and the audit log see them only this
+ * often.
+ */
+const LOGIN_CACHE_MS = 60_000;
 const REFUSED =
   'the login is refused: the access key must be a user that signs with its secret key of brokers.rocketmq.secretKeys, or USER:PASSWORD';
-const MAX_KNOWN = 20_000;
+const MAX_CACHED_LOGINS = 20_000;
 const MAX_CLIENT_ID_LENGTH = 255;
-/** Clients give up on a request after 3 s, and would send again. What is left of the debt falls on the next one. */
+/** Clients time out after 3 s and would resend. The remaining throttle time carries over to the next request. */
 const MAX_THROTTLE_MS = 2000;
 
 export class Callers {
   readonly #ctx: BrokerContext;
-  readonly #known = new Map<string, { readonly until: number; readonly caller: Promise<Caller | undefined> }>();
+  readonly #logins = new Map<string, { readonly until: number; readonly caller: Promise<Caller | undefined> }>();
   readonly #meters = new WeakMap<Caller, QuotaMeter>();
 
   constructor(ctx: BrokerContext) {
     this.#ctx = ctx;
-    ctx.authenticator?.onChange(() => this.#known.clear());
+    ctx.authenticator?.onChange(() => this.#logins.clear());
   }
 
   async login({ accessKey = '', securityToken = '', isSigned }: Credentials, peer: Peer, id = ''): Promise<Caller> {
     const { clock, authenticator } = this.#ctx;
     const clientId = id.slice(0, MAX_CLIENT_ID_LENGTH);
-    const said = accessKey + securityToken && digest(JSON.stringify([accessKey, securityToken]));
-    const key = JSON.stringify([said, isSigned, peer.host, peer.certificate, clientId]);
-    let known = this.#known.get(key);
+    const credentialsHash = accessKey + securityToken && digest(JSON.stringify([accessKey, securityToken]));
+    const key = JSON.stringify([credentialsHash, isSigned, peer.host, peer.certificate, clientId]);
+    let known = this.#logins.get(key);
     if (known === undefined || known.until <= clock.monotonic()) {
       const named = isSigned === undefined ? passwordIn(accessKey, securityToken) : { user: accessKey };
       const caller = this.#identify({ ...loginOf(peer, clientId), ...named }, isSigned);
-      known = { until: clock.monotonic() + KNOWN_MS, caller };
-      setNewest(this.#known, key, known, MAX_KNOWN);
+      known = { until: clock.monotonic() + LOGIN_CACHE_MS, caller };
+      setNewest(this.#logins, key, known, MAX_CACHED_LOGINS);
     }
     let caller: Caller | undefined;
     try {
       caller = await known.caller;
     } finally {
       if (caller !== undefined && authenticator?.isValid?.(caller.principal) === false) caller = undefined;
-      if (caller === undefined) this.#known.delete(key);
+      if (caller === undefined) this.#logins.delete(key);
     }
     if (caller !== undefined) return caller;
     throw new RocketError('UNAUTHENTICATED', REFUSED);
   }
 
-  /** `topic`: RocketMQ's name. @throws FORBIDDEN, TOPIC_INVALID */
-  needTopic(caller: Caller, operation: Operation, topic: string): void {
-    this.#need(caller, ...questionOf(operation, topic));
+  /** `topic` is the RocketMQ name. @throws FORBIDDEN, TOPIC_INVALID */
+  requireTopic(caller: Caller, operation: Operation, topic: string): void {
+    this.#require(caller, ...permissionFor(operation, topic));
   }
 
   /** @throws FORBIDDEN, GROUP_INVALID */
-  needGroup(caller: Caller, operation: Operation, group: string): void {
+  requireGroup(caller: Caller, operation: Operation, group: string): void {
     checkGroup(group);
-    this.#need(caller, operation, { type: 'group', name: group });
+    this.#require(caller, operation, { type: 'group', name: group });
   }
 
   mayTopic(caller: Caller, operation: Operation, topic: string): boolean {
-    return this.may(caller, ...questionOf(operation, topic));
+    return this.may(caller, ...permissionFor(operation, topic));
   }
 
   /** @throws TOPIC_INVALID */
@@ -83,7 +87,7 @@ export class Callers {
     return this.#ctx.authenticator?.isValid?.(caller.principal) !== false && this.mayTopic(caller, 'write', topic);
   }
 
-  /** Where nothing is refused: for listings. */
+  /** Checks a permission without auditing a denial, for listings. */
   may({ principal }: Caller, operation: Operation, resource: Resource): boolean {
     return wouldAllow(this.#ctx.authorizer, principal, operation, resource);
   }
@@ -93,21 +97,25 @@ export class Callers {
     this.#ctx.authorizer.changed?.(principal, operation, resource, about);
   }
 
-  /** Counts it, and holds back the answer of who is above a quota. */
+  /** Charges usage to the caller's quota and delays the response if the quota is exceeded. */
   throttle(caller: Caller, use: QuotaUse): Promise<void> | undefined {
     const ms = this.#meters.get(caller)?.take(use) ?? 0;
     return ms > 0 ? sleep(this.#ctx, Math.min(ms, MAX_THROTTLE_MS)) : undefined;
   }
 
-  /** Before more is taken from a client: one that only waited would get on with many requests at once. @throws BUSY */
-  needQuota(caller: Caller, use: keyof QuotaUse & `bytes${string}`): void {
+  /**
+   * Rejects a request from a client far above its quota. Delays alone would not slow a client that sends many requests
+   * concurrently.
+   * @throws BUSY
+   */
+  requireQuota(caller: Caller, use: keyof QuotaUse & `bytes${string}`): void {
     const nothing = use === 'bytesIn' ? { bytesIn: 0, messagesIn: 0 } : { bytesOut: 0, messagesOut: 0 };
     if ((this.#meters.get(caller)?.take(nothing) ?? 0) > MAX_THROTTLE_MS)
       throw new RocketError('BUSY', `${caller.principal.name} is above its quota: slow down`);
   }
 
-  #need({ principal }: Caller, operation: Operation, resource: Resource & { readonly name: string }): void {
-    // asked again after a long poll, by when the password may have changed
+  #require({ principal }: Caller, operation: Operation, resource: Resource & { readonly name: string }): void {
+    // also runs after a long poll, during which the password may have changed
     if (this.#ctx.authenticator?.isValid?.(principal) === false) throw new RocketError('UNAUTHENTICATED', REFUSED);
     if (this.#ctx.authorizer.authorize(principal, operation, resource)) return;
     throw new RocketError('FORBIDDEN', `${principal.name} may not ${operation} the ${resource.type} ${resource.name}`);
@@ -127,7 +135,7 @@ export class Callers {
     if (isSigned !== undefined) return authenticator?.proved(login, isSigned);
     if (authenticator !== undefined && login.user !== undefined) return authenticator.login(login);
     const principal = authenticator === undefined ? ANONYMOUS : authenticator.unnamed(login);
-    // refused as a login is: later each time, and written down
+    // treat it as a failed login, with backoff and an audit entry
     if (principal === undefined) return authenticator?.login(login);
     return authorizer.authorize(principal, 'connect', { type: 'cluster' }) ? principal : undefined;
   }
@@ -147,8 +155,8 @@ function passwordIn(accessKey: string, token: string): Pick<Login, 'user' | 'pas
   return user + password === '' ? {} : { user, password };
 }
 
-/** Clients read the retry topic of their group unasked, so the group's permission is enough for that. */
-function questionOf(operation: Operation, topic: string): [Operation, Resource & { readonly name: string }] {
+/** Clients read their group's retry topic implicitly, so permission on the group is enough for that. */
+function permissionFor(operation: Operation, topic: string): [Operation, Resource & { readonly name: string }] {
   const name = topicNameOf(topic);
   const group = retryingGroupOf(topic);
   const isOfGroup = operation === 'read' || operation === 'describe' || operation === 'create';

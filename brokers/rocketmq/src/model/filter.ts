@@ -6,15 +6,15 @@ import { TAG, textsOf } from './record.ts';
 import { parseSql } from './sql.ts';
 
 export const MAX_EXPRESSION_LENGTH = 16_384;
-/** Clients send their filter with each request. */
-const KEPT = 256;
+/** Parsed filters are cached, because clients send theirs with every request. */
+const MAX_CACHED_FILTERS = 256;
 
 export type Matches = (record: Pick<StoredRecord, 'headers'>) => boolean;
 
 export class Filters {
   readonly #parsed = new Map<string, Matches>();
 
-  /** Undefined: all match. @throws FILTER_INVALID */
+  /** Returns undefined if every message matches. @throws FILTER_INVALID */
   of(filter: Filter | undefined): Matches | undefined {
     if (filter === undefined) return undefined;
     const expression = filter.expression.trim();
@@ -23,7 +23,7 @@ export class Filters {
       throw new RocketError('FILTER_INVALID', `the filter has more than ${MAX_EXPRESSION_LENGTH} characters`);
     const key = filter.type + expression;
     const matches = this.#parsed.get(key) ?? (filter.type === 'tag' ? byTags(expression) : bySql(expression));
-    setNewest(this.#parsed, key, matches, KEPT);
+    setNewest(this.#parsed, key, matches, MAX_CACHED_FILTERS);
     return matches;
   }
 }

@@ -1,19 +1,22 @@
-/** Consumer groups: settings are those of the queue of the same name; offsets and locks lie in the broker's own machine. */
+/**
+ * Consumer groups. Their settings are those of the queue with the same name. Offsets and locks are stored in the
+ * broker's own state machine.
+ */
 import { MAX_DELIVERIES, type QueueSettings, retried } from '@robustmq/broker-common';
 import { RobustError } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
 import { whenLoaded } from './loading.ts';
 import type { Members } from './members.ts';
 import { rocketNameOf } from './names.ts';
-import { PATIENCE_MS, type Parts } from './parts.ts';
+import { type Parts, RETRY_TIMEOUT_MS } from './parts.ts';
 import type { Caller, GroupSettings, Queue } from './port.ts';
-import { type Place, STATE_TOPIC } from './state/commands.ts';
+import { type ShardRef, STATE_TOPIC } from './state/commands.ts';
 
-/** RocketMQ's. */
+/** RocketMQ's default. */
 export const DEFAULT_MAX_RETRIES = 16;
-/** Of one request: their records are one step. */
+/** The limit per request, because its records are written in one step. */
 const MAX_LOCKS = 1024;
-/** A consumer cannot start without its offsets. Clients give up sooner than this, and ask again. */
+/** A consumer cannot start without its offsets. Clients time out sooner than this and retry. */
 const OFFSETS_WAIT_MS = 30_000;
 
 export class Groups {
@@ -26,21 +29,21 @@ export class Groups {
   }
 
   async settings(caller: Caller, group: string): Promise<GroupSettings> {
-    this.#parts.callers.needGroup(caller, 'describe', group);
+    this.#parts.callers.requireGroup(caller, 'describe', group);
     return await this.settingsOf(group);
   }
 
   async settingsOf(group: string): Promise<GroupSettings> {
-    return settingsIn((await this.#patiently(() => this.#parts.queues.describe(group)))?.settings);
+    return settingsIn((await this.#withRetries(() => this.#parts.queues.describe(group)))?.settings);
   }
 
   async set(caller: Caller, group: string, { fifo, maxRetries }: Partial<GroupSettings>): Promise<GroupSettings> {
-    this.#parts.callers.needGroup(caller, 'alter-configs', group);
+    this.#parts.callers.requireGroup(caller, 'alter-configs', group);
     const changes = {
       ...(fifo !== undefined && { order: fifo ? ('key' as const) : ('none' as const) }),
       ...(maxRetries !== undefined && { maxDeliveries: Math.min(maxRetries + 1, MAX_DELIVERIES) }),
     };
-    const settings = settingsIn(await this.#patiently(() => this.#parts.queues.alter(group, changes)));
+    const settings = settingsIn(await this.#withRetries(() => this.#parts.queues.alter(group, changes)));
     this.#parts.callers.changed(
       caller,
       'alter-configs',
@@ -52,8 +55,8 @@ export class Groups {
 
   async delete(caller: Caller, group: string): Promise<void> {
     const { callers, queues, ask } = this.#parts;
-    callers.needGroup(caller, 'delete', group);
-    await this.#patiently(() => queues.delete(group)).catch((error: unknown) => {
+    callers.requireGroup(caller, 'delete', group);
+    await this.#withRetries(() => queues.delete(group)).catch((error: unknown) => {
       if (!(error instanceof RobustError && error.code === 'QUEUE_UNKNOWN')) throw error;
     });
     for (let isDone = !this.#isUsed; !isDone; ) isDone = await ask(group, 'forget', { group });
@@ -64,7 +67,7 @@ export class Groups {
     const { ctx, callers, queues, ask } = this.#parts;
     const shards = Array.from({ length: ctx.storage.topic(STATE_TOPIC)?.shards ?? 0 }, (_, shard) => ({ shard }));
     const lists = await Promise.all([
-      this.#patiently(async () => (await queues.list('all')).map(({ name }) => name)),
+      this.#withRetries(async () => (await queues.list('all')).map(({ name }) => name)),
       this.#members.groups(),
       ...shards.map((shard) => ask(shard, 'groups', {})),
     ]);
@@ -73,11 +76,12 @@ export class Groups {
 
   async commit(caller: Caller, group: string, queue: Queue, offset: number): Promise<void> {
     const { callers, topics, ask } = this.#parts;
-    callers.needGroup(caller, 'read', group);
-    const { topic, index } = topics.needShard(caller, 'read', queue);
-    if (!Number.isSafeInteger(offset) || offset < 0) throw new RocketError('BAD_REQUEST', `${offset} is no offset`);
+    callers.requireGroup(caller, 'read', group);
+    const { topic, index } = topics.requireShard(caller, 'read', queue);
+    if (!Number.isSafeInteger(offset) || offset < 0)
+      throw new RocketError('BAD_REQUEST', `${offset} is not a valid offset`);
     if (!(await ask(group, 'commit', { group, topicId: topic.id, shard: index, offset })))
-      throw new RocketError('BUSY', 'there is no room for more offsets: delete groups that nobody uses');
+      throw new RocketError('BUSY', 'the limit of stored offsets is reached: delete unused groups');
   }
 
   async reset(caller: Caller, group: string, offsets: readonly (readonly [Queue, number])[]): Promise<void> {
@@ -88,9 +92,10 @@ export class Groups {
 
   async offsets(caller: Caller, group: string, name?: string): Promise<readonly (Queue & { offset: number })[]> {
     const { ctx, callers, topics, ask } = this.#parts;
-    callers.needGroup(caller, 'describe', group);
-    // "no offset" would make a consumer begin elsewhere: so a topic that this node has not heard of is an error, and the state is asked for even if it looks unused
-    const topicId = name === undefined ? undefined : topics.need(caller, 'describe', name).id;
+    callers.requireGroup(caller, 'describe', group);
+    // "No offset" would make a consumer start elsewhere. So a topic unknown to this node is an error, and the state is
+    // queried even if it looks unused.
+    const topicId = name === undefined ? undefined : topics.require(caller, 'describe', name).id;
     const wait = { clock: ctx.clock, giveUpAt: ctx.clock.monotonic() + OFFSETS_WAIT_MS };
     const all = await whenLoaded(wait, () => ask(group, 'offsets', { group, topicId }));
     return all.flatMap(({ topicId: id, shard, offset }) => {
@@ -111,7 +116,7 @@ export class Groups {
     const wanted = this.#places(caller, group, clientId, queues);
     const request = { group, clientId, places: wanted.map(({ place }) => place), requestId: ctx.random.uuid() };
     const held = await ask(group, 'lock', request);
-    // Java's client waits for one second, which a failover outlasts, and then hangs up
+    // the Java client gives up and disconnects after one second, which is shorter than a failover
     const freed = signal?.aborted ? await ask(group, 'abandon', request) : [];
     return wanted.filter((_, at) => held[at] && !freed[at]).map(({ queue }) => queue);
   }
@@ -121,14 +126,19 @@ export class Groups {
     await this.#parts.ask(group, 'unlock', { group, clientId, places });
   }
 
-  /** Of those queues that are there. */
-  #places(caller: Caller, group: string, clientId: string, queues: readonly Queue[]): { queue: Queue; place: Place }[] {
+  /** Resolves the queues to shards, omitting those that do not exist. */
+  #places(
+    caller: Caller,
+    group: string,
+    clientId: string,
+    queues: readonly Queue[],
+  ): { queue: Queue; place: ShardRef }[] {
     const { callers, topics } = this.#parts;
-    callers.needGroup(caller, 'read', group);
+    callers.requireGroup(caller, 'read', group);
     if (queues.length > MAX_LOCKS || Buffer.byteLength(JSON.stringify(clientId)) > 300)
       throw new RocketError('BAD_REQUEST', `a client id of up to 255 bytes can lock ${MAX_LOCKS} queues at once`);
     return queues.flatMap((queue) => {
-      callers.needTopic(caller, 'read', queue.topic);
+      callers.requireTopic(caller, 'read', queue.topic);
       const topic = topics.find(queue.topic);
       const isThere = Number.isInteger(queue.queue) && queue.queue >= 0 && queue.queue < (topic?.shards ?? 0);
       return topic !== undefined && isThere ? { queue, place: { topicId: topic.id, shard: queue.queue } } : [];
@@ -139,9 +149,9 @@ export class Groups {
     return this.#parts.ctx.storage.topic(STATE_TOPIC) !== undefined;
   }
 
-  #patiently<Result>(call: () => Promise<Result>): Promise<Result> {
+  #withRetries<Result>(call: () => Promise<Result>): Promise<Result> {
     const { clock } = this.#parts.ctx;
-    return retried(clock, clock.monotonic() + PATIENCE_MS, call);
+    return retried(clock, clock.monotonic() + RETRY_TIMEOUT_MS, call);
   }
 }
 

@@ -1,9 +1,12 @@
-/** After a start or a failover, a node reads the state of groups from its log. That can take longer than a request is usually retried. */
+/**
+ * After a start or a failover, a node reads the state of groups from its log. That can take longer than a request is
+ * usually retried.
+ */
 import { type Clock, RobustError, sleep } from '@robustmq/core';
 
 const RETRY_MS = 100;
 
-/** Calls again while the state is loading, until `giveUpAt` or the signal. Then it throws the last error. */
+/** Retries while the state is loading, until `giveUpAt` or the signal aborts. Then it throws the last error. */
 export async function whenLoaded<Result>(
   {
     clock,

@@ -1,21 +1,23 @@
-/** Lookup by key or message id. There is no index: the queues of the topic are read backwards in turn, within bounds. */
+/**
+ * Lookup by key or message id. There is no index: the queues of the topic are read backwards in turn, within bounds.
+ */
 import { sizeOf } from '@robustmq/broker-common';
 import { type Clock, deletionTime, expiresAt, Pace, type Shard, type StoredRecord } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
-import { Line } from './appends.ts';
-import { PIECE_MS } from './map-paced.ts';
-import { type Parts, within } from './parts.ts';
+import { OrderedCalls } from './appends.ts';
+import { TIME_SLICE_MS } from './map-paced.ts';
+import { clamp, type Parts } from './parts.ts';
 import type { Caller, LookupRequest, Stored } from './port.ts';
 import { readAt } from './pulling.ts';
 import { toStored } from './record.ts';
 
 /** As in RocketMQ. */
 const MAX_FOUND = 64;
-/** Of an answer, beside its last message. */
+/** The response size limit, excluding its last message. */
 const MAX_FOUND_BYTES = 4 * 1024 * 1024;
 /** Counted after decompression. */
 const MAX_SEARCHED_BYTES = 64 * 1024 * 1024;
-/** From the arrival of the request. */
+/** Measured from the arrival of the request. */
 const MAX_SEARCH_MS = 5000;
 const READ_BYTES = 65_536;
 /** A window doubles until it holds about this much, so that large messages do not use up the search in one queue. */
@@ -33,7 +35,7 @@ interface Range {
 export class Lookup {
   readonly #parts: Parts;
   /** A user's lookups run one at a time. */
-  readonly #line = new Line();
+  readonly #order = new OrderedCalls();
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -41,14 +43,14 @@ export class Lookup {
 
   async find(caller: Caller, request: LookupRequest): Promise<readonly Stored[]> {
     const { ctx, callers, topics, sent } = this.#parts;
-    const topic = topics.need(caller, 'read', request.topic);
-    callers.needQuota(caller, 'bytesOut');
+    const topic = topics.require(caller, 'read', request.topic);
+    callers.requireQuota(caller, 'bytesOut');
     const search = new Search(ctx.clock, request);
-    const { ahead, pass } = this.#line.join(caller.principal.name);
+    const { ahead, pass } = this.#order.join(caller.principal.name);
     await ahead;
     const isComplete = await search.run(ctx.storage.shards(topic)).finally(pass);
-    // the permission may have ended during the search
-    callers.needTopic(caller, 'read', request.topic);
+    // the permission may have been revoked during the search
+    callers.requireTopic(caller, 'read', request.topic);
     const { found, foundBytes } = search;
     if (found.length === 0 && !isComplete)
       throw new RocketError(
@@ -74,8 +76,8 @@ class Search {
   constructor(clock: Clock, request: LookupRequest) {
     this.#clock = clock;
     this.#request = request;
-    this.#max = within(request.max, 1, MAX_FOUND);
-    this.#pace = new Pace(clock, PIECE_MS);
+    this.#max = clamp(request.max, 1, MAX_FOUND);
+    this.#pace = new Pace(clock, TIME_SLICE_MS);
     this.#giveUpAt = clock.monotonic() + MAX_SEARCH_MS;
   }
 
@@ -83,11 +85,11 @@ class Search {
     return this.found.reduce((sum, { size }) => sum + size, 0);
   }
 
-  /** @returns false if a bound has ended it */
+  /** @returns false if a limit stopped the search */
   async run(shards: readonly Shard[]): Promise<boolean> {
     let ranges: Range[] = [];
     for (const shard of shards) {
-      if (this.#isSpent) return false;
+      if (this.#isOverBudget) return false;
       ranges.push(await this.#rangeOf(shard));
       await this.#pace.turn();
     }
@@ -100,7 +102,7 @@ class Search {
     return true;
   }
 
-  get #isSpent(): boolean {
+  get #isOverBudget(): boolean {
     return this.#searchedBytes >= MAX_SEARCHED_BYTES || this.#clock.monotonic() >= this.#giveUpAt;
   }
 
@@ -111,14 +113,17 @@ class Search {
   async #rangeOf(shard: Shard): Promise<Range> {
     const { lastStable } = await shard.offsets();
     const offsetAt = async (time: number): Promise<number> => {
-      const first = await shard.offsetForTimestamp(within(time, 0, Number.MAX_SAFE_INTEGER));
+      const first = await shard.offsetForTimestamp(clamp(time, 0, Number.MAX_SAFE_INTEGER));
       return Math.min(first?.offset ?? lastStable, lastStable);
     };
     const { from, to } = this.#request;
     return { shard, start: await offsetAt(from), end: await offsetAt(to + 1), window: 1 };
   }
 
-  /** Takes a window off one end of the range. @returns false if a bound has ended it */
+  /**
+   * Searches one window at either end of the range and removes it from the range.
+   * @returns false if a limit stopped the search
+   */
   async #searchWindow(range: Range, side: 'newest' | 'oldest'): Promise<boolean> {
     const { shard } = range;
     const length = Math.min(range.window, range.end - range.start);
@@ -127,13 +132,13 @@ class Search {
     if (side === 'newest') range.end = start;
     else range.start = end;
     const before = this.#searchedBytes;
-    // the first record behind the window is taken, which ends the reading
+    // matching the first record past the window ends the read
     const matches = (record: StoredRecord): boolean => {
       if (record.offset < end) this.#check(shard, record);
       return record.offset >= end;
     };
     for (let at = start; at < end; ) {
-      if (this.#isSpent) return false;
+      if (this.#isOverBudget) return false;
       const reading = (await readAt(shard, at, { maxBytes: READ_BYTES }))?.reading;
       await reading?.take(this.#clock, { max: 1, maxBytes: 1, matches });
       await this.#pace.turn();

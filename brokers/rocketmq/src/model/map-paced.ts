@@ -1,15 +1,15 @@
 import { type Clock, Pace } from '@robustmq/core';
 
-/** How long the work for one request runs before others have their turn. */
-export const PIECE_MS = 2;
+/** How long a request runs before it yields to others. */
+export const TIME_SLICE_MS = 2;
 
-/** As `map`, for the messages of a batch: there may be 65,536, and one may have thousands of properties. */
+/** Like `map`, but yields periodically. A batch may have 65,536 messages, each with thousands of properties. */
 export async function mapPaced<Item, Result>(
   clock: Clock,
   items: Iterable<Item>,
   work: (item: Item, at: number) => Result,
 ): Promise<Result[]> {
-  const pace = new Pace(clock, PIECE_MS);
+  const pace = new Pace(clock, TIME_SLICE_MS);
   const results: Result[] = [];
   for (const item of items) {
     results.push(work(item, results.length));

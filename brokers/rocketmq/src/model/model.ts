@@ -1,4 +1,4 @@
-/** Puts the pieces of the model together. */
+/** Assembles the model from its components. */
 import { ClientLog, LogLimit, Queues, retried, StateHost } from '@robustmq/broker-common';
 import { type BrokerContext, sleep } from '@robustmq/core';
 import type { RocketSettings } from '../settings.ts';
@@ -8,19 +8,19 @@ import { Groups } from './groups.ts';
 import { Lookup } from './lookup.ts';
 import { Members } from './members.ts';
 import { OtherNodes } from './other-nodes.ts';
-import { PATIENCE_MS, type Parts } from './parts.ts';
+import { type Parts, RETRY_TIMEOUT_MS } from './parts.ts';
 import type { Model } from './port.ts';
 import { Pulling } from './pulling.ts';
 import { Receiving } from './receiving.ts';
 import { refusalOf } from './refusal.ts';
 import { Sending } from './sending.ts';
-import { type Ask, type Command, STATE_TOPIC } from './state/commands.ts';
+import { runCleanup } from './state/cleanup.ts';
+import { type Command, STATE_TOPIC, type StateCall } from './state/commands.ts';
 import { rocketMachine } from './state/machine.ts';
-import { keepTidy } from './state/tidy.ts';
 import { Topics } from './topics.ts';
 import { Transactions } from './transactions.ts';
 
-const OPEN_AGAIN_MS = 1000;
+const OPEN_RETRY_MS = 1000;
 
 export interface OpenModel extends Model {
   close(): Promise<void>;
@@ -38,9 +38,9 @@ export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
     },
   });
   const host = new StateHost<Command>(STATE_TOPIC, machine, ctx);
-  // `Ask` pairs each type with its request and its answer; each command can be given twice
-  const ask: Ask = (where, type, request) =>
-    retried(clock, clock.monotonic() + PATIENCE_MS, () => host.requestOwner(where, { ...request, type } as never));
+  // `StateCall` pairs each command type with its request and response. Every command is safe to retry.
+  const ask: StateCall = (where, type, request) =>
+    retried(clock, clock.monotonic() + RETRY_TIMEOUT_MS, () => host.requestOwner(where, { ...request, type } as never));
   const callers = new Callers(ctx);
   const topics = new Topics(ctx, callers);
   const parts: Parts = {
@@ -56,7 +56,7 @@ export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
   const receiving = new Receiving(parts);
   const sending = new Sending(parts, transactions, groups, pulling);
   const stop = new AbortController();
-  void openWhenUsed(ctx, host, stop.signal).then(() => keepTidy(ctx, host, stop.signal));
+  void openWhenUsed(ctx, host, stop.signal).then(() => runCleanup(ctx, host, stop.signal));
 
   const log = new ClientLog(new LogLimit(clock), ctx.logger, 'rocketmq');
   const refuse = (error: unknown): never => {
@@ -104,7 +104,10 @@ export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
   };
 }
 
-/** Checks, and commits that a crash has cut short, must go on also where no client ever comes. Never rejects. */
+/**
+ * Opens the state without waiting for a client, because transaction checks and commits interrupted by a crash must
+ * continue. Never rejects.
+ */
 async function openWhenUsed(ctx: BrokerContext, host: StateHost<Command>, signal: AbortSignal): Promise<void> {
   const { storage, clock, logger } = ctx;
   while (!signal.aborted) {
@@ -115,6 +118,6 @@ async function openWhenUsed(ctx: BrokerContext, host: StateHost<Command>, signal
     } catch (err) {
       logger.debug({ err }, 'the state of RocketMQ cannot be opened yet');
     }
-    await sleep({ clock, signal }, OPEN_AGAIN_MS);
+    await sleep({ clock, signal }, OPEN_RETRY_MS);
   }
 }

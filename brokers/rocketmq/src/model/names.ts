@@ -1,4 +1,7 @@
-/** RocketMQ's names have `%` and `|` but no dots; topics have dots. So `%` is a dot, and `|` is `.-.`: `%DLQ%g` is the topic `.DLQ.g`. */
+/**
+ * RocketMQ names allow `%` and `|` but no dots, while our topic names allow dots. So `%` maps to a dot and `|` to
+ * `.-.`: `%DLQ%g` is the topic `.DLQ.g`.
+ */
 import { RocketError } from '../errors.ts';
 
 const RETRY = '%RETRY%';
@@ -6,13 +9,16 @@ const DEAD = '%DLQ%';
 const TOPIC = /^[\w.-]{1,249}$/;
 const PLAIN = /^[\w-]+$/;
 
-/** The topic that a client means. One that can write dots may. @throws TOPIC_INVALID */
+/**
+ * Converts a RocketMQ name to a topic name. Dots are accepted from clients that can send them.
+ * @throws TOPIC_INVALID
+ */
 export function topicNameOf(name: string): string {
-  const stored = spelled(name);
+  const stored = toTopicName(name);
   if (stored !== undefined) return stored;
   throw new RocketError(
     'TOPIC_INVALID',
-    `${quoted(name)} is no topic name: use up to 249 letters, digits, "_", "-", "%" and "|", but not "%-%"`,
+    `${quoted(name)} is not a valid topic name: use up to 249 letters, digits, "_", "-", "%" and "|", but not "%-%"`,
   );
 }
 
@@ -22,11 +28,11 @@ export function rocketNameOf(topic: string): string {
 
 /** @throws GROUP_INVALID */
 export function checkGroup(group: string): void {
-  // with a dot it would share its retry topic with another group
-  if (/^[^.]+$/.test(group) && spelled(retryTopicOf(group)) !== undefined) return;
+  // a group name with a dot would share its retry topic with another group
+  if (/^[^.]+$/.test(group) && toTopicName(retryTopicOf(group)) !== undefined) return;
   throw new RocketError(
     'GROUP_INVALID',
-    `${quoted(group)} is no group name: use up to 242 letters, digits, "_", "-", "%" and "|", but not "%-%"`,
+    `${quoted(group)} is not a valid group name: use up to 242 letters, digits, "_", "-", "%" and "|", but not "%-%"`,
   );
 }
 
@@ -47,11 +53,11 @@ export function quoted(text: string): string {
   return JSON.stringify(text.slice(0, 300));
 }
 
-function spelled(name: string): string | undefined {
+function toTopicName(name: string): string | undefined {
   if (name.length > 249) return undefined;
   if (PLAIN.test(name)) return name;
   const stored = name.replaceAll('%', '.').replaceAll('|', '.-.');
   if (!TOPIC.test(stored) || stored === '.' || stored === '..') return undefined;
-  // two names must not become one topic
+  // two names must not map to the same topic
   return stored === name || rocketNameOf(stored) === name.replaceAll('.', '%') ? stored : undefined;
 }

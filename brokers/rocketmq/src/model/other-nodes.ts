@@ -3,14 +3,14 @@ import { type BrokerContext, isStorageError } from '@robustmq/core';
 
 const TIMEOUT_MS = 2000;
 
-export interface Question<Request, Answer> {
+export interface NodeService<Request, Answer> {
   /** The other nodes that are up. */
   nodes(): readonly number[];
   /** Undefined when the node is down, or has no such broker. @throws TIMEOUT */
   ask(node: number, request: Request): Promise<Answer | undefined>;
 }
 
-/** Questions about clients, which only the node that they are connected to can answer. Requests and answers are plain values. */
+/** Calls other nodes about clients that only they are connected to. Requests and responses are plain values. */
 export class OtherNodes {
   readonly #ctx: BrokerContext;
   readonly #unserve: (() => void)[] = [];
@@ -19,10 +19,10 @@ export class OtherNodes {
     this.#ctx = ctx;
   }
 
-  serve<Request, Answer>(name: string, answer: (request: Request) => Answer): Question<Request, Answer> {
+  serve<Request, Answer>(name: string, answer: (request: Request) => Answer): NodeService<Request, Answer> {
     const { nodes, node: self, storage } = this.#ctx;
     const service = `rocketmq.${name}`;
-    // both ends of a service are made here, with the same types
+    // the casts are safe because both ends of a service are defined here
     const unserve = nodes?.serve(service, async (bytes) => encodeValue([answer(decodeValue(bytes) as Request)]));
     if (unserve !== undefined) this.#unserve.push(unserve);
     return {

@@ -4,10 +4,10 @@ import type { RocketSettings } from '../settings.ts';
 import type { Callers } from './callers.ts';
 import type { Filters } from './filter.ts';
 import type { OtherNodes } from './other-nodes.ts';
-import type { Ask } from './state/commands.ts';
+import type { StateCall } from './state/commands.ts';
 import type { Topics } from './topics.ts';
 
-/** What the pieces of the model share. */
+/** The dependencies that the model's components share. */
 export interface Parts {
   readonly ctx: BrokerContext<RocketSettings>;
   readonly callers: Callers;
@@ -15,18 +15,18 @@ export interface Parts {
   readonly filters: Filters;
   readonly queues: Queues;
   readonly others: OtherNodes;
-  readonly ask: Ask;
+  readonly ask: StateCall;
   readonly received: Counter;
   readonly sent: Counter;
 }
 
-/** How long a request waits for state that is being read, or is on its way to another node. */
-export const PATIENCE_MS = 2500;
-/** Of a long poll. */
+/** How long a request waits for state that is loading or moving to another node. */
+export const RETRY_TIMEOUT_MS = 2500;
+/** The limit for a long poll. */
 export const MAX_WAIT_MS = 120_000;
-/** Of one answer. */
+/** The limit per response. */
 export const MAX_MESSAGES = 1024;
 
-export function within(value: number, least: number, most: number): number {
-  return value >= least ? Math.min(Math.floor(value), most) : least;
+export function clamp(value: number, min: number, max: number): number {
+  return value >= min ? Math.min(Math.floor(value), max) : min;
 }

@@ -1,75 +1,101 @@
 /**
- * What gRPC and remoting ask of the broker. Names are RocketMQ's (`%RETRY%g`), times are wall milliseconds. Any node takes any call, each checks the caller's
- * permissions, and resolves when its effect is durable. Each throws only {@link RocketError}.
+ * The broker operations that the gRPC and remoting frontends call. Names are RocketMQ's (`%RETRY%g`), and times are
+ * wall-clock milliseconds. Any node accepts any call. Each call checks the caller's permissions, resolves once its
+ * effect is durable, and throws only {@link RocketError}.
  */
 import type { Peer } from '@robustmq/broker-common';
 import type { Principal } from '@robustmq/core';
 
 export interface Model {
-  /** For each request; cheap for credentials that were seen before. @throws UNAUTHENTICATED */
+  /** Called for every request, and cheap for cached credentials. @throws UNAUTHENTICATED */
   login(credentials: Credentials, peer: Peer, clientId?: string): Promise<Caller>;
 
-  /** Creates the topic where `create` and the settings say so. @throws TOPIC_NOT_FOUND */
+  /** Creates the topic if `create` is set and the settings allow it. @throws TOPIC_NOT_FOUND */
   route(caller: Caller, topic: string, options?: { readonly create?: boolean }): Promise<Route>;
   topics(caller: Caller): readonly Route[];
-  /** Creates it, or adds queues. */
+  /** Creates the topic or adds queues to it. */
   setTopic(caller: Caller, topic: string, queues: number): Promise<Route>;
   deleteTopic(caller: Caller, topic: string): Promise<void>;
 
-  /** Of one topic, stored in their order. Those that are neither delayed nor half are one batch, in the queue of the first: all or none. Calls of one caller keep their order. Waits out quotas. */
+  /**
+   * Stores messages in one topic, in order. Those that are neither delayed nor half messages are written atomically as
+   * one batch to the queue of the first. Calls from one caller keep their order. Waits out quota throttling.
+   */
   send(caller: Caller, topic: string, messages: readonly Outgoing[]): Promise<readonly Sent[]>;
   /** Whether the login is still valid, and may write the topic. Logs no refusal. */
   maySend(caller: Caller, topic: string): boolean;
   /** Applies the permission, limits and quota of `send` to a reply, which is not stored. */
   admitReply(caller: Caller, topic: string, bodyBytes: number, propertyBytes: number): Promise<void>;
-  /** The id of a transaction is that of its message. Ending one that has ended, or never was, does nothing. */
+  /** A transaction's id is its message's id. Ending a finished or unknown transaction does nothing. */
   endTransaction(caller: Caller, id: string, outcome: 'commit' | 'rollback'): Promise<void>;
-  /** From now on it may be asked about half messages of topics that its caller may write. @returns what ends that */
+  /**
+   * Registers a producer for checks of half messages in topics that its caller may write.
+   * @returns a function that unregisters it
+   */
   addProducer(producer: Producer): () => void;
 
   /** Waits up to `maxWaitMs` for the first message. */
   receive(caller: Caller, request: ReceiveRequest): Promise<readonly Delivery[]>;
-  /** @returns for each handle whether it was still good */
+  /** @returns for each handle whether it was still valid */
   ack(caller: Caller, group: string, topic: string, handles: readonly string[]): Promise<readonly boolean[]>;
-  /** The message comes again `invisibleMs` from now, unless it is acknowledged. The handle stays good. @throws HANDLE_INVALID */
+  /**
+   * Redelivers the message `invisibleMs` from now unless it is acknowledged. The handle stays valid.
+   * @throws HANDLE_INVALID
+   */
   changeInvisible(caller: Caller, group: string, topic: string, handle: string, invisibleMs: number): Promise<void>;
-  /** The consumer has failed on it: it comes again after `delayMs`, and the handle is good no more. @throws HANDLE_INVALID */
+  /**
+   * Reports a processing failure. The message is redelivered after `delayMs`, and the handle becomes invalid.
+   * @throws HANDLE_INVALID
+   */
   release(caller: Caller, group: string, topic: string, handle: string, delayMs: number): Promise<void>;
-  /** Ends the message, and puts it into `%DLQ%group`. @throws HANDLE_INVALID */
+  /** Moves the message to `%DLQ%group`. @throws HANDLE_INVALID */
   deadLetter(caller: Caller, group: string, topic: string, handle: string): Promise<void>;
   /** @throws FILTER_INVALID */
   checkFilter(filter: Filter): void;
 
   pull(caller: Caller, request: PullRequest): Promise<Pulled>;
   bounds(caller: Caller, queue: Queue): Promise<Bounds>;
-  /** Of the first message stored at or after `time`; else the end. */
+  /** The offset of the first message stored at or after `time`, or else the end offset. */
   offsetAt(caller: Caller, queue: Queue, time: number): Promise<number>;
-  /** By {@link Stored.locator}. With `group`, its retry topic is meant where the locator says so. @throws MESSAGE_NOT_FOUND */
+  /**
+   * Finds a message by {@link Stored.locator}. If the locator points to a retry topic, that of `group` is used.
+   * @throws MESSAGE_NOT_FOUND
+   */
   find(caller: Caller, topic: string, locator: bigint, group?: string): Promise<Stored>;
   /** Searches a bounded part of the topic; newest first. @throws BUSY if it reaches a bound before it finds anything */
   lookUp(caller: Caller, request: LookupRequest): Promise<readonly Stored[]>;
-  /** A pulling consumer has failed on it: it comes again in `%RETRY%group`, or goes to `%DLQ%group`. @throws MESSAGE_NOT_FOUND */
+  /**
+   * Reports a pull consumer's failure. The message is redelivered through `%RETRY%group` or moved to `%DLQ%group`.
+   * @throws MESSAGE_NOT_FOUND
+   */
   sendBack(caller: Caller, request: SendBackRequest): Promise<void>;
 
   commitOffset(caller: Caller, group: string, queue: Queue, offset: number): Promise<void>;
-  /** An operator's commits in one topic, which are audited. */
+  /** Commits offsets in one topic for an operator, with an audit entry. */
   resetOffsets(caller: Caller, group: string, offsets: readonly (readonly [Queue, number])[]): Promise<void>;
-  /** Of topics that are there and that the caller may see; of one topic, if it is named. */
+  /** Returns the offsets in existing topics that the caller may see, or only in `topic` if given. */
   offsets(caller: Caller, group: string, topic?: string): Promise<readonly (Queue & { readonly offset: number })[]>;
 
-  /** Defaults for a group that nobody has set: any name can be used. */
+  /** Any group name can be used. A group that was never configured has the default settings. */
   group(caller: Caller, group: string): Promise<GroupSettings>;
   setGroup(caller: Caller, group: string, changes: Partial<GroupSettings>): Promise<GroupSettings>;
-  /** With its offsets, and what it has received. */
+  /** Also deletes the group's offsets and delivery state. */
   deleteGroup(caller: Caller, group: string): Promise<void>;
-  /** Those that have settings, offsets or members. */
+  /** Lists the groups that have settings, offsets or members. */
   groups(caller: Caller): Promise<readonly string[]>;
 
-  /** A consumer that shares out queues itself is connected to this node, until `leave`. The model keeps that known in the cluster. */
+  /**
+   * Registers a consumer that rebalances on the client side as connected to this node, until `leave`. It is visible to
+   * the whole cluster.
+   */
   join(caller: Caller, group: string, member: Member, changed: () => void): Promise<Membership>;
-  /** Of all nodes, by client id. */
+  /** The members on all nodes, sorted by client id. */
   members(caller: Caller, group: string): Promise<readonly Member[]>;
-  /** For a minute, or until `unlock`. `signal`: the client has hung up, so others may take what it did not hold before. @returns those that the client holds now */
+  /**
+   * Locks queues for a minute, or until `unlock`. If `signal` reports a disconnect, other clients may take the newly
+   * acquired locks.
+   * @returns the queues that the client now holds
+   */
   lock(
     caller: Caller,
     group: string,
@@ -80,11 +106,13 @@ export interface Model {
   unlock(caller: Caller, group: string, clientId: string, queues: readonly Queue[]): Promise<void>;
 }
 
-/** The access key is a user who signs, `user:password`, or the user beside the password as security token. */
+/**
+ * The access key is one of: a user who signs requests, `user:password`, or a user whose password is the security token.
+ */
 export interface Credentials {
   readonly accessKey?: string | undefined;
   readonly securityToken?: string | undefined;
-  /** Whether the signature is right; `undefined` for an access key that has no secret key. */
+  /** Whether the signature is valid, or `undefined` if the access key has no secret key. */
   readonly isSigned?: boolean | undefined;
 }
 
@@ -109,44 +137,47 @@ export interface Message {
   readonly body: Uint8Array;
   readonly tag?: string | undefined;
   readonly keys: readonly string[];
-  /** Of a FIFO message: `__SHARDINGKEY` in remoting. */
+  /** Set for a FIFO message. Remoting calls it `__SHARDINGKEY`. */
   readonly messageGroup?: string | undefined;
-  /** All that has no member here. */
+  /** All properties that have no field of their own here. */
   readonly properties: ReadonlyMap<string, string>;
   readonly bornAt?: number | undefined;
   readonly bornHost?: string | undefined;
   readonly traceContext?: string | undefined;
-  /** Remoting's number for the application. */
+  /** Remoting's application-defined integer. */
   readonly flag?: number | undefined;
-  /** Deliveries before it was stored here: remoting's `reconsumeTimes`. */
+  /** The number of deliveries before this copy was stored: remoting's `reconsumeTimes`. */
   readonly retries?: number | undefined;
   /** When it is, or was, due. */
   readonly deliverAt?: number | undefined;
-  /** 1 to 18. When a message is sent, it takes the place of `deliverAt`. */
+  /** 1 to 18. Overrides `deliverAt` when a message is sent. */
   readonly delayLevel?: number | undefined;
-  /** Of a transactional message. */
+  /** Set for a transactional message. */
   readonly producerGroup?: string | undefined;
 }
 
 export interface Outgoing extends Omit<Message, 'id' | 'producerGroup'> {
-  /** Missing: the broker makes one. */
+  /** Generated by the broker if missing. */
   readonly id?: string | undefined;
-  /** Missing or negative: that of its message group, or any. */
+  /** If missing or negative, the message group selects the queue, or else any queue is used. */
   readonly queue?: number | undefined;
-  /** Of the body, which is stored without. */
+  /** The compression of the body, which is stored decompressed. */
   readonly compression?: 'gzip' | 'zlib' | 'lz4' | 'zstd' | undefined;
   /** Makes it a half message. */
   readonly transaction?:
     | { readonly producerGroup?: string | undefined; readonly checkAfterMs?: number | undefined }
     | undefined;
-  /** Of a message to `%RETRY%g`: with as many `retries` it goes to `%DLQ%g` instead. Missing: as the group says. */
+  /**
+   * For a message to `%RETRY%g`: once `retries` reaches this, it goes to `%DLQ%g` instead. Defaults to the group's
+   * setting.
+   */
   readonly maxRetries?: number | undefined;
 }
 
 export interface Sent {
   readonly id: string;
   readonly queue: number;
-  /** 0 for delayed and half messages, which have none yet. So is `locator`. */
+  /** This and `locator` are 0 for delayed and half messages, which have no offset yet. */
   readonly offset: number;
   readonly locator: bigint;
 }
@@ -154,30 +185,33 @@ export interface Sent {
 export interface Stored extends Message, Queue {
   readonly offset: number;
   readonly storedAt: number;
-  /** Stands for the offset in RocketMQ's commit log; below 2^63. */
+  /** The substitute for RocketMQ's commit log offset. Always below 2^63. */
   readonly locator: bigint;
-  /** Of a dead letter or a retry: the topic that it was sent to. */
+  /** For a dead letter or a retry, the topic that it was originally sent to. */
   readonly originalTopic?: string | undefined;
 }
 
 export interface Producer {
   readonly caller: Caller;
-  /** A half message with a producer group is offered to those of that group; one without, to producers of its topic. Asked each time. */
+  /**
+   * Called before each check. A half message with a producer group goes to producers of that group, and any other to
+   * producers of its topic.
+   */
   serves(topic: string, producerGroup: string | undefined): boolean;
-  /** Asks the client, which answers by `endTransaction`. `checks` counts from 1. */
+  /** Sends a transaction check, which the client answers with `endTransaction`. `checks` counts from 1. */
   check(message: Stored, about: { readonly producerGroup: string | undefined; readonly checks: number }): void;
 }
 
 export interface Filter {
   readonly type: 'tag' | 'sql';
-  /** Of tags: `a || b`; empty or `*` for all. */
+  /** For tags: `a || b`, or empty or `*` for all. */
   readonly expression: string;
 }
 
 export interface ReceiveRequest {
   readonly group: string;
   readonly topic: string;
-  /** Missing or negative: all. */
+  /** All queues if missing or negative. */
   readonly queue?: number | undefined;
   readonly filter?: Filter | undefined;
   readonly max: number;
@@ -187,7 +221,7 @@ export interface ReceiveRequest {
 }
 
 export interface Delivery extends Stored {
-  /** Good on any node and after a restart, until the message is visible again. Without spaces. */
+  /** Valid on any node and across restarts until the message becomes visible again. Contains no spaces. */
   readonly handle: string;
   /** Counts from 1. */
   readonly attempt: number;
@@ -205,7 +239,7 @@ export interface PullRequest extends Queue {
 
 export interface Bounds {
   readonly min: number;
-  /** Behind the last message that can be read. */
+  /** The offset after the last readable message. */
   readonly max: number;
 }
 
@@ -220,7 +254,7 @@ export interface LookupRequest {
   readonly topic: string;
   readonly by: 'key' | 'id';
   readonly value: string;
-  /** Times of storing, both included. */
+  /** The inclusive range of store timestamps. */
   readonly from: number;
   readonly to: number;
   readonly max: number;
@@ -228,24 +262,24 @@ export interface LookupRequest {
 
 export interface SendBackRequest {
   readonly group: string;
-  /** As the consumer knows it: `originTopic`. */
+  /** The topic that the consumer reports as `originTopic`. */
   readonly topic: string;
   readonly locator: bigint;
-  /** 0: by the number of retries. Negative: a dead letter at once. */
+  /** 0: derive the level from the retry count. Negative: dead-letter immediately. */
   readonly delayLevel: number;
   readonly maxRetries?: number | undefined;
 }
 
 export interface GroupSettings {
-  /** Messages of one message group are received one after the other. */
+  /** Whether messages of one message group are delivered one at a time. */
   readonly fifo: boolean;
-  /** Deliveries after the first, before a message is a dead letter. */
+  /** The number of redeliveries before a message is dead-lettered. */
   readonly maxRetries: number;
 }
 
 export interface Member {
   readonly clientId: string;
-  /** Whatever the protocol wants to tell other nodes of it; at most 64 KiB. */
+  /** Protocol-specific metadata shared with other nodes, at most 64 KiB. */
   readonly about: string;
 }
 

@@ -1,4 +1,7 @@
-/** Consumers that keep their own position. Offsets have gaps: markers of transactions, and what has expired or was compacted. */
+/**
+ * Pull consumers, which track their own position. Offsets have gaps at transaction markers and at expired or compacted
+ * records.
+ */
 import {
   deletionTime,
   expiresAt,
@@ -9,38 +12,38 @@ import {
 } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
 import { retryTopicOf } from './names.ts';
-import { MAX_MESSAGES, MAX_WAIT_MS, type Parts, within } from './parts.ts';
+import { clamp, MAX_MESSAGES, MAX_WAIT_MS, type Parts } from './parts.ts';
 import type { Bounds, Caller, Pulled, PullRequest, Queue, Stored } from './port.ts';
-import { ReadAhead, Reading } from './read-ahead.ts';
-import { placeOf, toStored } from './record.ts';
+import { PullReadCache, ReadCursor } from './read-ahead.ts';
+import { parseLocator, toStored } from './record.ts';
 
-/** Of an answer, beside its first message. */
+/** The response size limit, which only the first message may exceed. */
 const MAX_BYTES = 1024 * 1024;
-/** Of one read. What an answer leaves of it is kept for the next. */
+/** The size of one read. Records that do not fit in the response are cached for the next pull. */
 const READ_BYTES = 256 * 1024;
 
 export class Pulling {
   readonly #parts: Parts;
-  readonly #ahead: ReadAhead;
+  readonly #ahead: PullReadCache;
 
   constructor(parts: Parts) {
     this.#parts = parts;
-    this.#ahead = new ReadAhead(parts.ctx.clock);
+    this.#ahead = new PullReadCache(parts.ctx.clock);
   }
 
   async pull(caller: Caller, request: PullRequest): Promise<Pulled> {
     const { ctx, callers, topics, filters, sent } = this.#parts;
     const { offset, signal } = request;
-    callers.needGroup(caller, 'read', request.group);
-    const shard = topics.needShard(caller, 'read', request);
-    callers.needQuota(caller, 'bytesOut');
+    callers.requireGroup(caller, 'read', request.group);
+    const shard = topics.requireShard(caller, 'read', request);
+    callers.requireQuota(caller, 'bytesOut');
     const filter = filters.of(request.filter);
-    const max = within(request.max, 1, MAX_MESSAGES);
+    const max = clamp(request.max, 1, MAX_MESSAGES);
     const found =
-      (await this.#goOn(shard, offset)) ??
+      (await this.#resume(shard, offset)) ??
       (await readAt(shard, offset, {
         maxBytes: max === 1 && filter === undefined ? 1 : READ_BYTES,
-        ...{ maxWaitMs: within(request.maxWaitMs, 0, MAX_WAIT_MS), ...(signal && { signal }) },
+        ...{ maxWaitMs: clamp(request.maxWaitMs, 0, MAX_WAIT_MS), ...(signal && { signal }) },
       }));
     if (found === undefined) {
       const offsets = await shard.offsets();
@@ -50,29 +53,29 @@ export class Pulling {
     }
     const now = deletionTime(ctx.clock);
     const { records, bytes } = await found.reading.take(ctx.clock, {
-      ...{ max, maxBytes: within(request.maxBytes || MAX_BYTES, 1, MAX_BYTES) },
+      ...{ max, maxBytes: clamp(request.maxBytes || MAX_BYTES, 1, MAX_BYTES) },
       matches: (record) => expiresAt(record, shard.topic.settings) > now && (filter?.(record) ?? true),
     });
     const { next } = found.reading;
     this.#ahead.keep(shard, found.reading);
     const bounds = boundsOf(found.offsets);
     if (records.length === 0) return { ...bounds, status: next > offset ? 'skipped' : 'none', messages: [], next };
-    // a permission may have ended during the wait
-    callers.needGroup(caller, 'read', request.group);
-    callers.needTopic(caller, 'read', request.topic);
+    // a permission may have been revoked during the wait
+    callers.requireGroup(caller, 'read', request.group);
+    callers.requireTopic(caller, 'read', request.topic);
     sent.value += records.length;
     await callers.throttle(caller, { bytesOut: bytes, messagesOut: records.length });
     return { ...bounds, status: 'found', messages: records.map((one) => toStored(one, shard, request.topic)), next };
   }
 
   async bounds(caller: Caller, queue: Queue): Promise<Bounds> {
-    return boundsOf(await this.#parts.topics.needShard(caller, 'describe', queue).offsets());
+    return boundsOf(await this.#parts.topics.requireShard(caller, 'describe', queue).offsets());
   }
 
   async offsetAt(caller: Caller, queue: Queue, time: number): Promise<number> {
-    const shard = this.#parts.topics.needShard(caller, 'describe', queue);
+    const shard = this.#parts.topics.requireShard(caller, 'describe', queue);
     const { lastStable } = await shard.offsets();
-    const found = await shard.offsetForTimestamp(within(time, 0, Number.MAX_SAFE_INTEGER));
+    const found = await shard.offsetForTimestamp(clamp(time, 0, Number.MAX_SAFE_INTEGER));
     return Math.min(found?.offset ?? lastStable, lastStable);
   }
 
@@ -89,9 +92,9 @@ export class Pulling {
     group?: string,
   ): Promise<{ readonly shard: Shard; readonly record: StoredRecord; readonly name: string }> {
     const { topics } = this.#parts;
-    const { isRetry, queue, offset } = placeOf(locator);
+    const { isRetry, queue, offset } = parseLocator(locator);
     const name = isRetry && group !== undefined ? retryTopicOf(group) : asked;
-    const topic = topics.need(caller, 'read', name);
+    const topic = topics.require(caller, 'read', name);
     const shard = queue >= 0 && queue < topic.shards ? topics.shard(topic, queue) : undefined;
     const read = shard && (await readAt(shard, offset, { maxBytes: 1 }));
     const found =
@@ -101,7 +104,7 @@ export class Pulling {
     throw new RocketError('MESSAGE_NOT_FOUND', `${name} has no message at offset ${offset} of queue ${queue}`);
   }
 
-  async #goOn(shard: Shard, offset: number): Promise<Found | undefined> {
+  async #resume(shard: Shard, offset: number): Promise<Found | undefined> {
     const reading = this.#ahead.take(shard, offset);
     if (reading === undefined) return undefined;
     const offsets = await shard.offsets();
@@ -110,11 +113,11 @@ export class Pulling {
 }
 
 interface Found {
-  readonly reading: Reading;
+  readonly reading: ReadCursor;
   readonly offsets: ShardOffsets;
 }
 
-/** Undefined: the offset is outside the shard, or the wait was ended. */
+/** Returns undefined if the offset is out of range or the wait was aborted. */
 export async function readAt(
   shard: Shard,
   offset: number,
@@ -123,7 +126,7 @@ export async function readAt(
   if (!Number.isSafeInteger(offset) || offset < 0) return undefined;
   try {
     const read = await shard.read(offset, { ...options, isolation: 'stable' });
-    return { reading: new Reading(read, offset), offsets: read.offsets };
+    return { reading: new ReadCursor(read, offset), offsets: read.offsets };
   } catch (error) {
     if (isStorageError(error, 'OFFSET_TRIMMED', 'OFFSET_BEYOND_END', 'ABORTED')) return undefined;
     throw error;

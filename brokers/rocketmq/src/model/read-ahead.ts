@@ -1,4 +1,7 @@
-/** A consumer pulls 32 messages at a time, often out of one batch of thousands: it goes on where it was, and nothing is read or decompressed twice. */
+/**
+ * A consumer pulls 32 messages at a time, often from one batch of thousands. Caching its position avoids reading or
+ * decompressing anything twice.
+ */
 import { batchesIn, openBatch, recordOf, sizeOf } from '@robustmq/broker-common';
 import {
   type Clock,
@@ -10,30 +13,30 @@ import {
   type StoredRecord,
   type Timer,
 } from '@robustmq/core';
-import { PIECE_MS } from './map-paced.ts';
+import { TIME_SLICE_MS } from './map-paced.ts';
 
-/** Looked through for one answer: compressed batches may hold a thousand times their size. */
+/** The limit on bytes scanned for one response, because a batch may decompress to a thousand times its size. */
 const MAX_DECODED_BYTES = 16 * 1024 * 1024;
-const MAX_KEPT_BYTES = 32 * 1024 * 1024;
-/** What a small read is counted as: its buffer may be larger. */
+const MAX_CACHED_BYTES = 32 * 1024 * 1024;
+/** The minimum size that a read counts as, because its buffer may be larger than its data. */
 const MIN_BYTES = 65_536;
-const KEPT_MS = 1000;
+const TTL_MS = 1000;
 
-export interface Wanted {
+export interface TakeOptions {
   readonly max: number;
   readonly maxBytes: number;
   matches(record: StoredRecord): boolean;
 }
 
-/** The records of one read, taken piece by piece. */
-export class Reading {
-  /** The offset at which it goes on. */
+/** A cursor that returns the records of one read in portions. */
+export class ReadCursor {
+  /** The next offset to return. */
   next: number;
   isOver = false;
   readonly #read: ShardRead;
   readonly #batches: ReturnType<typeof batchesIn>;
   #cursor: RecordCursor | undefined;
-  /** The cursor stands on a record that is still to be taken. */
+  /** Whether the cursor is on a record that has not been returned yet. */
   #isOnRecord = false;
 
   constructor(read: ShardRead, from: number) {
@@ -42,14 +45,17 @@ export class Reading {
     this.next = from;
   }
 
-  /** What it holds in memory, at most. */
+  /** An upper bound on the memory held. */
   get bytes(): number {
     return Math.max(MIN_BYTES, this.#read.bytes + (this.#cursor?.bytes.length ?? 0));
   }
 
-  /** One record is taken whatever its size. @throws BATCH_INVALID */
-  async take(clock: Clock, { max, maxBytes, matches }: Wanted): Promise<{ records: StoredRecord[]; bytes: number }> {
-    const pace = new Pace(clock, PIECE_MS);
+  /** The first record is returned regardless of its size. @throws BATCH_INVALID */
+  async take(
+    clock: Clock,
+    { max, maxBytes, matches }: TakeOptions,
+  ): Promise<{ records: StoredRecord[]; bytes: number }> {
+    const pace = new Pace(clock, TIME_SLICE_MS);
     const records: StoredRecord[] = [];
     let [bytes, decoded] = [0, 0];
     while (decoded < MAX_DECODED_BYTES) {
@@ -91,10 +97,10 @@ export class Reading {
   }
 }
 
-/** Keeps what is left of reads for a second at most, for whoever asks for that offset next. */
-export class ReadAhead {
+/** Caches the unconsumed rest of reads for up to a second, for the next pull at that offset. */
+export class PullReadCache {
   readonly #clock: Clock;
-  readonly #kept = new Map<string, Reading>();
+  readonly #kept = new Map<string, ReadCursor>();
   #bytes = 0;
   #timer: Timer | undefined;
 
@@ -102,7 +108,7 @@ export class ReadAhead {
     this.#clock = clock;
   }
 
-  take(shard: Shard, offset: number): Reading | undefined {
+  take(shard: Shard, offset: number): ReadCursor | undefined {
     const key = keyOf(shard, offset);
     const reading = this.#kept.get(key);
     this.#kept.delete(key);
@@ -110,12 +116,12 @@ export class ReadAhead {
     return reading;
   }
 
-  keep(shard: Shard, reading: Reading): void {
+  keep(shard: Shard, reading: ReadCursor): void {
     const key = keyOf(shard, reading.next);
-    if (reading.isOver || this.#kept.has(key) || this.#bytes + reading.bytes > MAX_KEPT_BYTES) return;
+    if (reading.isOver || this.#kept.has(key) || this.#bytes + reading.bytes > MAX_CACHED_BYTES) return;
     this.#kept.set(key, reading);
     this.#bytes += reading.bytes;
-    this.#timer ??= this.#clock.timer(KEPT_MS, () => {
+    this.#timer ??= this.#clock.timer(TTL_MS, () => {
       this.#kept.clear();
       this.#bytes = 0;
       this.#timer = undefined;

@@ -1,11 +1,14 @@
-/** Consumers that acknowledge each message. A group is the queue of its name, and each `receive` a consumer of its own: so a handle is good for one delivery. */
+/**
+ * Consumers that acknowledge each message. A group is the queue of the same name. Each `receive` acts as a separate
+ * consumer, so a handle is valid for only one delivery.
+ */
 import { MAX_VISIBILITY_MS, type Received, retried, type Settlement, sizeOf } from '@robustmq/broker-common';
 import { Pace, type Topic } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
 import { DEFAULT_MAX_RETRIES } from './groups.ts';
 import { isLoading, whenLoaded } from './loading.ts';
 import { deadTopicOf, topicNameOf } from './names.ts';
-import { MAX_MESSAGES, MAX_WAIT_MS, PATIENCE_MS, type Parts, within } from './parts.ts';
+import { clamp, MAX_MESSAGES, MAX_WAIT_MS, type Parts, RETRY_TIMEOUT_MS } from './parts.ts';
 import type { Caller, Delivery, ReceiveRequest } from './port.ts';
 import { toStored } from './record.ts';
 
@@ -26,12 +29,12 @@ export class Receiving {
     const { group, queue = -1, signal } = request;
     const topic = this.#topic(caller, group, request.topic);
     checkInvisible(request.invisibleMs, 1);
-    callers.needQuota(caller, 'bytesOut');
+    callers.requireQuota(caller, 'bytesOut');
     const shards = queue < 0 ? ctx.storage.shards(topic) : [topics.shard(topic, queue)];
     const consumer = ctx.random.uuid().replaceAll('-', '');
     const began = ctx.clock.monotonic();
     const options = {
-      ...{ consumer, max: within(request.max, 1, MAX_MESSAGES), maxBytes: MAX_BYTES },
+      ...{ consumer, max: clamp(request.max, 1, MAX_MESSAGES), maxBytes: MAX_BYTES },
       ...{
         visibilityMs: Math.ceil(request.invisibleMs),
         matches: filters.of(request.filter),
@@ -43,27 +46,27 @@ export class Receiving {
         deadLetterTopic: topicNameOf(deadTopicOf(group)),
       },
     };
-    const endsAt = began + within(request.maxWaitMs, 0, MAX_WAIT_MS);
+    const endsAt = began + clamp(request.maxWaitMs, 0, MAX_WAIT_MS);
     const poll = async (): Promise<readonly Received[]> => {
-      const maxWaitMs = within(endsAt - ctx.clock.monotonic(), 0, MAX_WAIT_MS);
+      const maxWaitMs = clamp(endsAt - ctx.clock.monotonic(), 0, MAX_WAIT_MS);
       const { received, failed } = await queues.receive(group, shards, { ...options, maxWaitMs });
       if (received.length === 0 && failed[0] !== undefined) throw failed[0].error;
       return received;
     };
     const received = await whenLoaded({ clock: ctx.clock, giveUpAt: endsAt, signal }, () =>
-      retried(ctx.clock, began + PATIENCE_MS, poll),
+      retried(ctx.clock, began + RETRY_TIMEOUT_MS, poll),
     ).catch((error: unknown) => {
       // an empty poll makes the client ask again; an error would reach the application
       if (isLoading(error)) return [];
       throw error;
     });
     if (signal?.aborted) {
-      // nobody will get them
+      // the client has gone, so release the messages
       await Promise.allSettled(received.map(({ shard }) => queues.releaseAll(group, shard, consumer)));
       return [];
     }
     if (received.length === 0) return [];
-    // a permission may have ended during the wait
+    // a permission may have been revoked during the wait
     this.#topic(caller, group, request.topic);
     let bytesOut = 0;
     const deliveries = received.flatMap(({ shard, messages }) =>
@@ -86,25 +89,25 @@ export class Receiving {
   async changeInvisible(caller: Caller, group: string, topic: string, handle: string, ms: number): Promise<void> {
     checkInvisible(ms, 0);
     const how = { outcome: 'renew', delayMs: Math.ceil(ms) } as const;
-    needHeld(await this.#settle(group, this.#topic(caller, group, topic), [handle], how));
+    requireHeld(await this.#settle(group, this.#topic(caller, group, topic), [handle], how));
   }
 
   async release(caller: Caller, group: string, topic: string, handle: string, ms: number): Promise<void> {
     checkInvisible(ms, 0);
     const how = { outcome: 'release', delayMs: Math.ceil(ms) } as const;
-    needHeld(await this.#settle(group, this.#topic(caller, group, topic), [handle], how));
+    requireHeld(await this.#settle(group, this.#topic(caller, group, topic), [handle], how));
   }
 
   async deadLetter(caller: Caller, group: string, topic: string, handle: string): Promise<void> {
-    needHeld(await this.#settle(group, this.#topic(caller, group, topic), [handle], { outcome: 'reject' }));
+    requireHeld(await this.#settle(group, this.#topic(caller, group, topic), [handle], { outcome: 'reject' }));
   }
 
   #topic(caller: Caller, group: string, name: string): Topic {
-    this.#parts.callers.needGroup(caller, 'read', group);
-    return this.#parts.topics.need(caller, 'read', name);
+    this.#parts.callers.requireGroup(caller, 'read', group);
+    return this.#parts.topics.require(caller, 'read', name);
   }
 
-  /** One command for the handles of each receive and queue. */
+  /** Sends one command per combination of receive call and queue. */
   async #settle(
     group: string,
     topic: Topic,
@@ -121,7 +124,7 @@ export class Receiving {
       some.all.push({ at, offset: Number(offset) });
       together.set(consumer + queue, some);
     }
-    const giveUpAt = ctx.clock.monotonic() + PATIENCE_MS;
+    const giveUpAt = ctx.clock.monotonic() + RETRY_TIMEOUT_MS;
     await new Pace(ctx.clock).map(
       together.values(),
       async ({ consumer, queue, all }) => {
@@ -141,6 +144,7 @@ function checkInvisible(ms: number, least: number): void {
   throw new RocketError('INVISIBLE_TIME_INVALID', `the invisible time must be from ${least} ms to 12 hours`);
 }
 
-function needHeld([isHeld]: readonly boolean[]): void {
-  if (!isHeld) throw new RocketError('HANDLE_INVALID', 'the receipt handle has expired, or its message is done');
+function requireHeld([isHeld]: readonly boolean[]): void {
+  if (!isHeld)
+    throw new RocketError('HANDLE_INVALID', 'the receipt handle has expired, or its message is already settled');
 }

@@ -1,4 +1,4 @@
-/** Messages as records and back: docs/records.md is the specification. */
+/** Converts between messages and records. docs/records.md is the specification. */
 import { utf8Text } from '@robustmq/broker-common';
 import {
   EXPIRY_HEADERS,
@@ -12,11 +12,11 @@ import { RocketError } from '../errors.ts';
 import { quoted, retryingGroupOf, rocketNameOf } from './names.ts';
 import type { Message, Stored } from './port.ts';
 
-/** RocketMQ's own name for it, in SQL filters too. */
+/** RocketMQ's name for the tag, which SQL filters also use. */
 export const TAG = 'TAGS';
 const OWN = 'robust.rocketmq.';
 const ID = `${OWN}id`;
-/** There, also empty, when the record's key is a message group. */
+/** Present, even if empty, when the record's key is a message group. */
 const KEYS = `${OWN}keys`;
 const BORN_AT = `${OWN}born-at`;
 const BORN_HOST = `${OWN}born-host`;
@@ -31,7 +31,7 @@ const DEAD_TOPIC = 'robust.dead.topic';
 const USER = 'robust.user.';
 
 const MESSAGE_ID = /^[\x21-\x7e]{1,128}$/;
-/** Remoting counts them in 16 bits with a sign, and adds some of its own. */
+/** Remoting stores the length as a signed 16-bit integer, and adds some properties of its own. */
 const MAX_PROPERTY_BYTES = 32_000;
 const NO_BODY = new Uint8Array(0);
 
@@ -42,7 +42,10 @@ const IN_RETRY_TOPIC = 1n << 62n;
 export function toRecord(message: Message, timestamp: number): RecordToWrite {
   const { id, messageGroup, tag } = message;
   if (!isMessageId(id))
-    throw new RocketError('MESSAGE_INVALID', `${quoted(id)} is no message id: use 1 to 128 visible ASCII characters`);
+    throw new RocketError(
+      'MESSAGE_INVALID',
+      `${quoted(id)} is not a valid message id: use 1 to 128 visible ASCII characters`,
+    );
   const keys = message.keys.join(' ');
   const key = messageGroup || keys;
   const headers: RecordHeader[] = [];
@@ -73,7 +76,7 @@ export function checkPropertyBytes(bytes: number): void {
     throw new RocketError('PROPERTIES_TOO_LARGE', `properties of ${bytes} bytes, the limit is ${MAX_PROPERTY_BYTES}`);
 }
 
-/** `topic`: as the client calls it. */
+/** `topic` is the name that the client uses. */
 export function toStored(record: StoredRecord, shard: Shard, topic: string): Stored {
   const { offset, timestamp } = record;
   const { own, properties } = textsOf(record);
@@ -109,7 +112,7 @@ export function toStored(record: StoredRecord, shard: Shard, topic: string): Sto
   };
 }
 
-/** The headers as texts: those that are members of a message, and its properties. Of several with one name the last counts. */
+/** Decodes the headers into message fields (`own`) and user properties. If a name repeats, the last value wins. */
 export function textsOf({ headers }: Pick<StoredRecord, 'headers'>): Record<'own' | 'properties', Map<string, string>> {
   const own = new Map<string, string>();
   const properties = new Map<string, string>();
@@ -123,7 +126,10 @@ export function textsOf({ headers }: Pick<StoredRecord, 'headers'>): Record<'own
   return { own, properties };
 }
 
-/** The record once more, for a group that has failed on it. `topic`: where it is stored. A dead letter has no `delayLevel`. */
+/**
+ * Copies a record for redelivery to a group that failed to process it. `topic` is where the record is stored. A dead
+ * letter has no `delayLevel`.
+ */
 export function retried(record: StoredRecord, message: Stored, topic: string, delayLevel?: number): StoredRecord {
   const headers = record.headers.filter(({ key }) => ![ID, RETRIES, DELIVER_AT, DELAY_LEVEL].includes(key));
   if (delayLevel !== undefined) headers.push(header(DELAY_LEVEL, delayLevel));
@@ -134,7 +140,7 @@ export function retried(record: StoredRecord, message: Stored, topic: string, de
   return { ...record, headers };
 }
 
-/** As clients of RocketMQ 5 make them: a version, and 16 bytes. */
+/** Uses the id format of RocketMQ 5 clients: a version and 16 bytes. */
 export function newId(random: Random): string {
   return `01${random.uuid().replaceAll('-', '').toUpperCase()}`;
 }
@@ -143,13 +149,16 @@ export function isMessageId(id: string): boolean {
   return MESSAGE_ID.test(id);
 }
 
-/** A bit for retry topics, since clients name only the original one; 14 bits of queue; 48 of offset. */
+/**
+ * One bit marks a retry topic, because clients name only the original topic. Then come 14 bits of queue and 48 bits of
+ * offset.
+ */
 export function locatorOf(topic: string, queue: number, offset: number): bigint {
   const place = (BigInt(queue) << OFFSET_BITS) | BigInt(offset);
   return retryingGroupOf(topic) === undefined ? place : place | IN_RETRY_TOPIC;
 }
 
-export function placeOf(locator: bigint): { isRetry: boolean; queue: number; offset: number } {
+export function parseLocator(locator: bigint): { isRetry: boolean; queue: number; offset: number } {
   return {
     isRetry: (locator & IN_RETRY_TOPIC) !== 0n,
     queue: Number((locator & ~IN_RETRY_TOPIC) >> OFFSET_BITS),
@@ -157,7 +166,7 @@ export function placeOf(locator: bigint): { isRetry: boolean; queue: number; off
   };
 }
 
-/** Of a record that another protocol wrote: the same each time. */
+/** A deterministic id for a record that another protocol wrote. */
 function idAt({ topic, index }: Shard, offset: number): string {
   const hex = (value: number, digits: number): string => value.toString(16).padStart(digits, '0');
   return `01${topic.id.replaceAll('-', '').slice(-16)}${hex(index, 4)}${hex(offset, 12)}`.toUpperCase();

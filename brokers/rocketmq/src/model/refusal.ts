@@ -18,7 +18,7 @@ const BY_CODE: ReadonlyMap<string, Refusal> = new Map([
   ['BACKPRESSURE', 'BUSY'],
 ]);
 
-/** What a client is told of an error of the node. */
+/** Maps an internal error to the error that the client gets. */
 export function refusalOf(error: unknown, logger: Pick<Logger, 'error'>): RocketError {
   if (error instanceof RocketError) return error;
   if (error instanceof RobustError) {
@@ -26,5 +26,5 @@ export function refusalOf(error: unknown, logger: Pick<Logger, 'error'>): Rocket
     return new RocketError(BY_CODE.get(error.code) ?? 'UNAVAILABLE', text, error);
   }
   logger.error({ err: error }, 'a RocketMQ request has failed because of an error in the broker');
-  return new RocketError('INTERNAL', 'an error in the broker: its log says more', error);
+  return new RocketError('INTERNAL', 'internal error in the broker: see its log', error);
 }

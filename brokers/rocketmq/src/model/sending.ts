@@ -8,7 +8,7 @@ import {
   type Topic,
 } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
-import { Appends, Line } from './appends.ts';
+import { Appends, OrderedCalls } from './appends.ts';
 import { plainBody, tooLarge } from './body.ts';
 import type { Groups } from './groups.ts';
 import { mapPaced } from './map-paced.ts';
@@ -17,13 +17,13 @@ import type { Parts } from './parts.ts';
 import type { Caller, Outgoing, SendBackRequest, Sent } from './port.ts';
 import type { Pulling } from './pulling.ts';
 import { checkPropertyBytes, locatorOf, newId, retried, toRecord, toStored } from './record.ts';
-import { FIRST_QUEUES } from './topics.ts';
+import { DEFAULT_QUEUES } from './topics.ts';
 import type { Transactions } from './transactions.ts';
 
-/** Of the levels 1 to 18, as RocketMQ has them unless it is told others. */
+/** RocketMQ's default delays for levels 1 to 18. */
 const LEVEL_SECONDS = [1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200];
 const FIRST_RETRY_LEVEL = 3;
-const MAX_MESSAGES_A_SEND = 65_536;
+const MAX_MESSAGES_PER_SEND = 65_536;
 
 interface Prepared {
   readonly message: Outgoing;
@@ -31,7 +31,7 @@ interface Prepared {
   readonly shard: Shard;
   readonly record: RecordToWrite;
   readonly bytes: number;
-  /** Of one that has to wait. */
+  /** Set for a delayed message. */
   readonly dueAt: number | undefined;
 }
 
@@ -43,8 +43,8 @@ export class Sending {
   readonly #groups: Groups;
   readonly #pulling: Pulling;
   readonly #appends: Appends;
-  readonly #line = new Line();
-  #turn = 0;
+  readonly #order = new OrderedCalls();
+  #roundRobin = 0;
 
   constructor(parts: Parts, transactions: Transactions, groups: Groups, pulling: Pulling) {
     this.#parts = parts;
@@ -56,18 +56,18 @@ export class Sending {
 
   async send(caller: Caller, name: string, outgoing: readonly Outgoing[]): Promise<readonly Sent[]> {
     const { ctx, callers, topics, received } = this.#parts;
-    callers.needTopic(caller, 'write', name);
-    callers.needQuota(caller, 'bytesIn');
-    if (outgoing.length === 0 || outgoing.length > MAX_MESSAGES_A_SEND)
-      throw new RocketError('BAD_REQUEST', `a request must have 1 to ${MAX_MESSAGES_A_SEND} messages`);
-    const { ahead, pass } = this.#line.join(`${caller.principal.name}\n${caller.principal.host}\n${name}`);
+    callers.requireTopic(caller, 'write', name);
+    callers.requireQuota(caller, 'bytesIn');
+    if (outgoing.length === 0 || outgoing.length > MAX_MESSAGES_PER_SEND)
+      throw new RocketError('BAD_REQUEST', `a request must have 1 to ${MAX_MESSAGES_PER_SEND} messages`);
+    const { ahead, pass } = this.#order.join(`${caller.principal.name}\n${caller.principal.host}\n${name}`);
     let all: readonly Prepared[];
     let sent: readonly Sent[];
     try {
       if (ahead !== undefined) await ahead;
       const topic = topics.find(name) ?? (await topics.autoCreate(caller, name));
-      const messages = outgoing.some(({ compression }) => compression) ? await this.#plain(outgoing) : outgoing;
-      const turn = this.#turn++;
+      const messages = outgoing.some(({ compression }) => compression) ? await this.#decompress(outgoing) : outgoing;
+      const turn = this.#roundRobin++;
       const prepare = (message: Outgoing): Prepared => this.#prepare(topic, message, turn);
       all = messages.length === 1 ? messages.map(prepare) : await mapPaced(ctx.clock, messages, prepare);
       const checked = ctx.schemas?.check(
@@ -77,7 +77,7 @@ export class Sending {
       );
       if (checked !== undefined) await checked;
       const [one] = all;
-      // the usual send needs none of the sorting
+      // fast path for a single plain message
       if (one !== undefined && all.length === 1 && isPlain(one) && retryingGroupOf(name) === undefined) {
         const queue = one.shard.index;
         const offset = await this.#appends.append(one.shard, [one.record], pass);
@@ -94,8 +94,8 @@ export class Sending {
 
   async admitReply(caller: Caller, name: string, bodyBytes: number, propertyBytes: number): Promise<void> {
     const { ctx, callers, received } = this.#parts;
-    callers.needTopic(caller, 'write', name);
-    callers.needQuota(caller, 'bytesIn');
+    callers.requireTopic(caller, 'write', name);
+    callers.requireQuota(caller, 'bytesIn');
     if (bodyBytes > ctx.config.maxMessageBytes) throw tooLarge(ctx.config.maxMessageBytes);
     checkPropertyBytes(propertyBytes);
     received.value++;
@@ -104,32 +104,32 @@ export class Sending {
 
   async sendBack(caller: Caller, { group, topic, locator, delayLevel, maxRetries }: SendBackRequest): Promise<void> {
     const { ctx, callers, topics } = this.#parts;
-    callers.needGroup(caller, 'read', group);
+    callers.requireGroup(caller, 'read', group);
     const { shard, record, name } = await this.#pulling.locate(caller, topic, locator, group);
     const message = toStored(record, shard, name);
     const retries = Math.max(0, message.retries ?? 0);
     if (delayLevel < 0 || retries >= (await this.#maxRetries(group, maxRetries))) {
       const letter = retried(record, message, shard.topic.name);
-      await this.#bury(group, shard, letter, retries + 1, delayLevel < 0 ? 'rejected' : 'released');
+      await this.#deadLetter(group, shard, letter, retries + 1, delayLevel < 0 ? 'rejected' : 'released');
       return;
     }
     const target = topics.find(retryTopicOf(group)) ?? (await topics.make(retryTopicOf(group)));
     const level = delayLevel || FIRST_RETRY_LEVEL + retries;
     const again = retried(record, message, shard.topic.name, Math.min(level, LEVEL_SECONDS.length));
     const atMs = ctx.clock.wall() + delayOf(level);
-    // the retry belongs to the group, whose next reader is checked: it has no author
+    // the retry has no author: it belongs to the group, and the permissions of its next reader are checked
     await this.#delay({ by: caller.principal.name }, [
       { shard: topics.shard(target, shard.index % target.shards), record: again, dueAt: atMs },
     ]);
   }
 
-  /** Resolves when all that was taken is stored, or has failed. */
+  /** Resolves when every accepted message is stored or has failed. */
   drain(): Promise<void> {
     return this.#appends.drain();
   }
 
-  /** Together they are no larger than one may be. */
-  async #plain(messages: readonly Outgoing[]): Promise<Outgoing[]> {
+  /** Decompresses the bodies. Their total size must not exceed the limit for one message. */
+  async #decompress(messages: readonly Outgoing[]): Promise<Outgoing[]> {
     const { maxMessageBytes } = this.#parts.ctx.config;
     const plain: Outgoing[] = [];
     let bytes = 0;
@@ -158,10 +158,10 @@ export class Sending {
     const chosen = queue >= 0 ? queue : messageGroup && record.key ? shardOf(record.key, topic.shards) : turn;
     const shard = topics.shard(
       topic,
-      priorityShardOf(topic, record) ?? (queue < FIRST_QUEUES ? chosen % topic.shards : queue),
+      priorityShardOf(topic, record) ?? (queue < DEFAULT_QUEUES ? chosen % topic.shards : queue),
     );
-    const mistake = mistakeIn({ shard, record });
-    if (mistake !== undefined) throw mistake;
+    const invalid = mistakeIn({ shard, record });
+    if (invalid !== undefined) throw invalid;
     return {
       message,
       id,
@@ -172,7 +172,7 @@ export class Sending {
     };
   }
 
-  /** `pass`: called when their place in the shard is fixed. */
+  /** `pass` is called once the messages' position in the shard is fixed. */
   async #store(caller: Caller, name: string, all: readonly Prepared[], pass: () => void): Promise<Sent[]> {
     const group = retryingGroupOf(name);
     const dead = new Set<Prepared>();
@@ -181,7 +181,7 @@ export class Sending {
         if ((one.message.retries ?? 0) >= (await this.#maxRetries(group, one.message.maxRetries))) dead.add(one);
     const now = all.filter((one) => isPlain(one) && !dead.has(one));
     const shard = now[0]?.shard;
-    // in another queue a message would leave the order of its group
+    // storing a message in another queue would break the order of its message group
     if (now.some((one) => one.message.messageGroup && one.shard.index !== shard?.index))
       throw new RocketError('MESSAGE_INVALID', 'the messages of a batch must have the same message group');
     const records = now.map(({ record }) => record);
@@ -191,7 +191,13 @@ export class Sending {
     for (const one of all) {
       const { id, record, dueAt, message } = one;
       if (group !== undefined && dead.has(one))
-        await this.#bury(group, one.shard, { headers: [], ...record, offset: 0 }, message.retries ?? 0, 'released');
+        await this.#deadLetter(
+          group,
+          one.shard,
+          { headers: [], ...record, offset: 0 },
+          message.retries ?? 0,
+          'released',
+        );
       else if (message.transaction) await this.#transactions.begin(id, one.shard, record, message.transaction);
       else if (dueAt !== undefined) delayed.push({ ...one, dueAt });
     }
@@ -206,7 +212,8 @@ export class Sending {
 
   async #delay(sender: Pick<DelayedMessage, 'by' | 'author'>, all: readonly Delayed[]): Promise<void> {
     const { later } = this.#parts.ctx;
-    if (later === undefined) throw new RocketError('DELIVERY_TIME_INVALID', 'this node delays no messages');
+    if (later === undefined)
+      throw new RocketError('DELIVERY_TIME_INVALID', 'delayed messages are not enabled on this node');
     const messages = all.map(({ shard, record, dueAt }) => ({
       ...sender,
       topic: shard.topic,
@@ -221,7 +228,13 @@ export class Sending {
     });
   }
 
-  async #bury(group: string, from: Shard, record: StoredRecord, deliveries: number, reason: string): Promise<void> {
+  async #deadLetter(
+    group: string,
+    from: Shard,
+    record: StoredRecord,
+    deliveries: number,
+    reason: string,
+  ): Promise<void> {
     const { ctx, topics } = this.#parts;
     const target = topics.find(deadTopicOf(group)) ?? (await topics.make(deadTopicOf(group)));
     const { offset, timestamp } = record;
@@ -229,13 +242,13 @@ export class Sending {
     const history = { ...place, kind: 'group', consumer: group, reason, deliveries };
     const letter = toDeadLetter(record, history, Math.floor(ctx.clock.wall()));
     const shard = topics.shard(target, from.index % target.shards);
-    const mistake = mistakeIn({ shard, record: letter });
-    if (mistake !== undefined) throw mistake;
+    const invalid = mistakeIn({ shard, record: letter });
+    if (invalid !== undefined) throw invalid;
     await this.#appends.append(shard, [letter]);
   }
 
-  async #maxRetries(group: string, said: number | undefined): Promise<number> {
-    return said !== undefined && said >= 0 ? said : (await this.#groups.settingsOf(group)).maxRetries;
+  async #maxRetries(group: string, requested: number | undefined): Promise<number> {
+    return requested !== undefined && requested >= 0 ? requested : (await this.#groups.settingsOf(group)).maxRetries;
   }
 }
 
@@ -243,7 +256,7 @@ function isPlain({ dueAt, message }: Prepared): boolean {
   return dueAt === undefined && message.transaction === undefined;
 }
 
-/** A level above the last is the last. */
+/** Levels above the last one use the last delay. */
 function delayOf(level: number): number {
   return 1000 * (LEVEL_SECONDS[Math.min(Math.ceil(level), LEVEL_SECONDS.length) - 1] ?? 0);
 }

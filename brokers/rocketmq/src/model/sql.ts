@@ -1,5 +1,6 @@
 /**
- * RocketMQ's part of SQL92. Words are of any case; a property that is missing makes a condition unknown, and only what is true matches.
+ * RocketMQ's part of SQL92. Words are of any case; a property that is missing makes a condition unknown, and only what
+ * is true matches.
  *
  *     or         and { OR and }
  *     and        not { AND not }
@@ -19,7 +20,7 @@ const WORDS: ReadonlySet<string> = new Set(
 );
 
 export type Properties = (name: string) => string | undefined;
-/** Undefined: unknown. */
+/** Returns undefined for SQL's UNKNOWN. */
 type Condition = (properties: Properties) => boolean | undefined;
 type Value = string | number | bigint | boolean | undefined;
 
@@ -153,7 +154,7 @@ class Parser {
 
   #text(): string {
     const token = this.#tokens[this.#at];
-    if (token?.kind !== 'text') throw this.#expected('a text in single quotes');
+    if (token?.kind !== 'text') throw this.#expected('a string in single quotes');
     this.#at++;
     return token.text;
   }
@@ -175,7 +176,7 @@ class Parser {
   }
 }
 
-/** OR is decided by one part that is true, AND by one that is false. */
+/** Combines conditions: one true part decides an OR, and one false part decides an AND. */
 function decidedBy(deciding: boolean, parts: readonly Condition[]): Condition {
   return (properties) => {
     let result: boolean | undefined = !deciding;
@@ -195,7 +196,7 @@ function not(condition: Condition): Condition {
   };
 }
 
-/** Properties are texts: the other side says how one is read. */
+/** Properties are strings, so the other operand's type determines how one is parsed. */
 function equal(left: Operand, right: Operand): Condition {
   if (left.kind === 'number' || right.kind === 'number') return compared(left, right, (order) => order === 0);
   const read = left.kind === 'sign' || right.kind === 'sign' ? booleanOf : (value: Value) => value;
@@ -220,7 +221,7 @@ function compared(left: Operand, right: Operand, holds: (order: number) => boole
   };
 }
 
-/** Ids of 64 bits keep all their digits. */
+/** Uses bigint for long integers, so that 64-bit ids keep all their digits. */
 function numberOf(value: Value): number | bigint | undefined {
   if (typeof value !== 'string') return typeof value === 'boolean' ? undefined : value;
   if (value.length > 400 || !NUMBER.test(value)) return undefined;

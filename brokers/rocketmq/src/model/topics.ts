@@ -6,10 +6,10 @@ import type { Callers } from './callers.ts';
 import { retryingGroupOf, rocketNameOf, topicNameOf } from './names.ts';
 import type { Caller, Queue, Route } from './port.ts';
 
-/** What 4.x producers take a topic to have that is not there yet. */
-export const FIRST_QUEUES = 4;
+/** The number of queues that 4.x producers assume for a topic that does not exist yet. */
+export const DEFAULT_QUEUES = 4;
 
-/** Topics and their shards by RocketMQ's names. */
+/** Looks up topics and their shards by RocketMQ name. */
 export class Topics {
   readonly #ctx: BrokerContext<RocketSettings>;
   readonly #callers: Callers;
@@ -20,7 +20,7 @@ export class Topics {
   }
 
   async route(caller: Caller, name: string, { create = false }: { readonly create?: boolean } = {}): Promise<Route> {
-    this.#callers.needTopic(caller, 'describe', name);
+    this.#callers.requireTopic(caller, 'describe', name);
     return this.#route(caller, name, this.find(name) ?? (create ? await this.autoCreate(caller, name) : missing(name)));
   }
 
@@ -34,39 +34,39 @@ export class Topics {
   }
 
   async set(caller: Caller, name: string, queues: number): Promise<Route> {
-    this.#callers.needTopic(caller, 'describe', name);
+    this.#callers.requireTopic(caller, 'describe', name);
     const known = this.find(name);
     if (known === undefined) {
-      // a group's permission makes its retry topic only as the rules say
-      this.#callers.needTopic(caller, retryingGroupOf(name) === undefined ? 'create' : 'alter', name);
+      // permission on a group allows auto-creating its retry topic, but not choosing the queue count
+      this.#callers.requireTopic(caller, retryingGroupOf(name) === undefined ? 'create' : 'alter', name);
       const made = await this.make(name, queues);
       this.#callers.changed(caller, 'create', { type: 'topic', name: made.name }, `updateTopic with ${queues} queues`);
       return this.#route(caller, name, made);
     }
     if (known.shards === queues) return this.#route(caller, name, known);
-    this.#callers.needTopic(caller, 'alter', name);
+    this.#callers.requireTopic(caller, 'alter', name);
     if (queues < known.shards)
-      throw new RocketError('BAD_REQUEST', `${name} has ${known.shards} queues, and cannot get fewer`);
+      throw new RocketError('BAD_REQUEST', `${name} has ${known.shards} queues, and the number cannot be reduced`);
     const grown = await this.#ctx.storage.alterTopic(known.name, { shards: queues });
     this.#callers.changed(caller, 'alter', { type: 'topic', name: grown.name }, `updateTopic with ${queues} queues`);
     return this.#route(caller, name, grown);
   }
 
   async delete(caller: Caller, name: string): Promise<void> {
-    const topic = this.need(caller, 'delete', name);
+    const topic = this.require(caller, 'delete', name);
     await this.#ctx.storage.deleteTopic(topic.name);
     this.#callers.changed(caller, 'delete', { type: 'topic', name: topic.name }, 'deleteTopic');
   }
 
   /** @throws FORBIDDEN, TOPIC_NOT_FOUND, TOPIC_INVALID */
-  need(caller: Caller, operation: Operation, name: string): Topic {
-    this.#callers.needTopic(caller, operation, name);
+  require(caller: Caller, operation: Operation, name: string): Topic {
+    this.#callers.requireTopic(caller, operation, name);
     return this.find(name) ?? missing(name);
   }
 
-  /** @throws as {@link need}; QUEUE_NOT_FOUND */
-  needShard(caller: Caller, operation: Operation, { topic, queue }: Queue): Shard {
-    return this.shard(this.need(caller, operation, topic), queue);
+  /** @throws as {@link require}; QUEUE_NOT_FOUND */
+  requireShard(caller: Caller, operation: Operation, { topic, queue }: Queue): Shard {
+    return this.shard(this.require(caller, operation, topic), queue);
   }
 
   /** @throws QUEUE_NOT_FOUND */
@@ -74,29 +74,29 @@ export class Topics {
     if (Number.isInteger(queue) && queue >= 0 && queue < topic.shards) return this.#ctx.storage.shard(topic, queue);
     throw new RocketError(
       'QUEUE_NOT_FOUND',
-      `${rocketNameOf(topic.name)} has ${topic.shards} queues, none is ${queue}`,
+      `queue ${queue} does not exist: ${rocketNameOf(topic.name)} has ${topic.shards} queues`,
     );
   }
 
   /** @throws TOPIC_INVALID */
   find(name: string): Topic | undefined {
     const topic = this.#ctx.storage.topic(topicNameOf(name));
-    if (topic?.internal) throw new RocketError('TOPIC_INVALID', `brokers keep their state in ${topic.name}`);
+    if (topic?.internal) throw new RocketError('TOPIC_INVALID', `${topic.name} is an internal topic`);
     return topic;
   }
 
-  /** @throws TOPIC_NOT_FOUND where the settings or the caller's permissions are against it */
+  /** @throws TOPIC_NOT_FOUND if the settings or the caller's permissions do not allow creating it */
   async autoCreate(caller: Caller, name: string): Promise<Topic> {
     const { config, storage } = this.#ctx;
     const isRetry = retryingGroupOf(name) !== undefined;
     const isOn = isRetry || (config.autoCreateTopics && storage.topicDefaults.autoCreate);
     if (!isOn || !this.#callers.mayTopic(caller, 'create', name)) missing(name);
     const planned = isRetry ? undefined : await this.make(name, undefined, true);
-    const shards = planned?.origins.shards === 'default' && planned.shards === 1 ? FIRST_QUEUES : undefined;
+    const shards = planned?.origins.shards === 'default' && planned.shards === 1 ? DEFAULT_QUEUES : undefined;
     return reportAutoCreated(this.#ctx.authorizer, caller.principal, await this.make(name, shards));
   }
 
-  /** Asks for no permission. Another client may have been faster. */
+  /** Creates the topic without a permission check, or returns it if another client created it first. */
   async make(name: string, shards?: number, validateOnly = false): Promise<Topic> {
     const { storage } = this.#ctx;
     const stored = topicNameOf(name);

@@ -1,27 +1,33 @@
-/** The I/O around half messages, whose rules are in `state/halves.ts`: who may end one, and finding a producer to ask. */
+/**
+ * The I/O for half messages: authorizing their commit or rollback, and finding a producer to check with. Their state
+ * transitions are in `state/halves.ts`.
+ */
 import { createHash } from 'node:crypto';
 import { decodeRecords, encodeBatch, type RecordToWrite, type Shard } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
 import { rocketNameOf } from './names.ts';
-import type { Question } from './other-nodes.ts';
-import { type Parts, within } from './parts.ts';
+import type { NodeService } from './other-nodes.ts';
+import { clamp, type Parts } from './parts.ts';
 import type { Caller, Outgoing, Producer } from './port.ts';
 import { isMessageId, toStored } from './record.ts';
-import { type Due, STATE_TOPIC } from './state/commands.ts';
+import { type DueHalf, STATE_TOPIC } from './state/commands.ts';
 
 const MAX_CHECK_AFTER_MS = 24 * 3_600_000;
 const MAX_PRODUCER_GROUP_LENGTH = 255;
-/** What a half message takes in the state beside its record, at most. */
+/** The maximum overhead of a half message in the state topic, in addition to its record. */
 const ENVELOPE_BYTES = 4096;
 
 export class Transactions {
   readonly #parts: Parts;
-  /** The one that was asked longest ago comes first. */
+  /** Ordered from least to most recently checked. */
   readonly #producers = new Set<Producer>();
-  /** Remoting does not wait for an end: a half message with the same id that follows it is a new one. */
+  /**
+   * Remoting clients do not wait for a commit or rollback, so a later half message with the same id must wait for it
+   * and count as new.
+   */
   readonly #ending = new Map<string, Promise<unknown>>();
   readonly #checking = new Set<string>();
-  readonly #check: Question<Due, boolean>;
+  readonly #check: NodeService<DueHalf, boolean>;
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -37,14 +43,17 @@ export class Transactions {
     const { ctx, ask } = this.#parts;
     const { producerGroup, checkAfterMs = ctx.config.transactionCheckMs } = how;
     if ((producerGroup?.length ?? 0) > MAX_PRODUCER_GROUP_LENGTH)
-      throw new RocketError('GROUP_INVALID', `a producer group has up to ${MAX_PRODUCER_GROUP_LENGTH} characters`);
+      throw new RocketError(
+        'GROUP_INVALID',
+        `a producer group name can have up to ${MAX_PRODUCER_GROUP_LENGTH} characters`,
+      );
     const batch = encodeBatch([record]);
     const { settings } = ctx.storage.topic(STATE_TOPIC) ?? (await ctx.storage.internalTopic(STATE_TOPIC));
     const limit = settings.maxMessageBytes - ENVELOPE_BYTES;
-    if (batch.length > limit) throw new RocketError('BODY_TOO_LARGE', `a half message has up to ${limit} bytes`);
+    if (batch.length > limit) throw new RocketError('BODY_TOO_LARGE', `a half message can have up to ${limit} bytes`);
     await this.#ending.get(id);
     const answer = await ask(id, 'begin', {
-      ...{ id, batch, checkAfterMs: within(checkAfterMs, 0, MAX_CHECK_AFTER_MS) },
+      ...{ id, batch, checkAfterMs: clamp(checkAfterMs, 0, MAX_CHECK_AFTER_MS) },
       about: {
         topic: shard.topic.name,
         topicId: shard.topic.id,
@@ -60,7 +69,7 @@ export class Transactions {
   }
 
   async end(caller: Caller, id: string, outcome: 'commit' | 'rollback'): Promise<void> {
-    if (!isMessageId(id)) throw new RocketError('BAD_REQUEST', 'the id of a transaction is that of its message');
+    if (!isMessageId(id)) throw new RocketError('BAD_REQUEST', 'the transaction id must be the id of its message');
     const ended = this.#end(caller, id, outcome, this.#ending.get(id));
     const settled = ended.catch(() => {});
     this.#ending.set(id, settled);
@@ -76,8 +85,8 @@ export class Transactions {
     return () => void this.#producers.delete(producer);
   }
 
-  /** Never rejects: the machine says it again after a while. */
-  async due(due: Due): Promise<void> {
+  /** Never rejects, because the state machine reports the message again later. */
+  async due(due: DueHalf): Promise<void> {
     if (this.#checking.has(due.id)) return;
     this.#checking.add(due.id);
     try {
@@ -94,28 +103,31 @@ export class Transactions {
     await before;
     const about = await ask(id, 'about', { id });
     if (about === null) return;
-    callers.needTopic(caller, 'write', rocketNameOf(about.topic));
+    callers.requireTopic(caller, 'write', rocketNameOf(about.topic));
     await ask(id, 'end', { id, topicId: about.topicId, outcome });
   }
 
-  async #due(due: Due): Promise<void> {
+  async #due(due: DueHalf): Promise<void> {
     const { ctx, ask } = this.#parts;
     const { id, about, verdict } = due;
     const { topicId, topic } = about;
-    // a node may hear of a topic later than of what is for it
+    // a node may see a half message before it learns of its topic
     const isGone = ctx.storage.topicById(topicId) === undefined && (await ctx.storage.isDeleted?.(topicId)) !== false;
     if (isGone) await ask(id, 'end', { id, topicId, outcome: 'drop' });
     else if (verdict === 'commit') {
       if ((await ask(id, 'end', { id, topicId, outcome: 'commit' })) === 'postponed')
-        ctx.logger.warn({ id, topic }, 'the topic does not take a committed message now; it is tried again');
+        ctx.logger.warn({ id, topic }, 'appending a committed message to its topic failed and will be retried');
     } else if (verdict === 'rollback') {
       if ((await ask(id, 'end', { id, topicId, outcome: 'rollback' })) === 'ended')
         ctx.logger.warn({ id, topic, checks: due.checks }, 'a transaction that no producer has ended is rolled back');
     } else if (await this.#checkAnywhere(due)) await ask(id, 'checked', { id });
   }
 
-  /** Each check begins at another node: a producer that never knows must not keep the others from being asked. */
-  async #checkAnywhere(due: Due): Promise<boolean> {
+  /**
+   * Each check starts at a different node, so that a producer that never knows the outcome does not keep the others
+   * from being asked.
+   */
+  async #checkAnywhere(due: DueHalf): Promise<boolean> {
     const self = this.#parts.ctx.node.id;
     const nodes = [self, ...this.#check.nodes()];
     const first = due.checks % nodes.length;
@@ -124,7 +136,7 @@ export class Transactions {
     return false;
   }
 
-  #checkHere({ about, batch, checks }: Due): boolean {
+  #checkHere({ about, batch, checks }: DueHalf): boolean {
     const { ctx, callers } = this.#parts;
     const { producerGroup } = about;
     const name = rocketNameOf(about.topic);
@@ -145,7 +157,7 @@ export class Transactions {
   }
 }
 
-/** A client that tries again names another queue and time of birth, but sends the same key and body. */
+/** A client's retry has a different queue and born timestamp, but the same key and body. */
 function digestOf({ key, value }: RecordToWrite): string {
   const hash = createHash('sha256').update(`${key?.length} `);
   return hash

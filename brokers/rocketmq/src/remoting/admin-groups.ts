@@ -1,10 +1,10 @@
-/** What `mqadmin` asks about groups. */
+/** Handlers for the group commands of `mqadmin`. */
 import type { Caller, GroupSettings, Model, Queue } from '../model/port.ts';
 import { queuesIn } from './admin-topics.ts';
 import { except, Request, Status } from './codes.ts';
 import type { Command } from './frame.ts';
 import { storedBefore } from './pull.ts';
-import { aboutOf } from './registrations.ts';
+import { metadataOf } from './registrations.ts';
 import {
   type Client,
   DONE,
@@ -48,7 +48,7 @@ export const groupAdmin: Handlers = {
   },
 
   [Request.GET_CONSUMER_CONNECTION_LIST]: async ({ fields }, caller, { model }) => {
-    const members = (await model.members(caller, text(fields, 'consumerGroup'))).map(aboutOf);
+    const members = (await model.members(caller, text(fields, 'consumerGroup'))).map(metadataOf);
     const [first] = members;
     if (first === undefined) return { status: Status.CONSUMER_NOT_ONLINE, remark: 'the group has no consumer' };
     const { consumeType, messageModel, consumeFromWhere } = first;
@@ -62,7 +62,7 @@ export const groupAdmin: Handlers = {
 
   [Request.GET_PRODUCER_CONNECTION_LIST]: async ({ fields }, caller, { model, cluster }) => {
     const group = text(fields, 'producerGroup');
-    // for the permission to describe a group of that name
+    // checks the permission to describe a group of that name
     await model.group(caller, group);
     const connectionSet = await cluster.producers({ group });
     if (connectionSet.length === 0) return { status: Status.SYSTEM_ERROR, remark: 'the group has no producer' };
@@ -88,9 +88,9 @@ function configOf(groupName: string, { fifo, maxRetries }: GroupSettings): objec
   return { groupName, consumeEnable: true, consumeMessageOrderly: fifo, retryMaxTimes: maxRetries, retryQueueNums: 1 };
 }
 
-/** Those in which it has offsets, or to which a member subscribes. */
+/** The topics in which the group has offsets or to which a member subscribes. */
 async function topicsOf(model: Model, caller: Caller, group: string): Promise<string[]> {
-  const subscriptions = (await model.members(caller, group)).flatMap((member) => aboutOf(member).subscriptions);
+  const subscriptions = (await model.members(caller, group)).flatMap((member) => metadataOf(member).subscriptions);
   return [...new Set([...(await model.offsets(caller, group)), ...subscriptions].map(({ topic }) => topic))];
 }
 
@@ -112,7 +112,9 @@ async function consumeStats({ fields }: Command, caller: Caller, client: Client)
   return { body: offsetTable(rows) };
 }
 
-/** To a time (-1: the end), or one queue to an offset. Without `isForce` only backwards. */
+/**
+ * Resets to a timestamp (-1 for the end), or one queue to an offset. Without `isForce`, offsets only move backwards.
+ */
 async function resetOffsets({ fields }: Command, caller: Caller, { model, cluster }: Client): Promise<Response> {
   const [group, topic] = [text(fields, 'group'), text(fields, 'topic')];
   const time = integer(fields, 'timestamp', -1);

@@ -1,4 +1,4 @@
-/** What `mqadmin` asks about topics and the broker. */
+/** Handlers for the topic and broker commands of `mqadmin`. */
 import type { Queue, Route } from '../model/port.ts';
 import { except, Request } from './codes.ts';
 import { VERSION } from './frame.ts';
@@ -61,7 +61,7 @@ export const topicAdmin: Handlers = {
     return { body: Buffer.from(lines.join('')) };
   },
 
-  // `clusterList` fails without the figures of RocketMQ's store, which this broker does not have
+  // `clusterList` fails without these statistics of RocketMQ's store, which this broker does not have
   [Request.GET_BROKER_RUNTIME_INFO]: () =>
     json({
       table: {

@@ -1,5 +1,5 @@
 import type { BrokerContext } from '@robustmq/core';
-import { OtherNodes, type Question } from '../model/other-nodes.ts';
+import { type NodeService, OtherNodes } from '../model/other-nodes.ts';
 import { Request } from './codes.ts';
 import type { ClientInfo } from './registrations.ts';
 import type { Client } from './request.ts';
@@ -11,10 +11,10 @@ interface Reset {
   readonly table: Uint8Array;
 }
 
-/** What a request needs of the connections of all nodes. A node that does not answer is left out. */
+/** Operations on the client connections of all nodes. A node that does not answer is skipped. */
 export class AllClients {
   readonly producers: (request: { readonly group: string }) => Promise<ClientInfo[]>;
-  /** Tells the consumers that run, which would else commit their own offsets again. */
+  /** Notifies running consumers of an offset reset. Otherwise they would commit their own offsets again. */
   readonly reset: (request: Reset) => Promise<unknown>;
   /** Passes a reply to its requester, on whichever node that is. */
   readonly reply: (reply: Reply) => Promise<ReplyOutcome[]>;
@@ -30,7 +30,11 @@ export class AllClients {
     this.reset = this.#everywhere('remoting.reset', ({ group, topic, table }) => {
       for (const client of clients)
         if (client.registrations.subscription(group, topic) !== undefined)
-          client.tell(Request.RESET_CONSUMER_CLIENT_OFFSET, { group, topic, timestamp: '0', isForce: 'true' }, table);
+          client.sendOneWay(
+            Request.RESET_CONSUMER_CLIENT_OFFSET,
+            { group, topic, timestamp: '0', isForce: 'true' },
+            table,
+          );
       return [];
     });
   }
@@ -40,9 +44,9 @@ export class AllClients {
   }
 
   #everywhere<Asked, One>(name: string, here: (request: Asked) => One[]): (request: Asked) => Promise<One[]> {
-    const question: Question<Asked, One[]> = this.#others.serve(name, here);
+    const service: NodeService<Asked, One[]> = this.#others.serve(name, here);
     return async (request) => {
-      const asked = question.nodes().map((node) => question.ask(node, request).catch(() => undefined));
+      const asked = service.nodes().map((node) => service.ask(node, request).catch(() => undefined));
       return [here(request), ...(await Promise.all(asked))].flatMap((answer) => answer ?? []);
     };
   }

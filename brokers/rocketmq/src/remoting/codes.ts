@@ -1,4 +1,4 @@
-/** The numbers of the remoting protocol that this broker speaks. */
+/** The remoting request and status codes that this broker supports. */
 import { type Refusal, RocketError } from '../errors.ts';
 
 export const Request = {
@@ -87,7 +87,7 @@ export const SysFlag = {
   ZSTD: 0x200,
 } as const;
 
-/** A request that is answered with this status. */
+/** An error that is sent to the client with this status. */
 export class Refused extends Error {
   readonly status: number;
 
@@ -102,7 +102,7 @@ export function statusOf(error: unknown): number {
   return STATUS_OF[error instanceof RocketError ? error.refusal : 'INTERNAL'];
 }
 
-/** Producers send again after SYSTEM_ERROR and SERVICE_NOT_AVAILABLE; most versions do not after SYSTEM_BUSY. */
+/** Producers retry after SYSTEM_ERROR and SERVICE_NOT_AVAILABLE, but most versions do not after SYSTEM_BUSY. */
 const STATUS_OF: Readonly<Record<Refusal, number>> = {
   UNAUTHENTICATED: Status.NO_PERMISSION,
   FORBIDDEN: Status.NO_PERMISSION,

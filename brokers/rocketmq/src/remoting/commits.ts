@@ -2,7 +2,10 @@ import { setNewest } from '@robustmq/broker-common';
 import type { Clock } from '@robustmq/core';
 import type { Caller, Model, Queue } from '../model/port.ts';
 
-/** Each pull names an offset to commit. Clients also commit every five seconds, and when they give a queue up. */
+/**
+ * The minimum interval between commits carried by pulls. Every pull has one, and clients also commit every five seconds
+ * and when they give up a queue.
+ */
 const WITH_PULL_EVERY_MS = 1000;
 const MAX_QUEUES = 10_000;
 
@@ -13,7 +16,9 @@ interface Last {
   readonly done: Promise<void>;
 }
 
-/** The consumer offsets that one connection commits. Clients do not wait for them, so what must come after them waits here. */
+/**
+ * The offset commits of one connection. Clients do not wait for them, so operations that must follow them wait here.
+ */
 export class Commits {
   readonly #model: Model;
   readonly #clock: Clock;
@@ -25,7 +30,7 @@ export class Commits {
     this.#clock = clock;
   }
 
-  /** Those of a queue are stored in the order of the calls. */
+  /** Commits for one queue are stored in call order. */
   commit(caller: Caller, group: string, queue: Queue, offset: number): Promise<void> {
     const key = keyOf(group, queue);
     const before = this.#last.get(key)?.done ?? Promise.resolve();
@@ -41,11 +46,11 @@ export class Commits {
     const last = this.#last.get(keyOf(group, queue));
     const isRecent = last !== undefined && this.#clock.monotonic() - last.at < WITH_PULL_EVERY_MS;
     if (isRecent || (last !== undefined && (last.offset === offset || this.#open.has(last.done)))) return;
-    // what refuses the commit refuses the pull, too; and the client commits again
+    // safe to ignore: the pull fails for the same reason, and the client commits again
     this.commit(caller, group, queue, offset).catch(() => {});
   }
 
-  /** All so far are stored, or have failed. */
+  /** Resolves when all commits so far are stored or have failed. */
   async settled(): Promise<void> {
     await Promise.all(this.#open);
   }

@@ -13,28 +13,28 @@ import {
 } from '@robustmq/broker-common';
 import type { ConnectedClient } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
-import type { Services } from '../front.ts';
+import type { Services } from '../frontend.ts';
 import type { Caller, Credentials, Model } from '../model/port.ts';
 import type { AllClients } from './all-clients.ts';
 import { Refused, Request, Status, statusOf } from './codes.ts';
 import { Commits } from './commits.ts';
 import { credentialsIn } from './credentials.ts';
 import { type Command, encodeHead, type Fields, FrameError, FrameReader, ONE_WAY, RESPONSE } from './frame.ts';
-import { Registrations, SILENCE_MS } from './registrations.ts';
+import { Registrations, SESSION_TIMEOUT_MS } from './registrations.ts';
 import { addressOf, type Client, type Handlers, type Response } from './request.ts';
 import { StoreHost } from './stored.ts';
 
-/** Beyond these, the connection is not read until some requests are answered, or the client has read. */
+/** Above these limits, reading pauses until requests complete or the client reads its responses. */
 const MAX_REQUESTS = 4096;
 const MAX_REQUEST_BYTES = 8_388_608;
 const MAX_BACKLOG_BYTES = 8_388_608;
-/** Long polls are counted apart, since they wait for what may come behind them. */
+/** Long polls are counted separately, because they may be waiting for requests queued behind them. */
 const MAX_PULLS = 16_384;
 const MAX_PULL_REQUEST_BYTES = 32_768;
-/** As in RocketMQ: a message that is somewhat too large gets an answer that says so. */
+/** As in RocketMQ, frames may exceed the message limit, so that a slightly oversized message gets an error response. */
 const FRAME_BYTES = 16_777_216;
-/** Of a larger frame, the body is read only after a login. */
-const STRANGER_FRAME_BYTES = 65_536;
+/** The body of a larger frame is read only after a login. */
+const MAX_FRAME_BYTES_BEFORE_LOGIN = 65_536;
 
 export interface Shared extends Services {
   readonly handlers: Handlers;
@@ -49,7 +49,7 @@ interface Login extends Credentials {
   readonly caller: Caller;
 }
 
-/** One client's socket. Requests are begun in their order, and answered as they finish. */
+/** One client connection. Requests are started in order and answered as they finish. */
 export class Connection implements Client, Deadline {
   readonly ctx: Services['ctx'];
   readonly model: Model;
@@ -64,7 +64,7 @@ export class Connection implements Client, Deadline {
   readonly #log: ClientLog;
   readonly #reader = new FrameReader();
   readonly #writer: CorkedWriter;
-  readonly #room: PacketRoom;
+  readonly #reservation: PacketRoom;
   readonly #budget: TurnBudget;
   readonly #polls = new AbortController();
   readonly #maxFrameBytes: number;
@@ -75,13 +75,16 @@ export class Connection implements Client, Deadline {
   /** The header of the frame that is arriving has been accepted. */
   #mayReadBody = false;
   #isBinary = false;
-  #told = 0;
+  #nextOpaque = 0;
   #requests = 0;
   #requestBytes = 0;
   #pulls = 0;
-  /** For a login, for memory, or for its turn. */
+  /** The number of pending waits for a login, for memory, or for an event loop turn. */
   #waits = 0;
-  /** `ended`: nothing more arrives, but what has arrived is still done. `stopped`: only what was begun. */
+  /**
+   * `ended`: no more data arrives, but received requests are still processed. `stopped`: only started requests are
+   * finished.
+   */
   #state: 'open' | 'ended' | 'stopped' | 'closed' = 'open';
   readonly #gone: Promise<void>;
   #isGone = (): void => {};
@@ -101,7 +104,7 @@ export class Connection implements Client, Deadline {
     this.#shared = shared;
     this.#log = log;
     this.#writer = new CorkedWriter(stream);
-    this.#room = new PacketRoom(ctx.memory, ctx.clock);
+    this.#reservation = new PacketRoom(ctx.memory, ctx.clock);
     this.#budget = new TurnBudget(ctx.clock);
     this.#maxFrameBytes = Math.max(FRAME_BYTES, ctx.config.maxMessageBytes + 1_048_576);
     this.#openedAt = this.#activeAt = ctx.clock.monotonic();
@@ -121,27 +124,27 @@ export class Connection implements Client, Deadline {
   }
 
   get dueAt(): number {
-    return Math.min(this.#room.dueAt, this.#activeAt + SILENCE_MS, this.registrations.dueAt);
+    return Math.min(this.#reservation.dueAt, this.#activeAt + SESSION_TIMEOUT_MS, this.registrations.dueAt);
   }
 
   expired(): void {
     const now = this.ctx.clock.monotonic();
-    if (Math.min(this.#room.dueAt, this.#activeAt + SILENCE_MS) <= now) this.destroy();
+    if (Math.min(this.#reservation.dueAt, this.#activeAt + SESSION_TIMEOUT_MS) <= now) this.destroy();
     else this.registrations.expire(now);
   }
 
   hold(): () => void {
     this.#waits++;
-    return this.#goOn;
+    return this.#resume;
   }
 
-  tell(code: number, fields: Fields, body?: Uint8Array): void {
+  sendOneWay(code: number, fields: Fields, body?: Uint8Array): void {
     if (this.isBehind) return;
-    const opaque = this.#told++ | 0;
+    const opaque = this.#nextOpaque++ | 0;
     this.#write(encodeHead({ code, opaque, flag: ONE_WAY, isBinary: this.#isBinary, fields }, body?.length ?? 0), body);
   }
 
-  /** `undefined` until a request has been let in. */
+  /** Returns `undefined` until a request has been authenticated. */
   describe(): ConnectedClient | undefined {
     if (this.#user === undefined) return undefined;
     const { info, topics } = this.registrations;
@@ -153,13 +156,13 @@ export class Connection implements Client, Deadline {
     };
   }
 
-  /** Users or rules have changed. */
+  /** Revalidates the login after users or rules have changed. */
   checkLogin(): void {
     if (this.#login !== undefined && !this.#isValid(this.#login)) this.destroy();
     this.#login = undefined;
   }
 
-  /** Begins no more requests. Resolves when those that were begun are answered. */
+  /** Starts no more requests. Resolves when the started ones are answered. */
   stop(): Promise<void> {
     if (this.#state !== 'closed') this.#state = 'stopped';
     this.#polls.abort();
@@ -177,10 +180,10 @@ export class Connection implements Client, Deadline {
     this.#activeAt = this.ctx.clock.monotonic();
     this.#reader.push(chunk);
     this.#waits++;
-    if (!this.#shared.reading.run(this.#goOn, chunk.length)) this.#stream.pause();
+    if (!this.#shared.reading.run(this.#resume, chunk.length)) this.#stream.pause();
   }
 
-  readonly #goOn = (): void => {
+  readonly #resume = (): void => {
     this.#waits--;
     this.#work();
   };
@@ -199,14 +202,14 @@ export class Connection implements Client, Deadline {
           this.#awaitMore();
           break;
         }
-        this.#room.leave();
+        this.#reservation.leave();
         this.#mayReadBody = false;
         if ((request.flag & RESPONSE) === 0) this.#admit(request);
         void this.#budget.betweenRequests()?.then(this.hold());
       }
     } catch (error) {
       if (error instanceof FrameError)
-        this.#log.warn({ reason: error.message }, 'a RocketMQ connection is closed because of what it has sent');
+        this.#log.warn({ reason: error.message }, 'closing a RocketMQ connection that sent an invalid frame');
       else this.#log.error({ err: error }, 'a RocketMQ connection is closed because of an error in the broker');
       this.destroy();
     }
@@ -227,17 +230,20 @@ export class Connection implements Client, Deadline {
       this.#state = 'stopped';
       return;
     }
-    if (this.#reader.awaited > STRANGER_FRAME_BYTES && this.#user === undefined && !this.#mayReadBody) {
+    if (this.#reader.awaited > MAX_FRAME_BYTES_BEFORE_LOGIN && this.#user === undefined && !this.#mayReadBody) {
       this.#logInByHeader();
       return;
     }
-    const room = this.#room.enter(this.#reader.awaited);
+    const room = this.#reservation.enter(this.#reader.awaited);
     if (room === undefined) return;
     this.#waits++;
-    void room.then(this.#goOn);
+    void room.then(this.#resume);
   }
 
-  /** A producer's first request may be a large message. Its signature covers the body, so for an access key that signs, the key has to do. */
+  /**
+   * Authenticates from the header alone, because a producer's first request may be a large message. A signature covers
+   * the body, so a known signing access key is accepted at this stage.
+   */
   #logInByHeader(): void {
     const header = this.#reader.peekHeader();
     if (header === undefined) return;
@@ -253,7 +259,7 @@ export class Connection implements Client, Deadline {
     void login.then(accepted, refused).then(this.hold());
   }
 
-  /** Each request carries its credentials. While they stay the same, nothing is awaited. */
+  /** Every request carries credentials. While they stay the same, admission is synchronous. */
   #admit(request: Command): void {
     this.#isBinary = request.isBinary;
     const credentials = credentialsIn(request, this.ctx.config);
@@ -276,7 +282,7 @@ export class Connection implements Client, Deadline {
     void this.model
       .login(credentials, this.peer, clientId)
       .then(admitted, (error: unknown) => this.#refuse(request, error))
-      .then(this.#goOn);
+      .then(this.#resume);
   }
 
   #isValid({ caller }: Login): boolean {
@@ -294,7 +300,7 @@ export class Connection implements Client, Deadline {
       if (isPull && this.#pulls >= MAX_PULLS)
         throw new Refused(Status.SYSTEM_BUSY, `a connection can have at most ${MAX_PULLS} pulls at a time`);
       if (isPull && request.size > MAX_PULL_REQUEST_BYTES)
-        throw new Refused(Status.SYSTEM_ERROR, `a pull request has at most ${MAX_PULL_REQUEST_BYTES} bytes`);
+        throw new Refused(Status.SYSTEM_ERROR, `a pull request can have at most ${MAX_PULL_REQUEST_BYTES} bytes`);
       response = handler(request, caller, this);
     } catch (error) {
       this.#refuse(request, error);
@@ -329,7 +335,7 @@ export class Connection implements Client, Deadline {
   #refuse(request: Command, error: unknown): void {
     const { code, flag } = request;
     const isKnown = error instanceof Refused || error instanceof RocketError;
-    const remark = isKnown ? error.message.slice(0, 1000) : 'an error in the broker: see its log';
+    const remark = isKnown ? error.message.slice(0, 1000) : 'internal error in the broker: see its log';
     if (!isKnown)
       this.#log.error({ err: error, request: code }, 'a RocketMQ request has failed because of an error in the broker');
     if ((flag & ONE_WAY) === 0 && !wouldMisread(request, error))
@@ -352,7 +358,7 @@ export class Connection implements Client, Deadline {
   #close(): void {
     this.#state = 'closed';
     this.#writer.flush();
-    this.#room.close();
+    this.#reservation.close();
     this.registrations.close();
     this.cluster.requesters.delete(this);
     const forget = (): void => {
@@ -361,14 +367,15 @@ export class Connection implements Client, Deadline {
       this.#isGone();
     };
     if (this.#stream.destroyed) forget();
-    // a socket that is closed with unread bytes is reset, and the last answers may be lost with it
+    // keep reading, because closing a socket with unread bytes resets it and may lose the last responses
     else this.#stream.once('close', forget).resume().end(this.#isGone);
   }
 }
 
 /**
- * Refusals on which a client would skip messages; after a time-out it tries again. Older Java clients take any error for "the group has no offset", and begin at
- * the end of the queue. Go's takes any answer to a message that it sends back for a success.
+ * Whether an error response would make the client skip messages. Such requests get no response, so the client times out
+ * and retries. Older Java clients treat any error as "the group has no offset" and start at the end of the queue. The
+ * Go client treats any response to a send-back as success.
  */
 function wouldMisread({ code, language }: Command, error: unknown): boolean {
   if (code === Request.CONSUMER_SEND_MSG_BACK) return language === 'GO';

@@ -3,7 +3,7 @@ import type { RocketSettings } from '../settings.ts';
 import { isSigned } from '../signatures.ts';
 import type { Command } from './frame.ts';
 
-/** Signed are the values of all other fields, in the order of their names, and then the body. */
+/** The signature covers the values of all other fields, sorted by name, followed by the body. */
 export function credentialsIn({ fields, body }: Command, settings: RocketSettings): Credentials {
   const { AccessKey: accessKey, SecurityToken: securityToken } = fields;
   const read = () => {

@@ -1,27 +1,28 @@
 /**
- *     frame:   length i32 | serialization u8 | header length u24 | header | body
+ * frame:   length i32 | serialization u8 | header length u24 | header | body
  *     header, serialization 0: JSON {code, language, version, opaque, flag, remark, extFields}
- *     header, serialization 1: code i16 | language u8 | version i16 | opaque i32 | flag i32 | remark length i32 | remark |
+ *     header, serialization 1: code i16 | language u8 | version i16 | opaque i32 | flag i32 | remark length i32 |
+ *     remark |
  *                              fields length i32 | (name length i16 | name | value length i32 | value)*
  */
 
 export type Fields = Readonly<Record<string, string | undefined>>;
 
 export interface Command {
-  /** Of a request what it asks, of a response its status. */
+  /** The request code, or the status of a response. */
   readonly code: number;
   readonly language: string;
   readonly version: number;
-  /** A response has that of its request. */
+  /** The correlation id, which a response copies from its request. */
   readonly opaque: number;
   readonly flag: number;
-  /** Its header is in RocketMQ's own serialization, not JSON. */
+  /** Whether the header uses RocketMQ's binary serialization instead of JSON. */
   readonly isBinary: boolean;
   readonly remark: string | undefined;
   readonly fields: Fields;
   /** A view of the bytes that were read. */
   readonly body: Buffer;
-  /** Of the whole frame. */
+  /** The size of the whole frame. */
   readonly size: number;
 }
 
@@ -36,23 +37,23 @@ export interface Header {
 
 export const RESPONSE = 1;
 export const ONE_WAY = 2;
-/** Properties of a message have 32 KiB at most, and JSON may spell each byte with six. */
+/** Message properties take at most 32 KiB, and JSON may escape each byte as six. */
 export const MAX_HEADER_BYTES = 262_144;
-/** The number by which clients know RocketMQ 5.3.1. */
+/** The protocol version number of RocketMQ 5.3.1. */
 export const VERSION = 475;
 
 const LANGUAGES = 'JAVA CPP DOTNET PYTHON DELPHI ERLANG RUBY OTHER HTTP GO PHP OMS RUST'.split(' ');
 const BINARY_FIXED_BYTES = 21;
 
-/** Bytes that are no frame: nothing behind them can be trusted, so the connection ends. */
+/** The bytes are not a valid frame. Nothing after them can be trusted, so the connection is closed. */
 export class FrameError extends Error {}
 
-/** Cuts what a socket brings into commands. Bytes are copied only for a frame that spans chunks, and then once. */
+/** Splits a socket's bytes into commands. Only a frame that spans chunks is copied, and only once. */
 export class FrameReader {
   #chunk: Buffer = Buffer.alloc(0);
   #at = 0;
   #more: Buffer[] = [];
-  /** Not yet given out. */
+  /** Bytes received but not yet consumed. */
   #bytes = 0;
   /** The size of the frame that has begun to arrive; 0 while it is not known. */
   awaited = 0;
@@ -65,7 +66,7 @@ export class FrameReader {
     this.#bytes += chunk.length;
   }
 
-  /** `undefined`: more must arrive first. @throws FrameError */
+  /** Returns `undefined` if more bytes must arrive first. @throws FrameError */
   next(maxFrameBytes: number): Command | undefined {
     if (this.#bytes < Math.max(this.awaited, 8)) return undefined;
     this.#join(8);
@@ -86,7 +87,7 @@ export class FrameReader {
     return command;
   }
 
-  /** The frame that is awaited, without its body; `undefined` until its header has arrived. @throws FrameError */
+  /** Returns the incoming frame without its body, or `undefined` until its header has arrived. @throws FrameError */
   peekHeader(): Command | undefined {
     const bytes = 8 + this.#chunk.readUIntBE(this.#at + 5, 3);
     if (this.#bytes < bytes) return undefined;
@@ -103,7 +104,7 @@ export class FrameReader {
     return fromJson(chunk.toString('utf8', from, to), body, size);
   }
 
-  /** Makes the next `bytes`, which have arrived, lie in one chunk. */
+  /** Makes the next `bytes` contiguous. They must have arrived. */
   #join(bytes: number): void {
     let have = this.#chunk.length - this.#at;
     if (have >= bytes) return;
@@ -111,7 +112,7 @@ export class FrameReader {
     let used = 0;
     for (const chunk of this.#more) {
       if (have >= bytes) break;
-      // a whole chunk is taken as it is; of one that continues another only what is missing
+      // use a first chunk whole, but take only the missing bytes from later ones
       const taken = parts.length === 0 ? chunk.length : Math.min(chunk.length, bytes - have);
       parts.push(chunk.subarray(0, taken));
       have += taken;
@@ -136,7 +137,7 @@ function fromJson(text: string, body: Buffer, size: number): Command {
   const fields = isObject(extFields) ? extFields : {};
   for (const name in fields) {
     const value = fields[name];
-    // the C++ client writes numbers as numbers
+    // the C++ client sends JSON numbers instead of strings
     if (typeof value !== 'string') fields[name] = typeof value === 'object' ? undefined : String(value);
   }
   return {
@@ -195,7 +196,7 @@ function within(at: number, end: number): number {
   return at;
 }
 
-/** All of a frame but its body. */
+/** Encodes everything in a frame except its body. */
 export function encodeHead(header: Header, bodyBytes: number): Buffer {
   const head = header.isBinary ? toBinary(header) : toJson(header);
   head.writeUInt32BE(head.length - 4 + bodyBytes, 0);

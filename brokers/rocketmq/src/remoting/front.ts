@@ -1,6 +1,6 @@
 /** Remoting, the protocol of RocketMQ 4's clients and of `mqadmin`: name server and broker on one port. */
 import { DeadlineSweep, FewATurn } from '@robustmq/broker-common';
-import type { Front, Services } from '../front.ts';
+import type { Frontend, Services } from '../frontend.ts';
 import { groupAdmin } from './admin-groups.ts';
 import { topicAdmin } from './admin-topics.ts';
 import { AllClients } from './all-clients.ts';
@@ -10,18 +10,18 @@ import { nameServer } from './name-server.ts';
 import { pulling } from './pull.ts';
 import { sending } from './send.ts';
 
-/** Received bytes that are worked on in one turn of the event loop. */
-const BYTES_A_TURN = 262_144;
+/** The limit on received bytes processed in one event loop turn. */
+const BYTES_PER_TICK = 262_144;
 const SWEEP_MS = 1000;
 
-export function openRemoting({ ctx, model }: Services): Front {
+export function openRemoting({ ctx, model }: Services): Frontend {
   const connections = new Set<Connection>();
   const shared: Shared = {
     ...{ ctx, model },
     handlers: { ...nameServer, ...sending, ...pulling, ...grouping, ...topicAdmin, ...groupAdmin },
     cluster: new AllClients(ctx, connections),
     sweep: new DeadlineSweep(ctx.clock, SWEEP_MS),
-    reading: new FewATurn(BYTES_A_TURN),
+    reading: new FewATurn(BYTES_PER_TICK),
     closed: (connection) => connections.delete(connection),
   };
   ctx.authenticator?.onChange(() => {

@@ -1,6 +1,9 @@
-/** Consumers share out the queues of a topic themselves. The broker tells them who is in the group, and locks queues for those that keep order. */
+/**
+ * Consumers rebalance a topic's queues among themselves. The broker reports the group's members and locks queues for
+ * orderly consumers.
+ */
 import { Pace } from '@robustmq/core';
-import { PIECE_MS } from '../model/map-paced.ts';
+import { TIME_SLICE_MS } from '../model/map-paced.ts';
 import type { Caller, Queue } from '../model/port.ts';
 import { except, Request, Status } from './codes.ts';
 import { type Command, isObject } from './frame.ts';
@@ -21,15 +24,15 @@ import {
 } from './request.ts';
 
 const MAX_CLIENT_ID = 255;
-/** Groups of one heartbeat that are joined at a time. */
-const JOINS_AT_ONCE = 64;
+/** How many groups of one heartbeat are joined concurrently. */
+const MAX_CONCURRENT_JOINS = 64;
 
 export const grouping: Handlers = {
   [Request.HEART_BEAT]: heartbeat,
 
   [Request.UNREGISTER_CLIENT]: async ({ fields }, _caller, { registrations }) => {
-    if (fields.producerGroup) registrations.stopsProducing(fields.producerGroup);
-    if (fields.consumerGroup) await registrations.stopsConsuming(fields.consumerGroup);
+    if (fields.producerGroup) registrations.removeProducer(fields.producerGroup);
+    if (fields.consumerGroup) await registrations.removeConsumer(fields.consumerGroup);
     return DONE;
   },
 
@@ -43,7 +46,7 @@ export const grouping: Handlers = {
 
   [Request.GET_CONSUMER_LIST_BY_GROUP]: async ({ fields }, caller, { model }) => {
     const members = await model.members(caller, text(fields, 'consumerGroup'));
-    // after an error a consumer keeps its queues; an empty list would take them from it until its next heartbeat
+    // after an error a consumer keeps its queues, but after an empty list it would drop them until its next heartbeat
     if (members.length === 0) return { status: Status.SYSTEM_ERROR, remark: 'the group has no consumer' };
     return json({ consumerIdList: [...new Set(members.map(({ clientId }) => clientId))] });
   },
@@ -67,26 +70,26 @@ async function heartbeat(request: Command, caller: Caller, client: Client): Prom
   const connection = { clientId: clientIdIn(body, 'clientID'), clientAddr: addressOf(peer), language, version };
   registrations.info = connection;
   for (const { groupName } of objectsIn(body.producerDataSet))
-    if (typeof groupName === 'string') registrations.produces(caller, groupName);
+    if (typeof groupName === 'string') registrations.addProducer(caller, groupName);
   const consumes = async (data: Record<string, unknown>): Promise<void> => {
     const group = text(data, 'groupName');
     const subscriptions = objectsIn(data.subscriptionDataSet)
       .map(subscriptionIn)
       .sort((a, b) => (a.topic < b.topic ? -1 : 1));
-    await registrations.consumes(caller, group, {
+    await registrations.addConsumer(caller, group, {
       connection,
-      consumeType: word(data.consumeType, 'CONSUME_PASSIVELY'),
-      messageModel: word(data.messageModel, 'CLUSTERING'),
-      consumeFromWhere: word(data.consumeFromWhere, 'CONSUME_FROM_LAST_OFFSET'),
+      consumeType: enumName(data.consumeType, 'CONSUME_PASSIVELY'),
+      messageModel: enumName(data.messageModel, 'CLUSTERING'),
+      consumeFromWhere: enumName(data.consumeFromWhere, 'CONSUME_FROM_LAST_OFFSET'),
       subscriptions,
     });
     if (subscriptions.some(({ topic }) => topic === RETRY_PREFIX + group))
       await model.route(caller, RETRY_PREFIX + group, { create: true }).catch(except('TOPIC_NOT_FOUND'));
   };
-  // a group that is refused does not keep the others of the same process out
-  const pace = new Pace(client.ctx.clock, PIECE_MS);
+  // one rejected group must not keep the process's other groups from joining
+  const pace = new Pace(client.ctx.clock, TIME_SLICE_MS);
   const join = (data: Record<string, unknown>) => Promise.allSettled([consumes(data)]);
-  for (const result of (await pace.map(objectsIn(body.consumerDataSet), join, JOINS_AT_ONCE)).flat())
+  for (const result of (await pace.map(objectsIn(body.consumerDataSet), join, MAX_CONCURRENT_JOINS)).flat())
     if (result.status === 'rejected') throw result.reason;
   return DONE;
 }
@@ -95,19 +98,19 @@ function subscriptionIn(data: Record<string, unknown>): Subscription {
   return {
     topic: text(data, 'topic'),
     subString: typeof data.subString === 'string' ? data.subString : '*',
-    expressionType: word(data.expressionType, 'TAG'),
+    expressionType: enumName(data.expressionType, 'TAG'),
     subVersion: (typeof data.subVersion !== 'object' && Number(data.subVersion)) || 0,
   };
 }
 
-/** The name of a constant; some clients send its number. */
-function word(value: unknown, byDefault: string): string {
+/** Reads an enum name. Some clients send a number instead, which yields the default. */
+function enumName(value: unknown, byDefault: string): string {
   return typeof value === 'string' && value !== '' ? value.toUpperCase() : byDefault;
 }
 
 function clientIdIn(body: Record<string, unknown>, name: string): string {
   const clientId = text(body, name);
-  if (clientId.length > MAX_CLIENT_ID) throw malformed(`a client id has at most ${MAX_CLIENT_ID} characters`);
+  if (clientId.length > MAX_CLIENT_ID) throw malformed(`a client id can have at most ${MAX_CLIENT_ID} characters`);
   return clientId;
 }
 

@@ -1,4 +1,4 @@
-/** What clients ask a name server. The node answers with itself as the only broker. */
+/** Name server requests. The node reports itself as the only broker. */
 import type { Caller, Route } from '../model/port.ts';
 import { except, Request, Status } from './codes.ts';
 import {
@@ -15,9 +15,12 @@ import {
   text,
 } from './request.ts';
 
-/** A producer that finds no route asks for this topic's, and sends by it if there is one. */
+/** A producer that finds no route for its topic falls back to the route of this one. */
 const TEMPLATE_TOPIC = 'TBW102';
-/** Clients find the broker by these names, which need not be topics: Java's `createTopic` asks for the route of the cluster. */
+/**
+ * Clients use these names to find the broker, even if they are not topics. Java's `createTopic` requests the route of
+ * the cluster name.
+ */
 const ALWAYS_ROUTED: ReadonlySet<string> = new Set([CLUSTER_NAME, REPLY_TOPIC]);
 
 const listTopics: Handler = (_request, caller, { model }) =>
@@ -41,13 +44,13 @@ export const nameServer: Handlers = {
   [Request.GET_ALL_TOPIC_LIST_FROM_NAMESERVER]: listTopics,
   [Request.GET_TOPICS_BY_CLUSTER]: listTopics,
   [Request.GET_SYSTEM_TOPIC_LIST_FROM_NS]: () => json({ topicList: [] }),
-  // tools delete a topic at the broker first, and then it has no route
+  // a no-op: tools delete the topic at the broker first, which removes its route
   [Request.DELETE_TOPIC_IN_NAMESRV]: () => DONE,
-  // nor has it a setting for ordered topics, which they delete next
+  // a no-op: tools next delete the ordered topic setting, which does not exist here
   [Request.DELETE_KV_CONFIG]: () => DONE,
 };
 
-/** Asking creates nothing: consumers and tools go on asking for topics that were deleted. */
+/** A route lookup never creates a topic, because consumers and tools keep looking up deleted topics. */
 async function routeOf(topic: string, caller: Caller, { model, ctx }: Client): Promise<Route | undefined> {
   if (topic === TEMPLATE_TOPIC)
     return ctx.config.autoCreateTopics ? { topic, queues: 4, mayRead: true, mayWrite: true } : undefined;
@@ -55,11 +58,11 @@ async function routeOf(topic: string, caller: Caller, { model, ctx }: Client): P
   if (ALWAYS_ROUTED.has(topic))
     return (await model.route(caller, topic).catch(except('TOPIC_NOT_FOUND', 'FORBIDDEN'))) ?? oneQueue;
   const route = await model.route(caller, topic).catch(except('TOPIC_NOT_FOUND', 'TOPIC_INVALID'));
-  // a consumer asks just before the heartbeat that creates it, and would ask again only after 30 s
+  // a consumer looks up its retry topic just before the heartbeat that creates it, and would retry only after 30 s
   return route ?? (topic.startsWith(RETRY_PREFIX) ? oneQueue : undefined);
 }
 
-/** Always readable and writable: a refused request says why, a route without queues does not. */
+/** Always readable and writable, because a rejected request explains why and a route without queues does not. */
 export function queuesOf({ queues }: Route): object {
   return { readQueueNums: queues, writeQueueNums: queues, perm: 6, topicSysFlag: 0 };
 }

@@ -1,9 +1,9 @@
-/** All that a message has beside its body travels as one text: `name U+0001 value U+0002`, repeated. */
+/** A message's properties are sent as one string: `name U+0001 value U+0002`, repeated. */
 import type { Outgoing, Stored } from '../model/port.ts';
 import { Refused, Status } from './codes.ts';
 import { CLUSTER_NAME } from './request.ts';
 
-/** Their length is a signed 16-bit number. */
+/** The length of the properties is a signed 16-bit integer. */
 const MAX_BYTES = 32_767;
 /** Apache's broker adds these to every message, with these values by default. */
 const BROKER_PROPERTIES =
@@ -11,7 +11,7 @@ const BROKER_PROPERTIES =
 const NO_KEYS: readonly string[] = [];
 const NO_PROPERTIES: ReadonlyMap<string, string> = new Map();
 
-/** What a send request says outside the properties. */
+/** The fields of a send request that are not in the properties. */
 export type Envelope = Pick<Outgoing, 'queue' | 'bornAt' | 'bornHost' | 'retries' | 'maxRetries' | 'compression'> & {
   readonly nowMs: number;
   readonly producerGroup: string | undefined;
@@ -79,7 +79,8 @@ export function toOutgoing(text: string, body: Uint8Array, flag: number, envelop
         if (seconds >= 0) checkAfterMs = 1000 * seconds;
         break;
       }
-      // of the request, or what the broker or a consumer has noted on a message that is now sent on
+      // dropped: request options, and properties that a broker or consumer added to a message that is now being
+      // forwarded
       case 'WAIT':
       case 'CLUSTER':
       case 'MSG_REGION':
@@ -122,32 +123,35 @@ function numberIn(name: string, value: string): number {
   return Number(value);
 }
 
-/** Other protocols can store what this text cannot hold: such properties are left out. Of two with one name clients keep the later. */
+/**
+ * Encodes a message's properties, omitting those from other protocols that this format cannot hold. If a name repeats,
+ * clients keep the last value.
+ */
 export function propertiesOf(message: Stored, more: string): string {
   let own = more + BROKER_PROPERTIES + property('UNIQ_KEY', message.id);
-  own = withRoom(own, property('TAGS', message.tag));
-  own = withRoom(own, property('RETRY_TOPIC', message.originalTopic));
-  own = withRoom(own, property('__SHARDINGKEY', message.messageGroup));
-  if (message.keys.length > 0) own = withRoom(own, property('KEYS', message.keys.join(' ')));
-  own = withRoom(own, property('TRACE_CONTEXT', message.traceContext));
-  own = withRoom(own, property('TIMER_DELIVER_MS', message.deliverAt?.toString()));
-  own = withRoom(own, historyOf(message));
+  own = appendIfFits(own, property('TAGS', message.tag));
+  own = appendIfFits(own, property('RETRY_TOPIC', message.originalTopic));
+  own = appendIfFits(own, property('__SHARDINGKEY', message.messageGroup));
+  if (message.keys.length > 0) own = appendIfFits(own, property('KEYS', message.keys.join(' ')));
+  own = appendIfFits(own, property('TRACE_CONTEXT', message.traceContext));
+  own = appendIfFits(own, property('TIMER_DELIVER_MS', message.deliverAt?.toString()));
+  own = appendIfFits(own, historyOf(message));
   let others = '';
   for (const [name, value] of message.properties) others += property(name, value);
   if (fits(others + own)) return others + own;
-  let room = MAX_BYTES - Buffer.byteLength(own);
+  let remaining = MAX_BYTES - Buffer.byteLength(own);
   others = '';
   for (const [name, value] of message.properties) {
     const one = property(name, value);
     const bytes = Buffer.byteLength(one);
-    if (bytes > room) continue;
-    room -= bytes;
+    if (bytes > remaining) continue;
+    remaining -= bytes;
     others += one;
   }
-  return room < 0 ? more : others + own;
+  return remaining < 0 ? more : others + own;
 }
 
-/** What RocketMQ's broker leaves on a message that it has held back: a delayed or transactional one, a retry or a dead letter. */
+/** The properties that RocketMQ's broker adds to delayed, transactional, retried and dead-lettered messages. */
 function historyOf(message: Stored): string {
   const { delayLevel, deliverAt, producerGroup, originalTopic } = message;
   if ((delayLevel ?? deliverAt ?? producerGroup ?? originalTopic) === undefined) return '';
@@ -168,7 +172,7 @@ function hasSeparator(text: string): boolean {
   return text.includes('\x01') || text.includes('\x02');
 }
 
-function withRoom(text: string, more: string): string {
+function appendIfFits(text: string, more: string): string {
   return more === '' || !fits(text + more) ? text : text + more;
 }
 

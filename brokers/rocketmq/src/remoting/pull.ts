@@ -1,8 +1,11 @@
-/** What consumers ask of a queue: messages, where it begins and ends, how far their group is, and to get a message again. */
+/**
+ * Consumer requests: pulling messages, querying queue bounds and group offsets, and sending messages back for
+ * redelivery.
+ */
 import type { Caller, Filter, Pulled, Queue, Stored } from '../model/port.ts';
 import { except, Refused, Request, Status } from './codes.ts';
 import type { Command, Fields } from './frame.ts';
-import { aboutOf, filterOf } from './registrations.ts';
+import { filterOf, metadataOf } from './registrations.ts';
 import {
   type Client,
   DONE,
@@ -21,10 +24,13 @@ const WAITS = 2;
 const HAS_SUBSCRIPTION = 4;
 /** Clients ask for 15 to 20 s. */
 const MAX_WAIT_MS = 60_000;
-/** Java's client takes frames of up to 16 MiB. */
+/** The Java client accepts frames of up to 16 MiB. */
 const MAX_PULL_BYTES = 1_048_576;
 const MAX_PULL_MESSAGES = 1024;
-/** RocketMQ starts a new group at 0, whatever its consumers ask for, while the first message of a queue is likely to be in memory. */
+/**
+ * RocketMQ starts a new group at offset 0, whatever its consumers request, if the queue's first message is likely to be
+ * in memory.
+ */
 const YOUNG_QUEUE_MESSAGES = 1_000_000;
 
 const STATUS = {
@@ -131,22 +137,22 @@ async function pull({ fields, language }: Command, caller: Caller, client: Clien
     signal: client.signal,
   });
   if (pulled.status !== 'found') return { status: STATUS[pulled.status], fields: position(pulled, pulled.next) };
-  // many long polls may end at once: what a client does not read must not pile up here
+  // many long polls may end together, so do not queue more output for a client that is not reading
   if (client.isBehind) return { status: Status.PULL_RETRY_IMMEDIATELY, fields: position(pulled, from) };
   const body = encodeStored(pulled.messages, { storeHost: client.storeHost, language });
   return { remark: 'FOUND', fields: position(pulled, pulled.next), body };
 }
 
-/** The filter that the consumer has named in a heartbeat, to this node or another. */
+/** Returns the filter from the consumer's heartbeat to this or another node. */
 async function subscribed(fields: Fields, caller: Caller, client: Client): Promise<Filter | undefined> {
   const group = text(fields, 'consumerGroup');
   const version = Number(fields.subVersion ?? 0);
   const own = client.registrations.subscription(group, text(fields, 'topic'));
   if (own !== undefined && !(own.subVersion < version)) return filterOf(own.expressionType, own.subString);
-  // clients compare tags again themselves, so they need not wait for their next heartbeat
+  // clients filter by tag again themselves, so they need not wait for their next heartbeat
   if (fields.expressionType !== 'SQL92') return undefined;
   const [newest] = (await client.model.members(caller, group))
-    .flatMap((member) => aboutOf(member).subscriptions)
+    .flatMap((member) => metadataOf(member).subscriptions)
     .filter(({ topic }) => topic === fields.topic)
     .sort((a, b) => b.subVersion - a.subVersion);
   if (newest === undefined)
@@ -163,11 +169,14 @@ function offset(value: number): Response {
   return { fields: { offset: String(value) } };
 }
 
-function between(least: number, value: number, most: number): number {
-  return Math.max(least, Math.min(value, most));
+function between(min: number, value: number, max: number): number {
+  return Math.max(min, Math.min(value, max));
 }
 
-/** When the last message before `end` was stored; 0 if there is none, or the caller may not read it. The marker of a transaction may lie between. */
+/**
+ * The store time of the last message before `end`, or 0 if there is none or the caller may not read it. A transaction
+ * marker may come between the two.
+ */
 export async function storedBefore(client: Client, caller: Caller, queue: Queue, end: number): Promise<number> {
   for (const at of [end - 1, end - 2]) {
     const message = at < 0 ? undefined : await firstFrom(client, caller, queue, at);

@@ -5,7 +5,7 @@ import { type Client, malformed } from './request.ts';
 import { encodeStored } from './stored.ts';
 
 /** Clients send a heartbeat every 30 s. */
-export const SILENCE_MS = 120_000;
+export const SESSION_TIMEOUT_MS = 120_000;
 const MAX_GROUPS = 10_000;
 const MAX_NAME = 255;
 
@@ -23,8 +23,8 @@ export interface ClientInfo {
   readonly version: number;
 }
 
-/** What all nodes know of a consumer. */
-export interface About {
+/** The consumer metadata shared with all nodes. */
+export interface ConsumerMetadata {
   readonly connection: ClientInfo;
   readonly consumeType: string;
   readonly messageModel: string;
@@ -32,13 +32,14 @@ export interface About {
   readonly subscriptions: readonly Subscription[];
 }
 
-export function aboutOf({ about }: Member): About {
-  return JSON.parse(about) as About; // as `consumes` has written it
+export function metadataOf({ about }: Member): ConsumerMetadata {
+  return JSON.parse(about) as ConsumerMetadata; // written by `addConsumer`
 }
 
 export function filterOf(type: string | undefined, expression: string | undefined): Filter | undefined {
   if (type === 'SQL92') return { type: 'sql', expression: expression ?? '' };
-  if (type && type !== 'TAG') throw new Refused(Status.SUBSCRIPTION_PARSE_FAILED, 'a filter is of type TAG or SQL92');
+  if (type && type !== 'TAG')
+    throw new Refused(Status.SUBSCRIPTION_PARSE_FAILED, 'the filter type must be TAG or SQL92');
   return !expression || expression === '*' ? undefined : { type: 'tag', expression };
 }
 
@@ -49,24 +50,24 @@ interface Consumer {
   seenAt: number;
 }
 
-/** The groups in which the client of one connection consumes and produces. */
+/** The consumer and producer groups that one connection's client belongs to. */
 export class Registrations {
-  /** Known from its first heartbeat on. */
+  /** Set by the first heartbeat. */
   info: ClientInfo | undefined;
   readonly #client: Client;
   readonly #consumers = new Map<string, Consumer>();
   readonly #producers = new Set<string>();
-  #asked: { readonly caller: Caller; readonly end: () => void } | undefined;
+  #checkRegistration: { readonly caller: Caller; readonly end: () => void } | undefined;
 
   constructor(client: Client) {
     this.#client = client;
   }
 
-  /** When the consumer that has been silent for longest is taken out of its group. */
+  /** When the longest-silent consumer expires from its group. */
   get dueAt(): number {
     let oldest = Number.POSITIVE_INFINITY;
     for (const { seenAt } of this.#consumers.values()) oldest = Math.min(oldest, seenAt);
-    return oldest + SILENCE_MS;
+    return oldest + SESSION_TIMEOUT_MS;
   }
 
   get topics(): readonly string[] {
@@ -81,7 +82,7 @@ export class Registrations {
     return this.#producers.has(group);
   }
 
-  async consumes(caller: Caller, group: string, about: About): Promise<void> {
+  async addConsumer(caller: Caller, group: string, about: ConsumerMetadata): Promise<void> {
     const { model, ctx } = this.#client;
     const text = JSON.stringify(about);
     const before = this.#consumers.get(group);
@@ -91,8 +92,8 @@ export class Registrations {
       await before.joined;
       return;
     }
-    if (before === undefined) checkRoom(this.#consumers.size, group);
-    const changed = (): void => this.#client.tell(Request.NOTIFY_CONSUMER_IDS_CHANGED, { consumerGroup: group });
+    if (before === undefined) checkGroupLimits(this.#consumers.size, group);
+    const changed = (): void => this.#client.sendOneWay(Request.NOTIFY_CONSUMER_IDS_CHANGED, { consumerGroup: group });
     const joined = model.join(caller, group, { clientId: about.connection.clientId, about: text }, changed);
     const subscriptions = new Map(about.subscriptions.map((each) => [each.topic, each]));
     const consumer = { text, subscriptions, joined, seenAt };
@@ -103,43 +104,44 @@ export class Registrations {
       if (this.#consumers.get(group) === consumer) this.#consumers.delete(group);
       throw error;
     } finally {
-      // only now, so that the group is never seen without it
+      // leave the old membership last, so that the group never appears without this consumer
       await leave(before);
     }
   }
 
-  /** Whoever takes over its queues finds the offsets that it has committed. */
-  async stopsConsuming(group: string): Promise<void> {
+  /** Waits for pending commits before leaving, so that the queues' next consumer sees them. */
+  async removeConsumer(group: string): Promise<void> {
     const consumer = this.#consumers.get(group);
     this.#consumers.delete(group);
     await this.#client.commits.settled();
     await leave(consumer);
   }
 
-  produces(caller: Caller, group: string): void {
-    if (!this.#producers.has(group)) checkRoom(this.#producers.size, group);
+  addProducer(caller: Caller, group: string): void {
+    if (!this.#producers.has(group)) checkGroupLimits(this.#producers.size, group);
     this.#producers.add(group);
-    if (this.#asked?.caller === caller) return;
-    this.#asked?.end();
+    if (this.#checkRegistration?.caller === caller) return;
+    this.#checkRegistration?.end();
     const end = this.#client.model.addProducer({
       caller,
       serves: (_topic, asked) => asked !== undefined && this.#producers.has(asked) && !this.#client.isBehind,
       check: (message, { producerGroup, checks }) => this.#check(message, producerGroup, checks),
     });
-    this.#asked = { caller, end };
+    this.#checkRegistration = { caller, end };
   }
 
-  stopsProducing(group: string): void {
+  removeProducer(group: string): void {
     this.#producers.delete(group);
   }
 
   expire(now: number): void {
-    for (const [group, { seenAt }] of this.#consumers) if (seenAt + SILENCE_MS <= now) void this.stopsConsuming(group);
+    for (const [group, { seenAt }] of this.#consumers)
+      if (seenAt + SESSION_TIMEOUT_MS <= now) void this.removeConsumer(group);
   }
 
   close(): void {
-    this.#asked?.end();
-    this.#asked = undefined;
+    this.#checkRegistration?.end();
+    this.#checkRegistration = undefined;
     this.#producers.clear();
     this.expire(Number.POSITIVE_INFINITY);
   }
@@ -153,13 +155,13 @@ export class Registrations {
       ...{ tranStateTableOffset: '0', commitLogOffset: '0', offsetMsgId: storeHost.offsetId(0n) },
     };
     const body = encodeStored([message], { storeHost, language: this.info?.language ?? '', more });
-    this.#client.tell(Request.CHECK_TRANSACTION_STATE, fields, body);
+    this.#client.sendOneWay(Request.CHECK_TRANSACTION_STATE, fields, body);
   }
 }
 
-function checkRoom(groups: number, group: string): void {
+function checkGroupLimits(groups: number, group: string): void {
   if (groups >= MAX_GROUPS) throw malformed(`a connection can be in at most ${MAX_GROUPS} groups`);
-  if (group.length > MAX_NAME) throw malformed(`the name of a group has at most ${MAX_NAME} characters`);
+  if (group.length > MAX_NAME) throw malformed(`a group name can have at most ${MAX_NAME} characters`);
 }
 
 async function leave(consumer: Consumer | undefined): Promise<void> {

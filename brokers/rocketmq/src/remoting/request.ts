@@ -1,6 +1,6 @@
-/** What a handler gets and gives, and how it reads a request. */
+/** Handler types and helpers for reading requests. */
 import type { Peer } from '@robustmq/broker-common';
-import type { Services } from '../front.ts';
+import type { Services } from '../frontend.ts';
 import type { Caller, Queue } from '../model/port.ts';
 import type { AllClients } from './all-clients.ts';
 import { Refused, Status } from './codes.ts';
@@ -9,25 +9,25 @@ import { type Command, type Fields, isObject } from './frame.ts';
 import type { Registrations } from './registrations.ts';
 import type { StoreHost } from './stored.ts';
 
-/** One connection. */
+/** A connection, as handlers see it. */
 export interface Client extends Services {
   readonly peer: Peer;
   readonly storeHost: StoreHost;
   readonly registrations: Registrations;
   readonly commits: Commits;
   readonly cluster: AllClients;
-  /** Aborted when long polls are to end. */
+  /** Aborted when long polls must end. */
   readonly signal: AbortSignal;
-  /** It has not read much of what it was sent. */
+  /** Whether the client has too much unread output. */
   readonly isBehind: boolean;
-  /** No further request is begun until the returned function is called, once. */
+  /** Pauses further requests until the returned function is called. Call it exactly once. */
   hold(): () => void;
-  /** A request to the client, which is not answered. */
-  tell(code: number, fields: Fields, body?: Uint8Array): void;
+  /** Sends a one-way request to the client. */
+  sendOneWay(code: number, fields: Fields, body?: Uint8Array): void;
 }
 
 export interface Response {
-  /** Missing: success. */
+  /** Defaults to success. */
   readonly status?: number;
   readonly remark?: string;
   readonly fields?: Fields;
@@ -39,7 +39,7 @@ export type Handlers = Readonly<Record<number, Handler>>;
 
 export const DONE: Response = {};
 
-/** To clients the whole cluster is one broker, whose address is that of the node they ask. */
+/** Clients see the whole cluster as one broker, at the address of the node they query. */
 export const BROKER_NAME = 'robustmq';
 export const CLUSTER_NAME = 'DefaultCluster';
 /** Clients address replies to it. Nothing is stored there. */
@@ -67,7 +67,7 @@ export function optionalInteger(fields: Fields, name: string): number | undefine
   if (value === undefined || value === '') return undefined;
   const number = Number(value);
   if (!Number.isInteger(number)) throw malformed(`${name} must be an integer`);
-  // Java says "never" with the largest long
+  // Java uses Long.MAX_VALUE for "never"
   return Math.max(Math.min(number, Number.MAX_SAFE_INTEGER), Number.MIN_SAFE_INTEGER);
 }
 
@@ -81,7 +81,7 @@ export function queueIn(fields: Fields): Queue {
   return { topic: text(fields, 'topic'), queue: integer(fields, 'queueId') };
 }
 
-/** Heartbeats and locks of a client with thousands of queues fit. */
+/** Large enough for the heartbeats and lock requests of a client with thousands of queues. */
 const MAX_JSON_BYTES = 1_048_576;
 
 export function jsonIn({ body }: Command): Record<string, unknown> {

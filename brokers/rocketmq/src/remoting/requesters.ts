@@ -4,7 +4,7 @@ import { Request } from './codes.ts';
 import type { Fields } from './frame.ts';
 import { addressOf, type Client } from './request.ts';
 
-/** Of one connection. Beyond it, the oldest is forgotten. */
+/** The limit per connection. Above it, the oldest request is dropped. */
 const MAX_OPEN_REQUESTS = 10_000;
 const MAX_ID_LENGTH = 255;
 
@@ -36,7 +36,10 @@ export function replyAddressOf({ properties }: Outgoing): ReplyAddress | undefin
   return { clientId, correlationId };
 }
 
-/** The connections of this node that have sent requests. Anybody can claim a client id, so a reply goes only to a connection that has sent its request. */
+/**
+ * This node's connections that have sent request-reply messages. Anyone can claim a client id, so a reply goes only to
+ * a connection that sent the matching request.
+ */
 export class Requesters {
   readonly #byClient = new Map<Client, Requester>();
   readonly #byId = new Map<string, Set<Requester>>();
@@ -71,7 +74,7 @@ export class Requesters {
       if (client.isBehind || !client.model.maySend(request.caller, request.topic)) return 'refused';
       open.delete(correlationId);
       const storeHost = addressOf(client.peer.endpoint);
-      client.tell(Request.PUSH_REPLY_MESSAGE_TO_CLIENT, { ...fields, storeHost }, body);
+      client.sendOneWay(Request.PUSH_REPLY_MESSAGE_TO_CLIENT, { ...fields, storeHost }, body);
       return 'delivered';
     });
   }

@@ -1,4 +1,4 @@
-/** What producers ask: to store messages, to pass on replies, and to end transactions. */
+/** Producer requests: storing messages, forwarding replies and ending transactions. */
 import { mapPaced } from '../model/map-paced.ts';
 import type { Caller, Outgoing, Sent } from '../model/port.ts';
 import { Refused, Request, Status, SysFlag } from './codes.ts';
@@ -41,7 +41,9 @@ const V2: typeof V1 = {
   ...{ flag: 'h', properties: 'i', retries: 'j', max: 'l', batch: 'm' },
 };
 
-/** No further request is begun before the model has the messages: those of a connection are stored in the order in which they came. */
+/**
+ * No further request starts until the model has the messages, so a connection's messages are stored in arrival order.
+ */
 function send({ code, fields, body }: Command, caller: Caller, client: Client): Promise<Response> {
   const names = code === Request.SEND_MESSAGE ? V1 : V2;
   const topic = text(fields, names.topic);
@@ -58,9 +60,9 @@ function send({ code, fields, body }: Command, caller: Caller, client: Client): 
   if (code === Request.SEND_BATCH_MESSAGE || fields[names.batch] === 'true')
     return sendBatch(topic, decodeBatch(body, envelope), caller, client);
   const message = toOutgoing(fields[names.properties] ?? '', body, integer(fields, names.flag, 0), envelope);
-  // its first heartbeat may be half a minute away
-  const asked = message.transaction?.producerGroup;
-  if (asked !== undefined) client.registrations.produces(caller, asked);
+  // register the producer now, because its first heartbeat may be 30 s away
+  const producerGroup = message.transaction?.producerGroup;
+  if (producerGroup !== undefined) client.registrations.addProducer(caller, producerGroup);
   const address = replyAddressOf(message);
   if (address !== undefined && client.model.maySend(caller, topic))
     client.cluster.requesters.add(client, caller, topic, address);
@@ -85,7 +87,7 @@ async function sendBatch(topic: string, batch: Iterable<Outgoing>, caller: Calle
   return receipt(sent, await mapPaced(ctx.clock, sent, ({ locator }) => storeHost.offsetId(locator)));
 }
 
-/** A reply is not stored. Its properties and its body, compressed or not, go to the requester as they came. */
+/** A reply is not stored. Its properties and body, compressed or not, are forwarded to the requester unchanged. */
 async function sendReply({ code, fields, body }: Command, caller: Caller, client: Client): Promise<Response> {
   const names = code === Request.SEND_REPLY_MESSAGE ? V1 : V2;
   const nowMs = Math.floor(client.ctx.clock.wall());
@@ -119,9 +121,9 @@ function compressionOf(sysFlag: number): Outgoing['compression'] {
   return type === SysFlag.LZ4 ? 'lz4' : type === SysFlag.ZSTD ? 'zstd' : 'zlib';
 }
 
-/** More than a body of 4 MiB holds of the smallest messages that clients make. */
+/** More than fit in a 4 MiB body, even with the smallest messages that clients create. */
 const MAX_BATCH_MESSAGES = 65_536;
-/** User properties and keys of all its messages. */
+/** The limit on user properties and keys across the whole batch. */
 const MAX_BATCH_PROPERTIES = 200_000;
 
 /** `(size i32 | magic i32 | CRC i32 | flag i32 | body length i32 | body | properties length i16 | properties)*` */
@@ -134,7 +136,7 @@ export function* decodeBatch(bytes: Buffer, envelope: Envelope): Generator<Outgo
   };
   let at = 0;
   do {
-    if (messages++ === MAX_BATCH_MESSAGES) throw illegal(`a batch has at most ${MAX_BATCH_MESSAGES} messages`);
+    if (messages++ === MAX_BATCH_MESSAGES) throw illegal(`a batch can have at most ${MAX_BATCH_MESSAGES} messages`);
     const bodyEnd = within(at + 20) + bytes.readUInt32BE(at + 16);
     const end = within(within(bodyEnd + 2) + bytes.readUInt16BE(bodyEnd));
     const properties = bytes.toString('utf8', bodyEnd + 2, end);
@@ -142,7 +144,7 @@ export function* decodeBatch(bytes: Buffer, envelope: Envelope): Generator<Outgo
     if (message.transaction !== undefined) throw illegal('a batch cannot hold transactional messages');
     entries += message.properties.size + message.keys.length;
     if (entries > MAX_BATCH_PROPERTIES)
-      throw illegal(`a batch has at most ${MAX_BATCH_PROPERTIES} properties and keys`);
+      throw illegal(`a batch can have at most ${MAX_BATCH_PROPERTIES} properties and keys`);
     yield message;
     at = end;
   } while (at < bytes.length);

@@ -1,8 +1,10 @@
 /**
  * Messages as consumers decode them: the entries of RocketMQ's commit log.
  *
- *     size i32 | magic i32 | body CRC i32 | queue i32 | flag i32 | queue offset i64 | commit log offset i64 | sysFlag i32 |
- *     born at i64 | born host 4 + port i32 | stored at i64 | store host 4 + port i32 | reconsume times i32 | prepared offset i64 |
+ *     size i32 | magic i32 | body CRC i32 | queue i32 | flag i32 | queue offset i64 | commit log offset i64 | sysFlag
+ *     i32 |
+ *     born at i64 | born host 4 + port i32 | stored at i64 | store host 4 + port i32 | reconsume times i32 | prepared
+ *     offset i64 |
  *     body length i32 | body | topic length i8 (version 2: i16) | topic | properties length i16 | properties
  */
 import { isIPv4 } from 'node:net';
@@ -44,14 +46,14 @@ function ipv4(host: string): number {
 export interface StoredOptions {
   readonly storeHost: StoreHost;
   readonly language: string;
-  /** Properties for all, as they are written. */
+  /** Encoded properties to add to every message. */
   readonly more?: string;
 }
 
-/** The messages are of one topic. */
+/** All messages must belong to one topic. */
 export function encodeStored(messages: readonly Stored[], { storeHost, language, more = '' }: StoredOptions): Buffer {
   const topic = Buffer.from(messages[0]?.topic ?? '');
-  // Java reads the one byte with a sign; Go reads it without, and knows no version 2
+  // Java reads the one-byte topic length as signed. Go reads it as unsigned and does not support version 2.
   const isLong = topic.length > (language === 'GO' ? 255 : 127);
   const fixed = BODY_AT + (isLong ? 2 : 1) + topic.length + 2;
   const properties = messages.map((message) => propertiesOf(message, more));

@@ -1,7 +1,7 @@
 /** What rests on a private field of grpc-js: a new version of it has to pass these. */
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
-import { mendHeaders } from '../../src/grpc/headers.ts';
+import { sanitizeHeaders } from '../../src/grpc/headers.ts';
 
 function server() {
   const made = new Server();
@@ -12,7 +12,7 @@ function server() {
 
 test('headers are mended before grpc-js sees them', () => {
   const grpc = server();
-  mendHeaders(grpc);
+  sanitizeHeaders(grpc);
   const [http2] = grpc.http2Servers.keys();
   const [first, ...own] = http2.listeners('stream');
   const headers = { ':path': '/', authorization: 'pässword', other: 'ü', 'grpc-timeout': '8760H' };
@@ -21,5 +21,5 @@ test('headers are mended before grpc-js sees them', () => {
 });
 
 test.each([undefined, new Map(), new Map([['a name', {}]])])('a grpc-js whose field is %o is refused', (field) => {
-  expect(() => mendHeaders({ http2Servers: field })).toThrow(expect.objectContaining({ code: 'NOT_SUPPORTED' }));
+  expect(() => sanitizeHeaders({ http2Servers: field })).toThrow(expect.objectContaining({ code: 'NOT_SUPPORTED' }));
 });

@@ -12,10 +12,10 @@ const LONG = { maxWaitMs: 30_000 };
 
 test('each name has one topic, and each topic a name', () => {
   expect(['a-b', '%DLQ%g', 'a|b', 'a%b', 'a.b'].map(topicNameOf)).toEqual(['a-b', '.DLQ.g', 'a.-.b', 'a.b', 'a.b']);
-  expect(() => checkGroup('a.b')).toThrow('no group');
+  expect(() => checkGroup('a.b')).toThrow('not a valid group name');
   for (const topic of ['.DLQ.g', 'a.-.-.b', '...']) expect(topicNameOf(rocketNameOf(topic))).toBe(topic);
   for (const name of ['', 'a b', '%', 'a%-%b', '%-|', 'x'.repeat(250)])
-    expect(() => topicNameOf(name)).toThrow('no topic');
+    expect(() => topicNameOf(name)).toThrow('not a valid topic name');
 });
 
 test('a message comes back as it was sent, and a record of another protocol as a message', async () => {

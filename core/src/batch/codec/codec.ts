@@ -1,9 +1,10 @@
 /**
- * The five codecs of a record batch's record section. All calls are synchronous: on one core they move 200 to 500 MB/s of plain
- * bytes, so a batch of 1 MiB costs 2 to 5 ms, and whoever works through many large ones belongs in a worker thread.
+ * The five codecs of a record batch's record section. All calls are synchronous. One core processes 200 to 500 MB/s of
+ * uncompressed data, so a batch of 1 MiB takes 2 to 5 ms. Code that processes many large batches belongs in a worker
+ * thread.
  *
- * Decompression never gives, and never allocates for, more than `maxBytes`: what would be larger is refused. Checksums inside a
- * codec's own format are looked at only where its library does so; the batch's CRC has covered the compressed bytes.
+ * Decompression never returns or allocates more than `maxBytes`; larger data is rejected. A codec's own checksums are
+ * verified only if its library does so, since the batch's CRC already covers the compressed bytes.
  */
 import zlib from 'node:zlib';
 import { StorageError } from '../../errors.ts';
@@ -11,7 +12,7 @@ import type { Codec } from '../header.ts';
 import { compressLz4, decompressLz4 } from './lz4.ts';
 import { compressSnappy, decompressSnappy } from './snappy.ts';
 
-/** What one batch may grow to when it is decompressed. */
+/** The maximum decompressed size of one batch. */
 export const MAX_DECOMPRESSED_BYTES: number = 64 * 1024 * 1024;
 
 export function compress(codec: Codec, plain: Uint8Array): Uint8Array {
@@ -29,7 +30,7 @@ export function compress(codec: Codec, plain: Uint8Array): Uint8Array {
   }
 }
 
-/** @throws BATCH_INVALID when the bytes are not what the codec writes, or hold more than `maxBytes`. */
+/** @throws BATCH_INVALID if the data is not valid for the codec, or decompresses to more than `maxBytes`. */
 export function decompress(
   codec: Codec,
   compressed: Uint8Array,
@@ -67,12 +68,12 @@ export function inflateFailure(codec: Codec, compressed: Uint8Array, maxBytes: n
 }
 
 export function isTooLarge(zlibError: unknown): boolean {
-  return (zlibError as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE'; // zlib throws nothing else
+  return (zlibError as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE'; // zlib throws only errors of this type
 }
 
 /** @throws BATCH_INVALID */
 export function asInflated(codec: Codec, compressed: Uint8Array, result: unknown): Uint8Array {
-  // with `info` zlib gives back the stream as well, which tells how much of the input it used; Node's types leave that out
+  // with `info`, zlib also returns the stream, which reports how much input it consumed; Node's types omit this
   const { buffer, engine } = result as { buffer: Uint8Array; engine: { bytesWritten: number } };
   if (engine.bytesWritten !== compressed.length)
     throw new StorageError('BATCH_INVALID', `the ${codec} data ends before the batch does`);

@@ -1,22 +1,31 @@
 /**
- * LZ4 frames. Written by the library; read by the decoder below, because the library's can't be told how much it may allocate, and
- * because Kafka clients' frames come with every option the format has (linked or independent blocks, checksums, content size):
+ * LZ4 frames. The library writes them, but the decoder below reads them, because the library's decoder has no
+ * allocation limit, and because Kafka clients use every option of the format (linked or independent blocks, checksums,
+ * content size):
  *
- *     magic 0x184D2204 LE | FLG | BD | [content size u64] | [dictionary id u32] | header checksum u8 | blocks | end mark 0 u32 | [content checksum u32]
- *     FLG: bits 7-6 version 01, 5 blocks independent, 4 block checksums, 3 content size, 2 content checksum, 1 reserved, 0 dictionary id
+ *     magic 0x184D2204 LE | FLG | BD | [content size u64] | [dictionary id u32] | header checksum u8 | blocks | end
+ *     mark 0 u32 | [content checksum u32]
+ *     FLG: bits 7-6 version 01, 5 blocks independent, 4 block checksums, 3 content size, 2 content checksum, 1
+ *     reserved, 0 dictionary id
  *     BD:  bits 6-4 largest block: 4 is 64 KiB, 5 256 KiB, 6 1 MiB, 7 4 MiB
- *     block: length u32, bit 31 set when stored as it is | data | [checksum u32]
+ *     block: length u32, bit 31 set when uncompressed | data | [checksum u32]
  */
 import { compressFrameSync } from 'lz4-napi';
 import { StorageError } from '../../errors.ts';
-import { Breaks } from './breaks.ts';
+import { DecodeYielder } from './decode-yielder.ts';
 import { xxh32 } from './xxh32.ts';
 
 const MAGIC = 0x184d2204;
 const STORED = 0x80000000;
-/** More than literals or a match take whose length has one further byte, with the token and the excess of a copy in words. */
+/**
+ * An upper bound on a run of literals or a match with one extra length byte, including the token and the overrun of a
+ * word-sized copy.
+ */
 const SHORT_BYTES = 288;
-/** Beyond this the output grows in one large step: pages that are never written take no memory, but copies do. */
+/**
+ * Beyond this size the output grows in one large step, because pages that are never written use no memory, whereas
+ * copies do.
+ */
 const DOUBLING_BYTES = 4 * 1024 * 1024;
 
 /** Independent blocks, no checksums: Java's reader refuses linked ones. */
@@ -24,23 +33,23 @@ export function compressLz4(plain: Uint8Array): Uint8Array {
   return compressFrameSync(Buffer.from(plain.buffer, plain.byteOffset, plain.byteLength));
 }
 
-/** `isStrict`: only what all of Kafka's clients read, so right checksums and independent blocks. */
+/** With `isStrict`, accepts only frames that all Kafka clients can read: valid checksums and independent blocks. */
 export function decompressLz4(frame: Uint8Array, maxBytes: number, isStrict = false): Uint8Array {
   const blocks = decompressBlocks(frame, maxBytes, isStrict);
   for (let step = blocks.next(); ; step = blocks.next()) if (step.done === true) return step.value;
 }
 
-/** The same, without holding up the event loop for a large frame. */
-export async function decompressLz4Aside(frame: Uint8Array, maxBytes: number, isStrict = false): Promise<Uint8Array> {
+/** Like `decompressLz4`, but a large frame does not block the event loop. */
+export async function decompressLz4Async(frame: Uint8Array, maxBytes: number, isStrict = false): Promise<Uint8Array> {
   const blocks = decompressBlocks(frame, maxBytes, isStrict);
-  const breaks = new Breaks();
+  const breaks = new DecodeYielder();
   for (let step = blocks.next(); ; step = blocks.next()) {
     if (step.done === true) return step.value;
     await breaks.after(step.value);
   }
 }
 
-/** Yields the plain size of each block. */
+/** Yields the uncompressed size of each block. */
 function* decompressBlocks(frame: Uint8Array, maxBytes: number, isStrict: boolean): Generator<number, Uint8Array> {
   const view = viewOf(frame);
   const { blocksAt, blockChecksum, contentChecksum, maxBlock, contentSize } = readFrameHeader(frame, view);
@@ -55,7 +64,8 @@ function* decompressBlocks(frame: Uint8Array, maxBytes: number, isStrict: boolea
     if (word === 0) break;
     const length = word & ~STORED;
     if (length > maxBlock || length > frame.length - at - blockChecksum) throw invalid('a block reaches past the end');
-    if (isStrict && blockChecksum > 0) checkSum(frame.subarray(at, at + length), view.getUint32(at + length, true));
+    if (isStrict && blockChecksum > 0)
+      verifyChecksum(frame.subarray(at, at + length), view.getUint32(at + length, true));
     if (isStrict) output.floor = output.length;
     const before = output.length;
     const limit = before + maxBlock;
@@ -66,21 +76,22 @@ function* decompressBlocks(frame: Uint8Array, maxBytes: number, isStrict: boolea
     yield output.length - before;
   }
   if (at + contentChecksum !== frame.length) throw invalid('the frame ends before the batch does');
-  if (contentSize !== undefined && contentSize !== output.length) throw invalid('not as long as its header says');
+  if (contentSize !== undefined && contentSize !== output.length)
+    throw invalid('the content size does not match the header');
   const plain = output.bytes.subarray(0, output.length);
-  if (isStrict && contentChecksum > 0) checkSum(plain, view.getUint32(at, true));
+  if (isStrict && contentChecksum > 0) verifyChecksum(plain, view.getUint32(at, true));
   return plain;
 }
 
-/** From FLG to the header's checksum. */
+/** `header` spans the bytes from FLG to the header checksum. */
 function checkFrameHeader(header: Uint8Array): void {
   if ((byteAt(header, 0) & 0x20) === 0) throw invalid('linked blocks, which Java clients cannot read');
   if ((byteAt(header, 0) & 0x02) !== 0 || (byteAt(header, 1) & 0x8f) !== 0) throw invalid('reserved bits are set');
   if (((xxh32(header.subarray(0, -1)) >>> 8) & 0xff) !== header.at(-1)) throw invalid('a wrong checksum of the header');
 }
 
-function checkSum(bytes: Uint8Array, told: number): void {
-  if (xxh32(bytes) !== told) throw invalid('a wrong checksum');
+function verifyChecksum(bytes: Uint8Array, expected: number): void {
+  if (xxh32(bytes) !== expected) throw invalid('a wrong checksum');
 }
 
 function readFrameHeader(frame: Uint8Array, view: DataView) {
@@ -102,8 +113,8 @@ function readFrameHeader(frame: Uint8Array, view: DataView) {
 }
 
 /**
- * One block: { token | [more literal length] | literals | offset u16 LE | [more match length] }*, ended after literals. A match may
- * reach back into earlier blocks of the frame.
+ * One block: { token | [more literal length] | literals | offset u16 LE | [more match length] }*, ended after literals.
+ * A match may reach back into earlier blocks of the frame.
  */
 function decompressBlock(
   from: Uint8Array,
@@ -146,8 +157,9 @@ function decompressBlock(
 }
 
 /**
- * Most sequences are short and far from any end. These are copied in words, more than is needed: the next one writes over the excess.
- * @returns where the first sequence begins that is not of this kind, or is wrong; before `end`
+ * Fast path for short sequences that are far from the end of both buffers, which most are. They are copied in whole
+ * words, and the next sequence overwrites the excess.
+ * @returns the position of the first sequence that does not qualify or is invalid; always before `end`
  */
 function shortSequences(from: DataView, start: number, end: number, output: Output, limit: number): number {
   const { view: to, floor } = output;
@@ -185,24 +197,24 @@ function copyWords(from: DataView, fromAt: number, to: DataView, toAt: number, c
   }
 }
 
-/** Bytes that grow by doubling, up to a bound, from a first guess that what came in justifies. */
+/** An output buffer that doubles as needed, up to a limit. The input size bounds its initial size. */
 class Output {
   bytes: Uint8Array;
   view: DataView;
   length = 0;
-  /** No match reaches below it. */
+  /** Matches must not refer to bytes before this position. */
   floor = 0;
   readonly #maxBytes: number;
 
   constructor(guess: number, compressedBytes: number, maxBytes: number) {
-    // one byte of LZ4 stands for 255 at most: a small frame can't claim much memory by its declared size
+    // one byte of LZ4 expands to at most 255, so a small frame can't claim much memory through its declared size
     this.bytes = Buffer.allocUnsafe(Math.min(guess, compressedBytes * 255, maxBytes));
     this.view = viewOf(this.bytes);
     this.#maxBytes = maxBytes;
   }
 
   copy(from: Uint8Array, at: number, count: number): void {
-    this.#room(count);
+    this.#ensureCapacity(count);
     const { bytes, length } = this;
     // a call costs more than copying a few bytes
     if (count < 32) for (let i = 0; i < count; i++) bytes[length + i] = byteAt(from, at + i);
@@ -210,9 +222,9 @@ class Output {
     this.length = length + count;
   }
 
-  /** Appends what lies `distance` back, `count` bytes of it; both may overlap. */
+  /** Appends `count` bytes copied from `distance` bytes back. Source and destination may overlap. */
   repeat(distance: number, count: number): void {
-    this.#room(count);
+    this.#ensureCapacity(count);
     const { bytes, length } = this;
     const source = length - distance;
     if (distance >= count && count >= 64) bytes.copyWithin(length, source, source + count);
@@ -221,7 +233,7 @@ class Output {
     this.length = length + count;
   }
 
-  #room(count: number): void {
+  #ensureCapacity(count: number): void {
     const needed = this.length + count;
     if (needed <= this.bytes.length) return;
     if (needed > this.#maxBytes) throw invalid(`holds more than ${this.#maxBytes} bytes`);
@@ -237,7 +249,7 @@ function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** In bounds by the checks around it. */
+/** The callers check the bounds. */
 function byteAt(bytes: Uint8Array, at: number): number {
   return bytes[at] as number;
 }

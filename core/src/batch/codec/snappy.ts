@@ -1,5 +1,6 @@
 /**
- * Snappy as Kafka clients use it: a raw block (librdkafka), or blocks in the framing of Java's snappy library ("xerial"):
+ * Snappy as Kafka clients use it: a raw block (librdkafka), or blocks in the framing of Java's snappy library
+ * ("xerial"):
  *
  *     magic 0x82 'SNAPPY' 0x00 | version int32 | oldest compatible version int32 | { length int32 | raw block }*
  *
@@ -7,7 +8,7 @@
  */
 import { compressSync, uncompress, uncompressSync } from 'snappy';
 import { StorageError } from '../../errors.ts';
-import { Breaks, BYTES_AT_ONCE } from './breaks.ts';
+import { BYTES_PER_TICK, DecodeYielder } from './decode-yielder.ts';
 
 const MAGIC = Uint8Array.of(0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00);
 const XERIAL_HEADER_BYTES = 16;
@@ -34,9 +35,9 @@ export function decompressSnappy(compressed: Uint8Array, maxBytes: number): Uint
   return plain.length === 1 && plain[0] !== undefined ? plain[0] : Buffer.concat(plain);
 }
 
-/** The same, without holding up the event loop for large data. */
-export async function decompressSnappyAside(compressed: Uint8Array, maxBytes: number): Promise<Uint8Array> {
-  const breaks = new Breaks();
+/** Like `decompressSnappy`, but large data does not block the event loop. */
+export async function decompressSnappyAsync(compressed: Uint8Array, maxBytes: number): Promise<Uint8Array> {
+  const breaks = new DecodeYielder();
   let total = 0;
   for (const { length } of blocksOf(compressed, maxBytes)) {
     total += length;
@@ -46,19 +47,22 @@ export async function decompressSnappyAside(compressed: Uint8Array, maxBytes: nu
   let at = 0;
   for (const { block, length } of blocksOf(compressed, maxBytes)) {
     const piece =
-      length > BYTES_AT_ONCE ? await decompressBlockAside(block) : decompressBlock(block, total > BYTES_AT_ONCE);
+      length > BYTES_PER_TICK ? await decompressBlockAsync(block) : decompressBlock(block, total > BYTES_PER_TICK);
     if (!isXerial(compressed)) return piece;
     plain ??= Buffer.allocUnsafe(total);
     plain.set(piece, at);
-    // the collector would let as much garbage pile up as the whole result takes
-    if (total > BYTES_AT_ONCE && length <= BYTES_AT_ONCE) free(piece);
+    // otherwise the garbage collector would let as much garbage accumulate as the size of the whole result
+    if (total > BYTES_PER_TICK && length <= BYTES_PER_TICK) free(piece);
     at += length;
     await breaks.after(length);
   }
   return plain ?? Buffer.alloc(0);
 }
 
-/** The raw blocks with their plain lengths. The library allocates what a block's first bytes declare, so that is checked here. */
+/**
+ * Yields the raw blocks with their uncompressed lengths. The library allocates whatever length a block declares, so it
+ * is checked here.
+ */
 function* blocksOf(compressed: Uint8Array, maxBytes: number): Generator<{ block: Uint8Array; length: number }> {
   if (!isXerial(compressed)) {
     yield { block: compressed, length: checkedLength(compressed, maxBytes) };
@@ -84,12 +88,12 @@ function isXerial(bytes: Uint8Array): boolean {
 function checkedLength(block: Uint8Array, maxBytes: number): number {
   const declared = declaredLength(block);
   if (declared > maxBytes) throw invalid(`holds more than ${maxBytes} bytes`);
-  // the densest element, a copy of 64 bytes, takes 3
+  // the densest element is a copy of 64 bytes, encoded in 3
   if (declared > (block.length * 64) / 3) throw invalid(`a block of ${block.length} bytes can't hold ${declared}`);
   return declared;
 }
 
-/** With `copyOutputData` the result is V8's own memory, which can be freed at will. */
+/** With `copyOutputData`, V8 owns the result's memory, so it can be freed explicitly. */
 function decompressBlock(block: Uint8Array, copyOutputData = false): Uint8Array {
   try {
     return uncompressSync(block, { copyOutputData }) as Buffer; // a Buffer unless asked for a string
@@ -98,7 +102,7 @@ function decompressBlock(block: Uint8Array, copyOutputData = false): Uint8Array 
   }
 }
 
-async function decompressBlockAside(block: Uint8Array): Promise<Uint8Array> {
+async function decompressBlockAsync(block: Uint8Array): Promise<Uint8Array> {
   try {
     return (await uncompress(block)) as Buffer; // as above
   } catch (cause) {
@@ -111,7 +115,7 @@ function free({ buffer }: Uint8Array): void {
   (buffer as ArrayBuffer & { transfer(length: number): ArrayBuffer }).transfer(0);
 }
 
-/** The plain length that a raw block begins with, as a varint; Infinity when it is none. */
+/** The uncompressed length that starts a raw block, as a varint; Infinity if the varint is invalid. */
 function declaredLength(block: Uint8Array): number {
   let length = 0;
   for (let at = 0; at < 5; at++) {

@@ -1,6 +1,6 @@
 const [P1, P2, P3, P4, P5] = [0x9e3779b1 | 0, 0x85ebca77 | 0, 0xc2b2ae3d | 0, 0x27d4eb2f, 0x165667b1];
 
-/** xxHash of 32 bits with seed 0: the checksum of LZ4 frames. */
+/** 32-bit xxHash with seed 0, the checksum of LZ4 frames. */
 export function xxh32(bytes: Uint8Array): number {
   const { length } = bytes;
   const view = new DataView(bytes.buffer, bytes.byteOffset, length);

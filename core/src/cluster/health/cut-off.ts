@@ -7,8 +7,9 @@ export interface Connectivity {
 }
 
 /**
- * The nodes to leave out so that all others reach each other in both directions. Every node computes the same answer from the same heartbeats. The answer is
- * empty unless more than half of the nodes remain: moving all shards to a minority would not help.
+ * The nodes to leave out so that all others reach each other in both directions. Every node computes the same answer
+ * from the same heartbeats. The answer is empty unless more than half of the nodes remain: moving all shards to a
+ * minority would not help.
  */
 export function cutOffNodes(nodes: readonly Connectivity[]): number[] {
   const isBroken = (a: Connectivity, b: Connectivity): boolean =>

@@ -7,15 +7,15 @@ export const MAX_TIMEOUT_FACTOR = 3;
 const MEMORY_MS = 60_000;
 
 /**
- * How long the other nodes should wait for this node's next heartbeat: the setting, or twice the longest recent gap between two heartbeats. An overloaded node
- * thereby asks for more time before it is declared down.
+ * How long the other nodes should wait for this node's next heartbeat: the setting, or twice the longest recent gap
+ * between two heartbeats. An overloaded node thereby asks for more time before it is declared down.
  */
 export class FailureTimeout {
   readonly settingMs: number;
   readonly #clock: Clock;
   readonly #isStarting: () => boolean;
   #gaps: { readonly at: number; readonly ms: number }[] = [];
-  #lastBeatAt: number | undefined;
+  #lastHeartbeatAt: number | undefined;
 
   constructor(settingMs: number, clock: Clock, isStarting: () => boolean) {
     this.settingMs = settingMs;
@@ -32,9 +32,9 @@ export class FailureTimeout {
   /** Meta has stored a heartbeat. */
   beat(): void {
     const now = this.#clock.monotonic();
-    const ms = now - (this.#lastBeatAt ?? now);
+    const ms = now - (this.#lastHeartbeatAt ?? now);
     // longest first: a gap that is older and shorter than this one can never be the longest again
     this.#gaps = [...this.#gaps.filter((gap) => gap.ms > ms && now - gap.at < MEMORY_MS), { at: now, ms }];
-    this.#lastBeatAt = this.#isStarting() ? undefined : now;
+    this.#lastHeartbeatAt = this.#isStarting() ? undefined : now;
   }
 }

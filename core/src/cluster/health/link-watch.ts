@@ -4,7 +4,10 @@ import { isStorageError } from '../../errors.ts';
 const SERVICE = 'cluster.ping';
 
 interface Link {
-  /** Ticks since the last answer. Counting ticks instead of time keeps a pause of this process from looking like a broken link. */
+  /**
+   * Ticks since the last answer. Counting ticks instead of time keeps a pause of this process from looking like a
+   * broken link.
+   */
   missed: number;
   isWaiting: boolean;
   /** In its last answer the other node said that it reaches Meta. */

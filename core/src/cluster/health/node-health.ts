@@ -3,17 +3,19 @@ import type { EngineInstance } from '../../storage-options.ts';
 import type { Clock } from '../../world.ts';
 import type { Cluster } from '../cluster.ts';
 import { hasRole, type Impairment, type NodeTraits } from '../roles.ts';
-import { BEAT_MS, type BeatRow, type HealthReport } from '../rows.ts';
+import { HEARTBEAT_INTERVAL_MS, type HealthReport, type HeartbeatRow } from '../rows.ts';
 import { cutOffNodes } from './cut-off.ts';
 import { DiskWatch } from './disk-watch.ts';
 import { DEFAULT_FAILURE_TIMEOUT_MS, FailureTimeout, MAX_TIMEOUT_FACTOR } from './failure-timeout.ts';
 import { LinkWatch } from './link-watch.ts';
 
-/** A symptom counts once it was seen at this many ticks in a row: the reports of one failure do not all arrive at once. */
+/**
+ * A symptom counts once it was seen at this many ticks in a row: the reports of one failure do not all arrive at once.
+ */
 const CONFIRM_TICKS = 3;
 /** An impairment ends after this many ticks without its symptom. */
 const RECOVER_TICKS = 10;
-/** Only nodes whose heartbeat arrived within this many ticks are compared with. The others may be dead. */
+/** Only nodes whose heartbeat arrived within this many ticks are used for comparison. The others may be dead. */
 const FRESH_TICKS = 4;
 
 export interface NodeHealthOptions {
@@ -32,13 +34,13 @@ export class NodeHealth {
   readonly #timeout: FailureTimeout;
   readonly #disk: DiskWatch | undefined;
   readonly #links: LinkWatch | undefined;
-  readonly #beats = new Map<number, { readonly row: BeatRow; readonly tick: number }>();
+  readonly #heartbeats = new Map<number, { readonly row: HeartbeatRow; readonly tick: number }>();
   readonly #slowDisk = new Symptom(RECOVER_TICKS);
   readonly #cutOff = new Symptom(RECOVER_TICKS);
   readonly #stale = new Symptom(1);
   #ticks = 0;
   #tickedAt: number | undefined;
-  #beatTick = 0;
+  #heartbeatTick = 0;
 
   constructor(options: NodeHealthOptions) {
     const { clock, engines, pings, traits = {} } = options;
@@ -66,7 +68,10 @@ export class NodeHealth {
     return this.#slowDisk.isOn;
   }
 
-  /** This node does not reach Meta while the rest of the cluster probably does, so the owners that it knows may be outdated. */
+  /**
+   * This node does not reach Meta while the rest of the cluster probably does, so the owners that it knows may be
+   * outdated.
+   */
   get isStale(): boolean {
     return this.#stale.isOn;
   }
@@ -84,24 +89,24 @@ export class NodeHealth {
   /** Meta has stored a heartbeat of this node. */
   beat(): void {
     this.#timeout.beat();
-    this.#beatTick = this.#ticks;
+    this.#heartbeatTick = this.#ticks;
   }
 
   /** A heartbeat of any node has arrived. */
-  heard(node: number, row: BeatRow): void {
-    this.#beats.set(node, { row, tick: this.#ticks });
+  onHeartbeat(node: number, row: HeartbeatRow): void {
+    this.#heartbeats.set(node, { row, tick: this.#ticks });
   }
 
-  /** Called every {@link BEAT_MS}, whether or not Meta answers. */
+  /** Called every {@link HEARTBEAT_INTERVAL_MS}, whether or not Meta answers. */
   tick(): void {
     const { cluster, clock } = this.#options;
     const now = clock.monotonic();
-    this.#disk?.tick(Math.max(0, now - (this.#tickedAt ?? now) - BEAT_MS));
+    this.#disk?.tick(Math.max(0, now - (this.#tickedAt ?? now) - HEARTBEAT_INTERVAL_MS));
     this.#tickedAt = now;
     this.#ticks++;
     const announced = cluster.living().flatMap(({ id, listeners }) => (Object.keys(listeners).length > 0 ? id : []));
     this.#links?.tick(announced.includes(cluster.node) ? announced.filter((id) => id !== cluster.node) : []);
-    const fresh = [...this.#beats].flatMap(([node, { row, tick }]) =>
+    const fresh = [...this.#heartbeats].flatMap(([node, { row, tick }]) =>
       this.#ticks - tick <= FRESH_TICKS && cluster.stateOf(node) === 'up' ? { node, ...row } : [],
     );
     const peersMs = fresh.flatMap(({ node, diskMs }) => (node === cluster.node ? [] : (diskMs ?? [])));
@@ -121,10 +126,12 @@ export class NodeHealth {
   }
 
   get #hasMeta(): boolean {
-    return (this.#ticks - this.#beatTick) * BEAT_MS <= this.#timeout.settingMs;
+    return (this.#ticks - this.#heartbeatTick) * HEARTBEAT_INTERVAL_MS <= this.#timeout.settingMs;
   }
 
-  /** False when Meta is down for everybody: then no shard gets a new owner, and this node knows as much as the others. */
+  /**
+   * False when Meta is down for everybody: then no shard gets a new owner, and this node knows as much as the others.
+   */
   #othersMayHaveMeta(): boolean {
     const links = [...(this.#links?.links() ?? [])];
     const unreachable = this.#unreachable();
@@ -136,12 +143,12 @@ export class NodeHealth {
 
   #unreachable(): number[] {
     return [...(this.#links?.links() ?? [])].flatMap(([node, { missed }]) => {
-      const timeoutMs = Math.max(this.#timeout.ms, this.#beats.get(node)?.row.timeoutMs ?? 0);
-      return missed * BEAT_MS > timeoutMs ? node : [];
+      const timeoutMs = Math.max(this.#timeout.ms, this.#heartbeats.get(node)?.row.timeoutMs ?? 0);
+      return missed * HEARTBEAT_INTERVAL_MS > timeoutMs ? node : [];
     });
   }
 
-  /** An owner's own disk is part of each quorum, so its shards take no records while that disk is full or broken. */
+  /** An owner's own disk is part of each quorum, so its shards accept no records while that disk is full or broken. */
   #refusesWrites(): boolean {
     return [...this.#options.engines.values()].some(
       ({ capabilities, health }) =>

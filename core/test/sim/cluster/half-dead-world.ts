@@ -36,7 +36,10 @@ export const SCENARIOS = {
   'the journal disk is restored from a backup': (world, node) => world.restored(node),
 };
 
-/** One partial failure under load, chosen by the seed, on three or five nodes. Nothing may be lost, and writes must resume within 10 s. */
+/**
+ * One partial failure under load, chosen by the seed, on three or five nodes. Nothing may be lost, and writes must
+ * resume within 10 s.
+ */
 export class HalfDeadWorld {
   readonly cluster;
   readonly #load;
@@ -172,7 +175,10 @@ export class HalfDeadWorld {
     this.#expectAvailable();
   }
 
-  /** Records are acknowledged without a third node. Then the owner dies, and the only other disk that has them goes back in time. */
+  /**
+   * Records are acknowledged without a third node. Then the owner dies, and the only other disk that has them goes back
+   * in time.
+   */
   async restored(node) {
     const { cluster } = this;
     const [owner, third] = this.others(node);

@@ -4,7 +4,10 @@ const PAUSE_MS = 400;
 /** After the last fault, everything must be served again within this time. */
 const RECOVERY_MS = 60_000;
 
-/** An idempotent producer for each shard. Like a Kafka client, it asks the same node for the owner until that node fails or names none. */
+/**
+ * An idempotent producer for each shard. Like a Kafka client, it asks the same node for the owner until that node fails
+ * or names none.
+ */
 export class Load {
   readonly #cluster;
   readonly #writers = [];

@@ -9,8 +9,9 @@ const DRAIN_MS = 90_000;
 const REPLICATIONS = [{ replicas: 1 }, { replicas: 2 }, { replicas: 3 }, { replicas: 3, quorum: 3 }, { replicas: 5 }];
 
 /**
- * An operator runs random commands under load, never with a flag that accepts a loss, and no record may be lost. A removed node's disks are destroyed. With an
- * even seed the operator stops a node only when `drain` says so, and then the topics on the journal must also stay available.
+ * An operator runs random commands under load, never with a flag that accepts a loss, and no record may be lost. A
+ * removed node's disks are destroyed. With an even seed the operator stops a node only when `drain` says so, and then
+ * the topics on the journal must also stay available.
  */
 export class OperatorWorld {
   readonly #cluster;

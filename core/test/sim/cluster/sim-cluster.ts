@@ -13,7 +13,10 @@ import { Process } from '../process.ts';
 const { silentLogger, sleep, StorageError, unreadMetrics } = coreSource;
 const REQUEST_TIMEOUT_MS = 3000;
 
-/** Nodes with the real storage layer and the real journal, on simulated disks and a simulated network. Meta works while most of its voters run. */
+/**
+ * Nodes with the real storage layer and the real journal, on simulated disks and a simulated network. Meta works while
+ * most of its voters run.
+ */
 export class SimCluster {
   readonly clock = new VirtualClock();
   readonly random;

@@ -1,7 +1,9 @@
 /**
- * WebHDFS as this engine needs it. One attempt a call, but that every NameNode is asked: whoever is standby, or gone, passes the question on. That something is not there
- * is believed when each NameNode has answered and none has it: one that woke up after a failover takes itself for active until its next write, and knows nothing of what was made since. Where
- * another one does not answer, who says so has to write first. Throws nothing but StoreError.
+ * A WebHDFS client with the operations that this engine needs. Each call makes one attempt, but moves on to the next
+ * NameNode if one is standby or down. "Not found" is trusted only once every NameNode has answered and none has the
+ * file: a NameNode that wakes up after a failover considers itself active until its next write, and does not know the
+ * files created since. If another NameNode does not answer, the one that reported "not found" must first prove that it
+ * can write. Throws only StoreError.
  */
 import { Agent as HttpAgent, type IncomingMessage, validateHeaderName, validateHeaderValue } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
@@ -12,23 +14,23 @@ import { ExcludedDataNodes } from './excluded.ts';
 import { type RemoteException, remoteError } from './remote-error.ts';
 import type { DelegationToken } from './token.ts';
 
-/** Headers of a request, such as `Authorization` for SPNEGO. */
+/** Returns the headers for a request, such as `Authorization` for SPNEGO. */
 export type Authorize = (request: {
   readonly method: string;
   readonly url: string;
 }) => Readonly<Record<string, string>> | Promise<Readonly<Record<string, string>>>;
 
 export interface WebHdfsOptions {
-  /** Each with the path of the API. */
+  /** Each URL includes the API path. */
   readonly nameNodes: readonly URL[];
-  /** Where all lies: a directory that we may change. */
+  /** The root directory of the store, which must be writable. */
   readonly path: string;
   readonly user: string | undefined;
   readonly token: DelegationToken | undefined;
   readonly authorize: Authorize | undefined;
   readonly tls: Tls;
   readonly nameNodeTimeoutMs: number;
-  /** Of a DataNode: for one answer, or to take one piece of a body. */
+  /** Timeout for one response from a DataNode, or for it to accept one chunk of a body. */
   readonly requestTimeoutMs: number;
   readonly clock: Clock;
 }
@@ -38,17 +40,17 @@ export interface FileStatus {
   readonly type: 'FILE' | 'DIRECTORY';
   readonly length: number;
   readonly modificationTime: number;
-  /** It is erasure coded: nothing can be appended. */
+  /** The file is erasure coded and does not support appends. */
   readonly ecBit?: boolean;
 }
 
 export interface CreateOptions extends CallOptions {
-  /** In copies, also where the directory is erasure coded. Since Hadoop 3; HttpFS takes no notice of it. */
-  readonly inCopies?: boolean;
+  /** Creates a replicated file even in an erasure-coded directory. Requires Hadoop 3; HttpFS ignores it. */
+  readonly replicated?: boolean;
 }
 
-/** Any JSON object: what is in it has to be looked at. */
-interface Answer {
+/** Any JSON object. Its fields must be validated before use. */
+interface JsonResponse {
   readonly isEmpty?: true;
   readonly FileStatus?: unknown;
   readonly FileStatuses?: { readonly FileStatus?: unknown };
@@ -59,17 +61,17 @@ interface Answer {
 type Method = 'GET' | 'PUT' | 'POST' | 'DELETE';
 type Parameters = Readonly<Record<string, string | number | boolean | undefined>>;
 
-/** Of a NameNode: a directory of some ten thousand files; more takes seconds to be parsed. */
+/** Size limit of a directory listing, enough for tens of thousands of files. A larger one takes seconds to parse. */
 const MAX_LIST_BYTES = 16 * 1024 * 1024;
-const MAX_ANSWER_BYTES = 256 * 1024;
+const MAX_RESPONSE_BYTES = 256 * 1024;
 const WRITE_BYTES = 4 * 1024 * 1024;
 
 export class WebHdfs {
   readonly #options: WebHdfsOptions;
-  /** NameNodes keep connections; a DataNode closes each after its answer. */
+  /** NameNodes keep connections alive, whereas a DataNode closes each one after its response. */
   readonly #agents = { http: new HttpAgent({ keepAlive: true }), https: new HttpsAgent({ keepAlive: true }) };
   readonly #excluded: ExcludedDataNodes;
-  /** The one that served last. */
+  /** Index of the NameNode that served the last request. */
   #preferred = 0;
 
   constructor(options: WebHdfsOptions) {
@@ -92,7 +94,7 @@ export class WebHdfs {
     }
   }
 
-  /** Of a directory, in the order of their names; none when there is no such directory. */
+  /** Lists a directory in name order. Returns an empty list if the directory does not exist. */
   async list(path: string, options: CallOptions): Promise<readonly FileStatus[]> {
     try {
       return await this.#json('GET', 'LISTSTATUS', path, {}, options, ({ FileStatuses }) => {
@@ -109,21 +111,23 @@ export class WebHdfs {
     await this.#json('PUT', 'MKDIRS', path, {}, options, isDone);
   }
 
-  /** @returns false when the source is missing, the destination there, or its directory missing */
+  /** @returns false if the source is missing, the destination exists, or the destination's directory is missing */
   async rename(from: string, to: string, options: CallOptions): Promise<boolean> {
     return await this.#json('PUT', 'RENAME', from, { destination: to }, options, isDone);
   }
 
   /**
-   * In place of whatever is there. @throws not-found
-   * @returns false where that was not done: HttpFS takes no notice of the option, and answers as to any other rename
+   * Renames a file, overwriting the destination.
+   * @throws not-found
+   * @returns false if the file was not renamed: HttpFS ignores the overwrite option and treats this as an ordinary
+   * rename
    */
   async replace(from: string, to: string, options: CallOptions): Promise<boolean> {
     const parameters = { destination: to, renameoptions: 'OVERWRITE' };
     return await this.#json('PUT', 'RENAME', from, parameters, options, (answer) => isEmpty(answer) ?? isDone(answer));
   }
 
-  /** @returns false when there was none */
+  /** @returns false if the path did not exist */
   async delete(
     path: string,
     { recursive, ...options }: CallOptions & { readonly recursive: boolean },
@@ -132,12 +136,12 @@ export class WebHdfs {
   }
 
   async setAttribute(path: string, name: string, value: string, options: CallOptions): Promise<void> {
-    // a try whose answer was lost may have set it
+    // an earlier attempt whose response was lost may have set it already
     const attribute = { 'xattr.name': name, 'xattr.value': `"${value}"`, flag: 'CREATE,REPLACE' };
     await this.#json('PUT', 'SETXATTR', path, attribute, options, isEmpty);
   }
 
-  /** @throws not-found when there is no such file */
+  /** @throws not-found if the file does not exist */
   async attribute(path: string, name: string, options: CallOptions): Promise<string | undefined> {
     const attributes = await this.#json('GET', 'GETXATTRS', path, { encoding: 'text' }, options, ({ XAttrs }) =>
       Array.isArray(XAttrs) && XAttrs.every(isAttribute) ? XAttrs : undefined,
@@ -145,14 +149,14 @@ export class WebHdfs {
     return attributes.find((one) => one.name === name)?.value?.replaceAll('"', '');
   }
 
-  /** Exactly `bytes` bytes from `at`. @throws truncated when there are fewer */
+  /** Reads exactly `bytes` bytes from position `at`. @throws truncated if there are fewer */
   async read(path: string, at: number, bytes: number, { signal }: CallOptions): Promise<Uint8Array> {
     const what = `OPEN ${path}`;
     let dataNode: URL | undefined;
     const fetch = async (abort: AbortSignal): Promise<Uint8Array> => {
       const found = await this.#location('GET', 'OPEN', path, { offset: at, length: bytes }, { signal: abort });
       if (found instanceof URL) dataNode = found;
-      const response = found instanceof URL ? await this.#ask('GET', found, what, abort) : found;
+      const response = found instanceof URL ? await this.#request('GET', found, what, abort) : found;
       if (response.statusCode !== 200) throw await errorOf(response, what);
       const giveUp = (): void => void response.destroy();
       abort.addEventListener('abort', giveUp, { once: true });
@@ -170,18 +174,21 @@ export class WebHdfs {
     }
   }
 
-  /** A file that is written piece by piece; there must be none, but its directory. @throws not-found without a directory, at once or when the writing ends */
+  /**
+   * Creates a file for streaming writes. The file must not exist, and its directory must.
+   * @throws not-found if the directory is missing, either immediately or when the write ends
+   */
   async create(
     path: string,
     replication: number | undefined,
-    { inCopies, ...options }: CreateOptions,
+    { replicated, ...options }: CreateOptions,
   ): Promise<FileWrite> {
-    const createflag = inCopies === true ? 'CREATE,SHOULD_REPLICATE' : undefined;
+    const createflag = replicated === true ? 'CREATE,SHOULD_REPLICATE' : undefined;
     const parameters = { overwrite: false, createparent: false, replication, createflag };
     return await this.#write('PUT', 'CREATE', path, parameters, options);
   }
 
-  /** What is written goes behind what is there. */
+  /** Opens a file for appending. */
   async append(path: string, options: CallOptions): Promise<FileWrite> {
     return await this.#write('POST', 'APPEND', path, {}, options);
   }
@@ -202,15 +209,15 @@ export class WebHdfs {
     const found = await this.#location(method, op, path, parameters, options);
     if (!(found instanceof URL)) {
       found.destroy();
-      throw new StoreError('refused', `${what}: status ${found.statusCode} where a DataNode should be named`, {
+      throw new StoreError('refused', `${what}: status ${found.statusCode} instead of a redirect to a DataNode`, {
         mayBeApplied: true,
       });
     }
-    // HttpFS, which sends to itself, would make the directory as well
+    // HttpFS, which redirects to itself, would also create the directory
     if (op === 'CREATE' && found.searchParams.get('data') === 'true') {
       const directory = parentOf(path);
       if ((await this.status(directory, options)) === undefined)
-        throw new StoreError('not-found', `${what}: ${directory} is not there`, { mayBeApplied: false });
+        throw new StoreError('not-found', `${what}: ${directory} does not exist`, { mayBeApplied: false });
     }
     const { clock, nameNodeTimeoutMs, tls } = this.#options;
     const headers = await withDeadline(clock, nameNodeTimeoutMs, { what: `${what}: authorize`, ...options }, () =>
@@ -227,11 +234,14 @@ export class WebHdfs {
   }
 
   #failedAt(location: URL, error: unknown): void {
-    // HttpFS sends to itself
+    // HttpFS redirects to itself
     if (!this.#options.nameNodes.some(({ host }) => host === location.host)) this.#excluded.failed(location, error);
   }
 
-  /** Where the NameNode sends a request for data; or the data, from a gateway that sends nobody anywhere. */
+  /**
+   * Returns the URL to which the NameNode redirects a data request, or the response itself if a gateway does not
+   * redirect.
+   */
   #location(
     method: Method,
     op: string,
@@ -241,14 +251,14 @@ export class WebHdfs {
   ): Promise<URL | IncomingMessage> {
     const ask = async (base: URL, signal: AbortSignal, excludedatanodes?: string): Promise<URL | IncomingMessage> => {
       const url = this.#url(base, op, path, { ...parameters, excludedatanodes });
-      const response = await this.#ask(method, url, `${op} ${path}`, signal);
+      const response = await this.#request(method, url, `${op} ${path}`, signal);
       const { statusCode = 0, headers } = response;
       if (statusCode === 307 && headers.location !== undefined) {
-        // to its end, so that the connection is free again
-        await bodyOf(response, MAX_ANSWER_BYTES, op);
+        // drain the body to free the connection
+        await bodyOf(response, MAX_RESPONSE_BYTES, op);
         const location = URL.parse(headers.location, base.href);
         if (location !== null && /^https?:$/.test(location.protocol)) return location;
-        // its query may hold a token
+        // the query string may contain a token
         const [to = ''] = headers.location.split(/[?#]/, 1);
         throw new StoreError('refused', `${op} ${path}: a redirect to ${to.slice(0, 200)}`, { mayBeApplied: false });
       }
@@ -259,30 +269,30 @@ export class WebHdfs {
       const excluded = this.#excluded.parameter;
       return ask(base, signal, excluded).catch((error: unknown) => {
         if (excluded === undefined || !(error instanceof StoreError) || error.trouble !== 'server') throw error;
-        // it knows no other, and those may be back
+        // the NameNode has no other DataNode, and the excluded ones may have recovered
         this.#excluded.clear();
         return ask(base, signal);
       });
     });
   }
 
-  /** @param pick what is looked for in the answer; `undefined`: it is none of WebHDFS */
+  /** @param pick extracts the result from the response, or returns `undefined` if it is not a WebHDFS response */
   #json<T>(
     method: Method,
     op: string,
     path: string,
     parameters: Parameters,
     options: CallOptions,
-    pick: (answer: Answer) => T | undefined,
+    pick: (answer: JsonResponse) => T | undefined,
   ): Promise<T> {
     const what = `${op} ${path}`;
     return this.#eachNameNode(what, options, async (base, signal) => {
-      const response = await this.#ask(method, this.#url(base, op, path, parameters), what, signal);
+      const response = await this.#request(method, this.#url(base, op, path, parameters), what, signal);
       if (response.statusCode !== 200) throw await errorOf(response, what);
-      const body = await bodyOf(response, op === 'LISTSTATUS' ? MAX_LIST_BYTES : MAX_ANSWER_BYTES, what);
-      const picked = pick(answerOf(body));
+      const body = await bodyOf(response, op === 'LISTSTATUS' ? MAX_LIST_BYTES : MAX_RESPONSE_BYTES, what);
+      const picked = pick(parseResponse(body));
       if (picked !== undefined) return picked;
-      throw new StoreError('refused', `${what} at ${base.host}: the answer is none of WebHDFS`, { mayBeApplied: true });
+      throw new StoreError('refused', `${what} at ${base.host}: not a WebHDFS response`, { mayBeApplied: true });
     });
   }
 
@@ -292,18 +302,18 @@ export class WebHdfs {
     run: (base: URL, signal: AbortSignal) => Promise<T>,
   ): Promise<T> {
     const { token } = this.#options;
-    await token?.look();
+    await token?.refresh();
     const { current = '' } = token ?? {};
     try {
-      return await this.#askEach(what, options, run);
+      return await this.#tryEachNameNode(what, options, run);
     } catch (error) {
-      const isRefused = error instanceof StoreError && REFUSALS.has(error.trouble) && !error.mayBeApplied;
+      const isRefused = error instanceof StoreError && TOKEN_ERRORS.has(error.trouble) && !error.mayBeApplied;
       if (token === undefined || !isRefused || !(await token.isRenewed(current))) throw error;
-      return await this.#askEach(what, options, run);
+      return await this.#tryEachNameNode(what, options, run);
     }
   }
 
-  async #askEach<T>(
+  async #tryEachNameNode<T>(
     what: string,
     options: CallOptions,
     run: (base: URL, signal: AbortSignal) => Promise<T>,
@@ -333,46 +343,49 @@ export class WebHdfs {
         return value;
       } catch (error) {
         if (!(error instanceof StoreError)) throw error;
-        // an Observer, too, may not have heard yet of a file, or of what was appended to it
+        // an Observer NameNode may also not know yet about a file or an append to it
         if (error.trouble === 'not-found' || error.trouble === 'truncated') {
           absence ??= { index, said: error };
           if (signal?.aborted === true) break;
           continue;
         }
         mayBeApplied ||= error.mayBeApplied;
-        const isPassedOn = PASSED_ON.has(error.trouble);
-        if (failure === undefined || !isPassedOn || tells(error) > tells(failure)) failure = error;
+        const shouldFailOver = FAILOVER_ERRORS.has(error.trouble);
+        if (failure === undefined || !shouldFailOver || errorRank(error) > errorRank(failure)) failure = error;
         if (signal?.aborted === true) break;
-        if (isPassedOn) continue;
+        if (shouldFailOver) continue;
         this.#preferred = index;
         absence = undefined;
         break;
       }
     }
-    const isHeard = failure === undefined || failure.trouble === 'not-active';
-    if (absence !== undefined && (isHeard || (await this.#writes(nameNodes[absence.index], options)))) {
+    const allResponded = failure === undefined || failure.trouble === 'not-active';
+    if (absence !== undefined && (allResponded || (await this.#canWrite(nameNodes[absence.index], options)))) {
       this.#preferred = absence.index;
       if (!(absence.said instanceof StoreError)) return absence.said;
       failure = absence.said;
     }
     if (failure === undefined)
-      throw new StoreError('refused', `${what}: no NameNode is named`, { mayBeApplied: false });
+      throw new StoreError('refused', `${what}: no NameNode is configured`, { mayBeApplied: false });
     if (failure.mayBeApplied === mayBeApplied) throw failure;
     const { trouble, message, code, status } = failure;
     throw new StoreError(trouble, message, { mayBeApplied, code, status, cause: failure });
   }
 
-  /** Whether the NameNode is active, and not only takes itself for that: then the journal shuts it out when it writes, be it the time of a directory. */
-  async #writes(base: URL | undefined, options: CallOptions): Promise<boolean> {
+  /**
+   * Checks that a NameNode is really active by making it write a directory's modification time. The journal fences a
+   * NameNode that only believes it is active.
+   */
+  async #canWrite(base: URL | undefined, options: CallOptions): Promise<boolean> {
     const { clock, nameNodeTimeoutMs, path } = this.#options;
     if (base === undefined) return false;
     const what = `SETTIMES ${path} at ${base.host}`;
     try {
       return await withDeadline(clock, nameNodeTimeoutMs, { what, ...options }, async (abort) => {
-        // the first that is there
+        // use the nearest directory that exists
         for (let directory = path; ; directory = parentOf(directory)) {
           const time = { modificationtime: Math.floor(clock.wall()) };
-          const response = await this.#ask('PUT', this.#url(base, 'SETTIMES', directory, time), what, abort);
+          const response = await this.#request('PUT', this.#url(base, 'SETTIMES', directory, time), what, abort);
           if (response.statusCode === 200) {
             response.destroy();
             return true;
@@ -398,12 +411,12 @@ export class WebHdfs {
     return url;
   }
 
-  /** A request without a body, to whomever. */
-  async #ask(method: Method, url: URL, what: string, signal: AbortSignal): Promise<IncomingMessage> {
+  /** Sends a request without a body to a NameNode or a DataNode. */
+  async #request(method: Method, url: URL, what: string, signal: AbortSignal): Promise<IncomingMessage> {
     const headers = await this.#headers(method, url);
-    // one that was idle for long may be closed by the other side just now: nothing that changes something goes over such
-    const isKept = method === 'GET' && this.#options.nameNodes.some(({ host }) => host === url.host);
-    const agent = isKept ? (url.protocol === 'https:' ? this.#agents.https : this.#agents.http) : false;
+    // the server may close an idle connection at any moment, so requests that change something never reuse one
+    const reuseConnection = method === 'GET' && this.#options.nameNodes.some(({ host }) => host === url.host);
+    const agent = reuseConnection ? (url.protocol === 'https:' ? this.#agents.https : this.#agents.http) : false;
     for (;;) {
       const exchange = new Exchange(url, {
         method,
@@ -421,7 +434,7 @@ export class WebHdfs {
         return response;
       } catch (error) {
         signal.removeEventListener('abort', giveUp);
-        // it drops those that were idle for long
+        // the server drops connections that have been idle for long, so retry in that case
         if (!exchange.hitClosedConnection || signal.aborted) throw error;
       }
     }
@@ -448,14 +461,20 @@ function parentOf(path: string): string {
   return path.slice(0, path.lastIndexOf('/')) || '/';
 }
 
-/** Another token may do. */
-const REFUSALS: ReadonlySet<string> = new Set(['expired', 'credentials']);
+/** Errors that a different token may fix. */
+const TOKEN_ERRORS: ReadonlySet<string> = new Set(['expired', 'credentials']);
 
-/** What the next NameNode is asked after: this one is standby, gone, asleep, or starting, when it knows no DataNode either. */
-const PASSED_ON: ReadonlySet<string> = new Set(['not-active', 'unreachable', 'timeout', 'server']);
+/**
+ * Errors after which the next NameNode is tried: this one is standby, down, unresponsive, or starting up and not yet
+ * aware of any DataNode.
+ */
+const FAILOVER_ERRORS: ReadonlySet<string> = new Set(['not-active', 'unreachable', 'timeout', 'server']);
 
-/** A standby says less than one that is gone, and that less than one that knows what is wrong. */
-function tells({ trouble }: StoreError): number {
+/**
+ * Ranks errors by how informative they are: a standby lowest, then an unreachable NameNode, then one that reports the
+ * cause.
+ */
+function errorRank({ trouble }: StoreError): number {
   if (trouble === 'not-active') return 0;
   return trouble === 'server' ? 2 : 1;
 }
@@ -464,7 +483,7 @@ interface FileWriteOptions extends Pick<WebHdfsOptions, 'clock' | 'requestTimeou
   failed(error: unknown): void;
 }
 
-/** A body on its way to a DataNode. */
+/** A request body that is being streamed to a DataNode. */
 export class FileWrite {
   readonly #exchange: Exchange;
   readonly #what: string;
@@ -476,22 +495,22 @@ export class FileWrite {
     this.#options = options;
   }
 
-  /** The chunk is the caller's again when this has resolved. */
+  /** The caller may reuse the chunk once this resolves. */
   async write(chunk: Uint8Array, options: CallOptions): Promise<void> {
     for (let at = 0; at < chunk.length; at += WRITE_BYTES)
-      await this.#limited(options, () => this.#exchange.write(chunk.subarray(at, at + WRITE_BYTES)));
+      await this.#withTimeout(options, () => this.#exchange.write(chunk.subarray(at, at + WRITE_BYTES)));
   }
 
-  /** The file is closed, and all that was written is in it. */
+  /** Resolves when the file is closed and contains everything that was written. */
   async end(options: CallOptions): Promise<void> {
-    await this.#limited(options, async () => {
+    await this.#withTimeout(options, async () => {
       const response = await this.#exchange.end();
       if (response.statusCode !== 200 && response.statusCode !== 201) throw await errorOf(response, this.#what);
       if (this.#exchange.wasAnsweredEarly)
-        throw new StoreError('server', `${this.#what}: it was answered before all had been sent`, {
+        throw new StoreError('server', `${this.#what}: the server responded before the whole body was sent`, {
           mayBeApplied: true,
         });
-      // what may follow is of no use, and nobody waits for its end
+      // the response body is not needed, so do not wait for it
       this.destroy();
     });
   }
@@ -500,7 +519,7 @@ export class FileWrite {
     this.#exchange.destroy();
   }
 
-  async #limited(options: CallOptions, run: () => Promise<void>): Promise<void> {
+  async #withTimeout(options: CallOptions, run: () => Promise<void>): Promise<void> {
     const { clock, requestTimeoutMs } = this.#options;
     try {
       await withDeadline(clock, requestTimeoutMs, { what: this.#what, signal: options.signal }, run);
@@ -512,8 +531,8 @@ export class FileWrite {
   }
 }
 
-/** What is no JSON has none of the fields. */
-function answerOf(body: Buffer): Answer {
+/** Returns an object without fields if the body is not JSON. */
+function parseResponse(body: Buffer): JsonResponse {
   if (body.length === 0) return { isEmpty: true };
   try {
     const answer: unknown = JSON.parse(body.toString('utf8'));
@@ -523,11 +542,11 @@ function answerOf(body: Buffer): Answer {
   }
 }
 
-function isDone({ boolean }: Answer): boolean | undefined {
+function isDone({ boolean }: JsonResponse): boolean | undefined {
   return typeof boolean === 'boolean' ? boolean : undefined;
 }
 
-function isEmpty(answer: Answer): true | undefined {
+function isEmpty(answer: JsonResponse): true | undefined {
   return answer.isEmpty;
 }
 
@@ -554,7 +573,7 @@ function isAttribute(entry: unknown): entry is Attribute {
 
 async function errorOf(response: IncomingMessage, what: string): Promise<StoreError> {
   const { statusCode = 0 } = response;
-  const body = await bodyOf(response, MAX_ANSWER_BYTES, what).catch(() => Buffer.alloc(0));
+  const body = await bodyOf(response, MAX_RESPONSE_BYTES, what).catch(() => Buffer.alloc(0));
   return remoteError(what, statusCode, remoteOf(body));
 }
 
@@ -566,7 +585,7 @@ function remoteOf(body: Buffer): RemoteException | undefined {
     if (typeof found?.exception !== 'string') return undefined;
     return { exception: found.exception, message: String(found.message ?? '') };
   } catch {
-    // HttpFS tells of a read behind the end in a page for people
+    // HttpFS reports a read past the end of a file as an HTML page
     const [, exception, message] = /(EOFException): ([^<\n]*after skipping[^<\n]*)/.exec(body.toString('utf8')) ?? [];
     return exception === undefined || message === undefined ? undefined : { exception, message };
   }

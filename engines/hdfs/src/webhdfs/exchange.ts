@@ -1,6 +1,6 @@
 /**
- * One HTTP request over `node:http`. Neither `fetch` nor `undici` will do: a DataNode sends `100 Continue` without being asked, which
- * they take for a broken answer.
+ * One HTTP request over `node:http`. `fetch` and `undici` cannot be used: a DataNode sends an unsolicited `100
+ * Continue`, which they treat as a malformed response.
  */
 import { type ClientRequest, request as httpRequest, type IncomingMessage, type RequestOptions } from 'node:http';
 import { request as httpsRequest } from 'node:https';
@@ -10,20 +10,20 @@ import { StoreError, wasNeverSent } from '@robustmq/engine-objects';
 export interface ExchangeOptions extends Pick<RequestOptions, 'agent'> {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
   readonly headers: Readonly<Record<string, string>>;
-  /** Of https. */
+  /** Used for https only. */
   readonly tls: Tls;
   readonly what: string;
 }
 
-/** Made once: from some hundred certificates, with each request it would be noticed. */
+/** Created once, because building a context from hundreds of certificates is too slow to do for each request. */
 export interface Tls {
   readonly secureContext?: SecureContext;
 }
 
-/** A request that has been sent as far as its head, and whose body can be written. */
+/** A request whose headers have been sent and whose body can be written. */
 export class Exchange {
   readonly #request: ClientRequest;
-  readonly #answer: Promise<IncomingMessage>;
+  readonly #response: Promise<IncomingMessage>;
   readonly #what: string;
   #failure: StoreError | undefined;
   #early: IncomingMessage | undefined;
@@ -34,7 +34,7 @@ export class Exchange {
     this.#what = what;
     const options = { method, headers: { ...headers }, ...(agent === undefined ? {} : { agent }) };
     this.#request = url.protocol === 'https:' ? httpsRequest(url, { ...options, ...tls }) : httpRequest(url, options);
-    this.#answer = new Promise((resolve, reject) => {
+    this.#response = new Promise((resolve, reject) => {
       this.#request.once('response', (response) => {
         this.#early = response;
         this.#wasAnsweredEarly = !this.#isSent;
@@ -45,10 +45,10 @@ export class Exchange {
         reject(this.#failure);
       });
     });
-    this.#answer.catch(() => {}); // who asks for it hears it
+    this.#response.catch(() => {}); // the caller of `end` gets the error
   }
 
-  /** A pooled connection that the server had closed meanwhile: nothing was done. */
+  /** Whether the request used a pooled connection that the server had already closed, so that it had no effect. */
   get hitClosedConnection(): boolean {
     return this.#request.reusedSocket && this.#failure !== undefined && this.#early === undefined;
   }
@@ -58,11 +58,11 @@ export class Exchange {
     return this.#wasAnsweredEarly;
   }
 
-  /** The chunk is the caller's again when this has resolved. @throws when the server has answered already */
+  /** The caller may reuse the chunk once this resolves. Does nothing if the server has already responded. */
   async write(chunk: Uint8Array): Promise<void> {
     if (this.#early !== undefined || chunk.length === 0) return;
     await new Promise<void>((resolve, reject) => {
-      // an answer in the middle of the body is a refusal: `end` tells it
+      // a response in the middle of the body is a rejection, which `end` reports
       const stop = (): void => resolve();
       this.#request.once('response', stop);
       this.#request.write(chunk, (error) => {
@@ -73,25 +73,25 @@ export class Exchange {
     });
   }
 
-  /** The end of the body. */
+  /** Ends the body and returns the response. */
   end(): Promise<IncomingMessage> {
     this.#isSent = true;
     this.#request.end();
-    return this.#answer;
+    return this.#response;
   }
 
   destroy(): void {
-    this.#request.on('error', () => {}); // it is known
+    this.#request.on('error', () => {}); // errors caused by destroying the request are expected
     this.#request.destroy();
     this.#early?.destroy();
   }
 }
 
 export function connectionError(what: string, error: NodeJS.ErrnoException): StoreError {
-  // several addresses were tried: the first tells enough
+  // if several addresses were tried, the first error is enough
   const first = error instanceof AggregateError ? (error.errors[0] as NodeJS.ErrnoException | undefined) : error;
   const code = first?.code ?? error.code;
-  // these come in the middle of a request, too
+  // these TLS errors also occur in the middle of a request
   const isBroken = /BAD_RECORD_MAC|UNEXPECTED_EOF/.test(code ?? '');
   const isTls =
     !isBroken && code !== undefined && /^(ERR_TLS|CERT_|DEPTH_ZERO|SELF_SIGNED|UNABLE_TO|ERR_SSL)/.test(code);
@@ -103,7 +103,7 @@ export function connectionError(what: string, error: NodeJS.ErrnoException): Sto
   });
 }
 
-/** Whole, up to `limit` bytes. @throws unreachable when it is cut */
+/** Reads the whole body, up to `limit` bytes. @throws unreachable if the body is cut off */
 export async function bodyOf(response: IncomingMessage, limit: number, what: string): Promise<Buffer> {
   const chunks: Buffer[] = [];
   let bytes = 0;
@@ -111,12 +111,12 @@ export async function bodyOf(response: IncomingMessage, limit: number, what: str
     for await (const chunk of response as AsyncIterable<Buffer>) {
       bytes += chunk.length;
       if (bytes > limit)
-        throw new StoreError('refused', `${what}: an answer of more than ${limit} bytes`, { mayBeApplied: true });
+        throw new StoreError('refused', `${what}: the response has more than ${limit} bytes`, { mayBeApplied: true });
       chunks.push(chunk);
     }
   } catch (error) {
     if (error instanceof StoreError) throw error;
-    throw connectionError(what, error as NodeJS.ErrnoException); // as streams fail
+    throw connectionError(what, error as NodeJS.ErrnoException); // streams fail with this type
   }
   return chunks.length === 1 && chunks[0] !== undefined ? chunks[0] : Buffer.concat(chunks);
 }

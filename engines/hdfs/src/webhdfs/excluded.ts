@@ -3,21 +3,24 @@ import { isIPv4 } from 'node:net';
 import type { Clock } from '@robustmq/core';
 import { StoreError } from '@robustmq/engine-objects';
 
-/** So long a NameNode, by default, goes on naming a DataNode of which it hears nothing. */
+/** How long a NameNode, by default, keeps redirecting to a DataNode that sends no heartbeats. */
 const EXCLUDED_MS = 630_000;
 const MAX_EXCLUDED = 32;
 
-/** DataNodes that did not answer. A NameNode names the nearest one, so without this list it may name the same dead one each time. */
+/**
+ * DataNodes that did not respond. A NameNode picks the nearest DataNode, so without this list it may pick the same dead
+ * one every time.
+ */
 export class ExcludedDataNodes {
   readonly #clock: Clock;
-  /** By IPv4 address: a NameNode passes over names, and over the port of HTTP. */
+  /** Keyed by IPv4 address, because a NameNode ignores host names and HTTP ports in the exclusion list. */
   readonly #until = new Map<string, number>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** For `excludedatanodes`. */
+  /** The value of the `excludedatanodes` parameter. */
   get parameter(): string | undefined {
     const now = this.#clock.monotonic();
     for (const [address, until] of this.#until) if (until <= now) this.#until.delete(address);
@@ -30,7 +33,7 @@ export class ExcludedDataNodes {
     else
       lookup(hostname, 4).then(
         ({ address }) => this.#add(address),
-        () => {}, // then it cannot be named
+        () => {}, // a host that does not resolve cannot be excluded
       );
   }
 

@@ -1,12 +1,12 @@
 import { StoreError, type StoreTrouble } from '@robustmq/engine-objects';
 
-/** What WebHDFS says of a failure: the `RemoteException` of its answer. */
+/** The `RemoteException` in a WebHDFS error response. */
 export interface RemoteException {
   readonly exception: string;
   readonly message: string;
 }
 
-/** By Hadoop's class. */
+/** Error kinds by Hadoop exception class. */
 const BY_EXCEPTION: Readonly<Record<string, StoreTrouble>> = {
   FileNotFoundException: 'not-found',
   FileAlreadyExistsException: 'exists',
@@ -35,7 +35,7 @@ const BY_EXCEPTION: Readonly<Record<string, StoreTrouble>> = {
   PathComponentTooLongException: 'refused',
 };
 
-/** Somebody has said no before anything was done. */
+/** Errors that mean the request was rejected before it had any effect. */
 const NOT_APPLIED: ReadonlySet<StoreTrouble> = new Set([
   'not-found',
   'exists',
@@ -51,38 +51,39 @@ const NOT_APPLIED: ReadonlySet<StoreTrouble> = new Set([
   'truncated',
 ]);
 
-/** @param remote `undefined`: the answer was none of WebHDFS */
+/** @param remote `undefined` if the response was not a WebHDFS error */
 export function remoteError(what: string, status: number, remote: RemoteException | undefined): StoreError {
-  const trouble = remote === undefined ? byStatus(status) : troubleOf(remote, status);
-  const said = remote === undefined ? `status ${status}` : `${remote.exception}: ${firstLine(remote.message)}`;
-  return new StoreError(trouble, `${what}: ${said}`, {
+  const trouble = remote === undefined ? byStatus(status) : errorKindOf(remote, status);
+  const detail = remote === undefined ? `status ${status}` : `${remote.exception}: ${firstLine(remote.message)}`;
+  return new StoreError(trouble, `${what}: ${detail}`, {
     mayBeApplied: !NOT_APPLIED.has(trouble),
     code: remote?.exception,
     status,
   });
 }
 
-function troubleOf({ exception, message }: RemoteException, status: number): StoreTrouble {
+function errorKindOf({ exception, message }: RemoteException, status: number): StoreTrouble {
   const name = exception.slice(exception.lastIndexOf('$') + 1);
   if (/is expired|has expired/.test(message) && BY_EXCEPTION[name] === 'credentials') return 'expired';
-  // a proxied user's StandbyException comes wrapped
+  // for a proxy user, the StandbyException is wrapped in another exception
   if (/StandbyException|Operation category \w+ is not supported in state standby/.test(message)) return 'not-active';
-  // who has no rights of a superuser is told so when a part of the path is a file
+  // a user who is not a superuser gets this message when a path component is a file
   if (/\(is not a directory\)/i.test(message)) return 'refused';
   const known = BY_EXCEPTION[name];
   if (known !== undefined) return known;
-  // of an older Hadoop, without a class of its own
+  // older Hadoop versions have no exception class for this
   if (/Cannot obtain block length/.test(message)) return 'unclosed';
   if (/Offset=\d+ out of the range|Premature EOF from inputStream after skipping/.test(message)) return 'truncated';
   if (/could only be written to \d+ of the|No space left|not enough space|out of space/i.test(message))
-    // a DataNode that has none says it is excluded; without any it is an outage
+    // a DataNode without space is reported as excluded; no DataNodes at all is an outage
     return /There are 0 datanode/.test(message) ? 'server' : 'full';
   if (/safe mode/i.test(message)) return 'read-only';
   if (/can't be moved (from|into) .*encryption zone/.test(message)) return 'refused';
-  // the key of an encryption zone is not for this user
+  // this user may not use the key of the encryption zone
   if (/not allowed to do '\w+_EEK'/.test(message)) return 'denied';
   if (/XAttr operation has been rejected/.test(message)) return 'refused';
-  // every other IOException is a 403, too: DataNodes that have not registered yet, a block that none of them has, connections that broke behind the gateway
+  // every other IOException is also a 403: DataNodes that have not registered yet, a block that no DataNode has, or
+  // connections that broke behind the gateway
   return status === 403 ? 'server' : byStatus(status);
 }
 
@@ -91,11 +92,11 @@ function byStatus(status: number): StoreTrouble {
   if (status === 403) return 'denied';
   if (status === 429 || status === 503) return 'slow-down';
   if (status === 507) return 'full';
-  // 404, too: of a file that is not there WebHDFS says so in words
+  // this includes 404, because WebHDFS reports a missing file with a RemoteException
   return status >= 500 ? 'server' : 'refused';
 }
 
-/** Hadoop puts stack traces behind it. */
+/** Hadoop appends a stack trace to the message. */
 function firstLine(message: string): string {
   return message.split('\n', 1)[0]?.slice(0, 300) ?? '';
 }

@@ -1,36 +1,43 @@
-/** The delegation token that goes with requests: a fixed one, or what stands in a file that somebody else keeps fresh. */
+/**
+ * The delegation token sent with requests: either a fixed token, or the content of a file that another process keeps up
+ * to date.
+ */
 import { readFile } from 'node:fs/promises';
 import type { Clock } from '@robustmq/core';
 import { StoreError } from '@robustmq/engine-objects';
 
-/** Looked at so often while requests are made. */
-const LOOK_EVERY_MS = 1000;
-/** Far more than any token has. */
+/** How often the file is reread while requests are being made. */
+const POLL_INTERVAL_MS = 1000;
+/** Far larger than any real token. */
 const MAX_TOKEN_BYTES = 16 * 1024;
 
 export interface DelegationToken {
-  /** As the next request takes it. */
+  /** The token for the next request. */
   readonly current: string;
-  /** To be called before a request. @throws StoreError while there has never been one */
-  look(): Promise<void>;
-  /** The server has refused this one. @returns whether there is another one now @throws why none can be had */
+  /** Call this before each request. @throws StoreError if no token has been read yet */
+  refresh(): Promise<void>;
+  /**
+   * Called after the server has rejected `refused`.
+   * @returns whether a different token is available now
+   * @throws if no token can be read
+   */
   isRenewed(refused: string): Promise<boolean>;
 }
 
 export function fixedToken(token: string): DelegationToken {
-  return { current: token, look: async () => {}, isRenewed: async () => false };
+  return { current: token, refresh: async () => {}, isRenewed: async () => false };
 }
 
 export class TokenFile implements DelegationToken {
   current = '';
   readonly #path: string;
   readonly #clock: Clock;
-  #lookedAt = 0;
+  #refreshedAt = 0;
 
-  /** Reads it, if it is there yet: a node starts without, and serves what lies elsewhere. */
+  /** Reads the file if it exists. A node can start without it and serve the data on other engines. */
   static async open(path: string, clock: Clock): Promise<TokenFile> {
     const file = new TokenFile(path, clock);
-    await file.look().catch(() => {}); // the first request says it
+    await file.refresh().catch(() => {}); // the first request reports the error
     return file;
   }
 
@@ -39,26 +46,26 @@ export class TokenFile implements DelegationToken {
     this.#clock = clock;
   }
 
-  async look(): Promise<void> {
+  async refresh(): Promise<void> {
     const now = this.#clock.monotonic();
-    if (this.current !== '' && now - this.#lookedAt < LOOK_EVERY_MS) return;
-    this.#lookedAt = now;
+    if (this.current !== '' && now - this.#refreshedAt < POLL_INTERVAL_MS) return;
+    this.#refreshedAt = now;
     try {
       this.current = await readToken(this.#path);
     } catch (cause) {
-      // it may be in the middle of being written, and nobody has refused the one that we have
+      // the file may be in the middle of a rewrite, and the current token has not been rejected
       if (this.current !== '') return;
       throw new StoreError('credentials', messageOf(cause), { mayBeApplied: false, cause });
     }
   }
 
   async isRenewed(refused: string): Promise<boolean> {
-    // for another request
+    // another request has already loaded a new token
     if (this.current !== refused) return true;
     try {
       this.current = await readToken(this.#path);
     } catch (cause) {
-      throw new StoreError('credentials', `the token is refused, and ${messageOf(cause)}`, {
+      throw new StoreError('credentials', `the token was rejected, and ${messageOf(cause)}`, {
         mayBeApplied: false,
         cause,
       });
@@ -76,9 +83,9 @@ async function readToken(path: string): Promise<string> {
     },
   );
   if (token === '') throw new Error(`delegationTokenFile ${path} is empty`);
-  // a file of `hdfs fetchdt`, say
+  // for example, a binary file written by `hdfs fetchdt`
   if (!/^[\x21-\x7e]+$/.test(token) || token.length > MAX_TOKEN_BYTES)
-    throw new Error(`delegationTokenFile ${path} holds something else than a token in one line of text`);
+    throw new Error(`delegationTokenFile ${path} does not contain a token in one line of text`);
   return token;
 }
 

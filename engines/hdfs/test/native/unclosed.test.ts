@@ -8,7 +8,10 @@ import { settingsOf } from '../support/settings.ts';
 
 /** More than sockets on the way hold: the DataNode is in the middle of it. */
 const IN_FLIGHT = Buffer.alloc(32 * 1024 * 1024, 'in flight');
-/** A minute until the lease of its writer has run out, and another one when the first recovery fails; HDFS alone would take 20 minutes. */
+/**
+ * A minute until the lease of its writer has run out, and another one when the first recovery fails; HDFS alone would
+ * take 20 minutes.
+ */
 const CLOSED_WITHIN_MS = 230_000;
 
 test('what was acknowledged can be read minutes after all of HDFS was killed in the middle of an append to the same file', async () => {

@@ -15,9 +15,11 @@ export interface HttpFs {
 }
 
 /**
- * An HttpFS as its documentation and Hadoop's sources have it, where it differs from NameNodes: it sends who has data to itself, with `data=true`; takes that as `application/octet-stream` alone; gives
- * the bytes of a file at once; knows neither `renameoptions` nor `createflag` nor `createparent`; tells of a read behind the end in a page.
- * @param isCoded its directories are erasure coded: files can't be appended to. `unless asked`: unless they are made in copies, as NameNodes do when asked
+ * An HttpFS as its documentation and Hadoop's sources have it, where it differs from NameNodes: it sends who has data
+ * to itself, with `data=true`; takes that as `application/octet-stream` alone; gives the bytes of a file at once; knows
+ * neither `renameoptions` nor `createflag` nor `createparent`; tells of a read behind the end in a page.
+ * @param isCoded its directories are erasure coded: files can't be appended to. `unless asked`: unless they are made in
+ * copies, as NameNodes do when asked
  */
 export async function startHttpFs(isCoded: 'no' | 'yes' | 'unless asked' = 'no'): Promise<HttpFs> {
   const files = new Map<string, Stored>();

@@ -4,7 +4,7 @@ import { getCACertificates } from 'node:tls';
 import { VirtualClock } from '@robustmq/core/testing';
 import { StoreError } from '@robustmq/engine-objects';
 import { afterEach, describe, expect, test } from 'vitest';
-import { backendOf, tlsOf, trustedBeside } from '../../src/backend.ts';
+import { backendOf, tlsOf, withDefaultCertificates } from '../../src/backend.ts';
 import { checkSettings } from '../../src/settings.ts';
 import { type Authorize, WebHdfs, type WebHdfsOptions } from '../../src/webhdfs/client.ts';
 import { fixedToken } from '../../src/webhdfs/token.ts';
@@ -364,7 +364,7 @@ describe('https', () => {
   });
 
   test('is still spoken with those that Node knows', async () => {
-    expect(trustedBeside('own')).toEqual([...getCACertificates(), 'own']);
+    expect(withDefaultCertificates('own')).toEqual([...getCACertificates(), 'own']);
     expect(tlsOf(settingsOf({ nameNodes: [] }))).toEqual({});
   });
 

@@ -51,9 +51,9 @@ describe('a token in a file', () => {
   test.each([
     ['is not there', undefined, /cannot be read: ENOENT/],
     ['is empty', ' \n', /is empty/],
-    ['holds two lines', 'one\ntwo\n', /something else than a token/],
-    ["is one of Hadoop's own", 'HDTS\0\u0001\u0007', /something else than a token/],
-    ['is huge', 'x'.repeat(20_000), /something else than a token/],
+    ['holds two lines', 'one\ntwo\n', /does not contain a token/],
+    ["is one of Hadoop's own", 'HDTS\0\u0001\u0007', /does not contain a token/],
+    ['is huge', 'x'.repeat(20_000), /does not contain a token/],
   ])('that %s is told, and nothing is asked before there is one', async (_, content, message) => {
     if (content !== undefined) await writeFile(file, content);
     const store = await open();

@@ -1,10 +1,16 @@
 import { decodeNodeMessage, isStorageError, StorageError, unpackError } from '@robustmq/core';
-import { type AppendAnswer, AppendEncoder, decodeAppends, type SentAppend } from './append-message.ts';
+import { AppendEncoder, type AppendResponse, decodeAppends, type SentAppend } from './append-message.ts';
 import type { AppendOptions, Target } from './port.ts';
 
-/** One that the disk there is syncing, and one for its next group. A request that is full does not wait for these. */
+/**
+ * One request that the remote disk is syncing, and one for its next group commit. A full request is sent regardless of
+ * this limit.
+ */
 const IN_FLIGHT = 2;
-/** A node that takes appends only one by one gets so many requests that way, and is tried again: it may have been upgraded. */
+/**
+ * Number of rounds to send appends individually to a node that does not support batching, before trying again in case
+ * it was upgraded.
+ */
 const SINGLE_ROUNDS = 1000;
 
 type Synced = { readonly end: number };
@@ -15,17 +21,20 @@ interface Waiter {
 }
 
 export interface AppendSender {
-  /** A request of append-message.ts. @throws NOT_SUPPORTED from a node of an earlier version */
+  /** Sends a request in the format of append-message.ts. @throws NOT_SUPPORTED if the node runs an older version */
   many(request: Uint8Array): Promise<Uint8Array>;
-  /** As all versions take it. */
+  /** Sends one append in the format that all versions support. */
   one(append: SentAppend): Promise<Synced>;
 }
 
-/** Sends the appends of all segments to one node in few requests: those of one turn go together, and those that come while it has enough to do. */
+/**
+ * Batches the appends of all segments to one node. Appends made in the same tick share a request, as do those made
+ * while the in-flight limit is reached.
+ */
 export class AppendBatcher {
   readonly #sender: AppendSender;
   readonly #encoder = new AppendEncoder();
-  /** For what the encoder has. */
+  /** One waiter per append in the encoder. */
   #waiters: Waiter[] = [];
   #inFlight = 0;
   #singleRounds = 0;
@@ -34,7 +43,7 @@ export class AppendBatcher {
     this.#sender = sender;
   }
 
-  /** As `ReplicaPort.append`. The batches are copied before it returns. */
+  /** See `ReplicaPort.append`. The batches are copied before this returns. */
   append(target: Target, options: AppendOptions, batches: readonly Uint8Array[]): Promise<Synced> {
     return new Promise((resolve, reject) => {
       while (!this.#encoder.add(target, options, batches)) void this.#send();
@@ -43,7 +52,7 @@ export class AppendBatcher {
   }
 
   async #sendSoon(): Promise<void> {
-    // behind the followers that were woken already
+    // let followers that were already woken add their appends first
     await null;
     if (this.#waiters.length > 0 && this.#inFlight < IN_FLIGHT) void this.#send();
   }
@@ -78,9 +87,9 @@ export class AppendBatcher {
 }
 
 function settle(waiters: readonly Waiter[], answer: Uint8Array): void {
-  const answers = decodeNodeMessage<readonly AppendAnswer[]>(answer).json;
+  const answers = decodeNodeMessage<readonly AppendResponse[]>(answer).json;
   if (answers.length !== waiters.length)
-    throw new StorageError('IO_ERROR', `a replica has given ${answers.length} answers to ${waiters.length} appends`);
+    throw new StorageError('IO_ERROR', `a replica returned ${answers.length} results for ${waiters.length} appends`);
   answers.forEach((end, at) => {
     if (typeof end === 'number') waiters[at]?.resolve({ end });
     else waiters[at]?.reject(unpackError(end));

@@ -1,5 +1,5 @@
 /**
- * Appends to any copies of one node in one request, one behind the other, big-endian:
+ * A request that carries appends to any number of copies on one node, concatenated, big-endian:
  *
  *      0  term       f64
  *      8  base       f64
@@ -9,42 +9,42 @@
  *     30  length     u16   of the storage id
  *     32  the name, the id (UTF-8), the batches
  *
- * The answer is a `NodeMessage` with a list: for each append the end of its copy, or an error.
+ * The response is a `NodeMessage` with one entry per append: the end offset of its copy, or an error.
  */
 import { StorageError, type TravellingError } from '@robustmq/core';
 import type { AppendOptions, Target } from './port.ts';
 
 const HEAD_BYTES = 32;
-/** Small messages are cut from memory of this size: a buffer of its own costs more than filling it. */
+/** Small messages are sliced from slabs of this size, because allocating a buffer costs more than filling it. */
 const SLAB_BYTES = 256 * 1024;
 
 export interface SentAppend extends Target, AppendOptions {
-  /** One behind the other, not checked. */
+  /** Concatenated and not yet validated. */
   readonly batches: Uint8Array;
 }
 
-export type AppendAnswer = number | TravellingError;
+export type AppendResponse = number | TravellingError;
 
-/** Beside the service that answers all else. */
+/** Name of the service for batched appends. All other requests go to `service`. */
 export function appendsService(service: string): string {
   return `${service}/appends`;
 }
 
-/** Puts requests together, with one copy of each batch. */
+/** Builds requests, copying each batch once. */
 export class AppendEncoder {
   #slab = Buffer.alloc(0);
   #start = 0;
   #end = 0;
 
-  /** @returns false: there is no room behind those that were added, {@link take} them first */
+  /** @returns false if the append does not fit after those already added; {@link take} them first */
   add({ copy, storage }: Target, { term, base, committed }: AppendOptions, batches: readonly Uint8Array[]): boolean {
     let bytes = 0;
     for (const batch of batches) bytes += batch.length;
     // a UTF-16 unit is three bytes at most
-    const most = HEAD_BYTES + 3 * (copy.length + storage.length) + bytes;
-    if (this.#end + most > this.#slab.length) {
+    const maxBytes = HEAD_BYTES + 3 * (copy.length + storage.length) + bytes;
+    if (this.#end + maxBytes > this.#slab.length) {
       if (this.#end > this.#start) return false;
-      this.#slab = Buffer.allocUnsafeSlow(Math.max(most, SLAB_BYTES));
+      this.#slab = Buffer.allocUnsafeSlow(Math.max(maxBytes, SLAB_BYTES));
       this.#start = 0;
       this.#end = 0;
     }
@@ -66,7 +66,7 @@ export class AppendEncoder {
     return true;
   }
 
-  /** What was added since the last time. Its memory is never written again. */
+  /** Returns everything added since the last call. That memory is never written again. */
   take(): Uint8Array {
     const request = this.#slab.subarray(this.#start, this.#end);
     this.#start = this.#end;
@@ -80,11 +80,11 @@ export function decodeAppends(request: Uint8Array): SentAppend[] {
   const appends: SentAppend[] = [];
   for (let head = 0; head < bytes.length; ) {
     const copyAt = head + HEAD_BYTES;
-    if (copyAt > bytes.length) throw cutOff();
+    if (copyAt > bytes.length) throw truncatedError();
     const storageAt = copyAt + bytes.readUInt16BE(head + 28);
     const batchesAt = storageAt + bytes.readUInt16BE(head + 30);
     const end = batchesAt + bytes.readUInt32BE(head + 24);
-    if (end > bytes.length) throw cutOff();
+    if (end > bytes.length) throw truncatedError();
     appends.push({
       term: bytes.readDoubleBE(head),
       base: bytes.readDoubleBE(head + 8),
@@ -98,6 +98,6 @@ export function decodeAppends(request: Uint8Array): SentAppend[] {
   return appends;
 }
 
-function cutOff(): StorageError {
-  return new StorageError('INVALID_ARGUMENT', 'the appends that another node has sent are cut off');
+function truncatedError(): StorageError {
+  return new StorageError('INVALID_ARGUMENT', 'the append request from another node is truncated');
 }

@@ -1,12 +1,13 @@
 /**
- * What one node asks of the disk of another, or of its own. Every request names the storage id of the disk that it means: one that was wiped since knows
- * nothing, and says so, instead of that there never was anything.
+ * The requests that a node makes to its own or another node's disk. Every request carries the storage id of the
+ * intended disk, so that a disk wiped in the meantime reports data loss instead of claiming that the copy never
+ * existed.
  */
 import type { SegmentId, SegmentRead } from '@robustmq/core';
 import type { Disk } from '../rows.ts';
 
 export interface Target {
-  /** As {@link SegmentRow.copy}. */
+  /** See {@link SegmentRow.copy}. */
   readonly copy: string;
   readonly storage: string;
 }
@@ -18,19 +19,19 @@ export interface Content {
 
 export interface AppendOptions {
   readonly term: number;
-  /** Of the first batch. */
+  /** Base offset of the first batch. */
   readonly base: number;
-  /** All below is acknowledged, as far as the writer knows. */
+  /** All offsets below this are acknowledged, as far as the writer knows. */
   readonly committed: number;
 }
 
 export interface FencedCopy {
   readonly end: number;
-  /** Of all batches. */
+  /** Total size of all batches. */
   readonly bytes: number;
-  /** What its writer has said to be acknowledged: some replica has that. */
+  /** The committed offset last reported by the writer. Some replica has the data up to it. */
   readonly committed: number;
-  /** Its log was found cut: it may have synced more. */
+  /** The replica's WAL was found truncated, so it may have synced more. */
   readonly mayBeShort?: boolean;
   /** Its disk was restored from a backup, so it may have synced more. `mayBeShort` is set too, for earlier releases. */
   readonly isRestored?: boolean;
@@ -38,10 +39,10 @@ export interface FencedCopy {
 
 export interface RaiseOptions {
   readonly term: number;
-  /** To be reached, with so many bytes of batches in all. */
+  /** The end offset to reach. `bytes` is the total size of the batches up to it. */
   readonly end: number;
   readonly bytes: number;
-  /** Who has it. */
+  /** The replica to copy from. */
   readonly from: Disk;
 }
 
@@ -65,31 +66,38 @@ export interface ReadOptions {
 }
 
 export interface ReplicaPort {
-  /** Says only that it is there, and which disk it has. */
+  /** Liveness check. Returns the storage id of the node's disk. */
   hello(): Promise<{ readonly storage: string }>;
-  /** Begins a copy, for a writer of term 1. */
+  /** Creates a copy for a writer in term 1. */
   create(target: Target, content: Content): Promise<void>;
   /**
-   * Takes what follows on what it has, all of it or nothing, and answers its end once that is synced. Batches that it has are left out; those behind a gap, too.
-   * Without batches it only answers. @throws FENCED when a higher term has fenced it
+   * Atomically appends the batches that continue the copy, and returns its end offset once they are synced. Skips
+   * batches that it already has and batches after a gap. With no batches, only returns the end offset.
+   * @throws FENCED if a higher term has fenced the copy
    */
   append(target: Target, options: AppendOptions, batches: readonly Uint8Array[]): Promise<{ readonly end: number }>;
-  /** Takes nothing of a lower term from now on, whatever happens to its process. */
+  /** Rejects lower terms from now on, even after a crash. */
   fence(target: Target, options: { readonly term: number }): Promise<FencedCopy>;
-  /** Brings a copy that was fenced with this term up to an end that another one has. */
+  /** Catches a copy that was fenced in this term up to another replica's end offset. */
   raise(target: Target, options: RaiseOptions): Promise<void>;
-  /** The row says that the segment is sealed at this end. What a copy has behind that was never acknowledged, and is not read. */
+  /**
+   * Notifies the replica that the row is sealed at this end offset. Data beyond it was never acknowledged and is not
+   * read.
+   */
   seal(target: Target, options: { readonly term: number; readonly end: number }): Promise<void>;
-  /** Makes a whole copy of one that is sealed elsewhere. */
+  /** Creates a complete copy of a segment that is sealed on another node. */
   fill(target: Target, options: FillOptions): Promise<Filled>;
-  /** Whole batches below `to`, as `SegmentReader.read`. */
+  /** Reads whole batches below `to`, like `SegmentReader.read`. */
   read(target: Target, options: ReadOptions): Promise<SegmentRead>;
-  /** Reads all that a copy has of a sealed segment. @throws CORRUPT, SEGMENT_LOST, SEGMENT_UNKNOWN when it is not whole */
+  /**
+   * Reads and verifies the whole copy of a sealed segment.
+   * @throws CORRUPT, SEGMENT_LOST, SEGMENT_UNKNOWN if it is not intact
+   */
   verify(target: Target, options: { readonly base: number; readonly end: number }): Promise<void>;
-  /** Its copy of the segment `id` could not be read, or it has none and should. */
+  /** Reports that the replica's copy of segment `id` is unreadable or missing. */
   suspect(target: Target, options: { readonly id: SegmentId }): Promise<void>;
   state(target: Target): Promise<Uint8Array>;
-  /** As `SegmentReader.offsetForTimestamp`. */
+  /** See `SegmentReader.offsetForTimestamp`. */
   search(target: Target, options: { readonly timestamp: number }): Promise<number | undefined>;
   delete(target: Target): Promise<void>;
 }

@@ -6,7 +6,7 @@ import {
   type SegmentId,
   type SegmentRead,
 } from '@robustmq/core';
-import { ANSWER_MS, SILENT_MS } from '../limits.ts';
+import { REPLICA_TIMEOUT_MS, REQUEST_TIMEOUT_MS } from '../limits.ts';
 import { AppendBatcher } from './append-batcher.ts';
 import { appendsService } from './append-message.ts';
 import type {
@@ -21,19 +21,22 @@ import type {
   Target,
 } from './port.ts';
 
-/** What moves many bytes may take its time. */
-const LONG_MS = 10 * 60_000;
-const READ_MS = 10_000;
+/** Timeout for calls that transfer or read a whole segment. */
+const BULK_TIMEOUT_MS = 10 * 60_000;
+const READ_TIMEOUT_MS = 10_000;
 
 export interface RemoteReplicaOptions {
   readonly nodes: Pick<Nodes, 'call'>;
   readonly node: number;
   readonly service: string;
-  /** Nobody waits for answers any more. */
+  /** Aborts all pending calls. */
   readonly signal: AbortSignal;
 }
 
-/** The replica of another node. What it throws is what that one has thrown; NODE_DOWN and TIMEOUT say nothing of its copy. */
+/**
+ * Client for the replica on another node. Remote errors are rethrown. NODE_DOWN and TIMEOUT imply nothing about the
+ * state of the copy.
+ */
 export class RemoteReplica implements ReplicaPort {
   readonly #options: RemoteReplicaOptions;
   readonly #appends: AppendBatcher;
@@ -42,7 +45,7 @@ export class RemoteReplica implements ReplicaPort {
     this.#options = options;
     const { nodes, node, signal } = options;
     const service = appendsService(options.service);
-    const timeoutMs = SILENT_MS;
+    const timeoutMs = REPLICA_TIMEOUT_MS;
     this.#appends = new AppendBatcher({
       many: (request) => nodes.call(node, service, request, { timeoutMs, signal }),
       one: async ({ batches, ...append }) =>
@@ -51,11 +54,11 @@ export class RemoteReplica implements ReplicaPort {
   }
 
   async hello(): Promise<{ readonly storage: string }> {
-    return (await this.#call<{ storage: string }>('hello', NOBODY, {}, { timeoutMs: SILENT_MS })).json;
+    return (await this.#call<{ storage: string }>('hello', NO_TARGET, {}, { timeoutMs: REPLICA_TIMEOUT_MS })).json;
   }
 
   async create(target: Target, { base, state }: Content): Promise<void> {
-    await this.#call('create', target, { base }, { pieces: [state], timeoutMs: READ_MS });
+    await this.#call('create', target, { base }, { pieces: [state], timeoutMs: READ_TIMEOUT_MS });
   }
 
   append(target: Target, options: AppendOptions, batches: readonly Uint8Array[]): Promise<{ readonly end: number }> {
@@ -67,24 +70,24 @@ export class RemoteReplica implements ReplicaPort {
   }
 
   async raise(target: Target, options: RaiseOptions): Promise<void> {
-    await this.#call('raise', target, options, { timeoutMs: READ_MS });
+    await this.#call('raise', target, options, { timeoutMs: READ_TIMEOUT_MS });
   }
 
   async seal(target: Target, options: { readonly term: number; readonly end: number }): Promise<void> {
-    await this.#call('seal', target, options, { timeoutMs: READ_MS });
+    await this.#call('seal', target, options, { timeoutMs: READ_TIMEOUT_MS });
   }
 
   async fill(target: Target, options: FillOptions): Promise<Filled> {
-    return (await this.#call<Filled>('fill', target, options, { timeoutMs: LONG_MS })).json;
+    return (await this.#call<Filled>('fill', target, options, { timeoutMs: BULK_TIMEOUT_MS })).json;
   }
 
   async read(target: Target, options: ReadOptions): Promise<SegmentRead> {
-    const { json, data } = await this.#call<{ next: number }>('read', target, options, { timeoutMs: READ_MS });
+    const { json, data } = await this.#call<{ next: number }>('read', target, options, { timeoutMs: READ_TIMEOUT_MS });
     return { bytes: data, next: json.next };
   }
 
   async verify(target: Target, options: { readonly base: number; readonly end: number }): Promise<void> {
-    await this.#call('verify', target, options, { timeoutMs: LONG_MS });
+    await this.#call('verify', target, options, { timeoutMs: BULK_TIMEOUT_MS });
   }
 
   async suspect(target: Target, options: { readonly id: SegmentId }): Promise<void> {
@@ -92,11 +95,11 @@ export class RemoteReplica implements ReplicaPort {
   }
 
   async state(target: Target): Promise<Uint8Array> {
-    return (await this.#call('state', target, {}, { timeoutMs: READ_MS })).data;
+    return (await this.#call('state', target, {}, { timeoutMs: READ_TIMEOUT_MS })).data;
   }
 
   async search(target: Target, options: { readonly timestamp: number }): Promise<number | undefined> {
-    return (await this.#call<{ found?: number }>('search', target, options, { timeoutMs: READ_MS })).json.found;
+    return (await this.#call<{ found?: number }>('search', target, options, { timeoutMs: READ_TIMEOUT_MS })).json.found;
   }
 
   async delete(target: Target): Promise<void> {
@@ -109,15 +112,15 @@ export class RemoteReplica implements ReplicaPort {
     options: object,
     {
       pieces = [],
-      timeoutMs = ANSWER_MS,
+      timeoutMs = REQUEST_TIMEOUT_MS,
     }: { readonly pieces?: readonly Uint8Array[]; readonly timeoutMs?: number } = {},
   ): Promise<NodeMessage<Json>> {
     const { nodes, node, service, signal } = this.#options;
     const { copy, storage } = target;
-    // a copy: whoever gave the pieces may use their memory again
+    // copy the pieces, since the caller may reuse their memory
     const request = Buffer.concat(encodeNodeMessage({ what, copy, storage, ...options }, pieces));
     return decodeNodeMessage<Json>(await nodes.call(node, service, request, { timeoutMs, signal }));
   }
 }
 
-const NOBODY: Target = { copy: '', storage: '' };
+const NO_TARGET: Target = { copy: '', storage: '' };

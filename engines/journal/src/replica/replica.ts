@@ -16,12 +16,12 @@ import type {
   Target,
 } from './port.ts';
 
-/** What is asked of another replica at once. */
+/** Bytes requested from another replica per read. */
 const READ_BYTES = 1024 * 1024;
 const MAX_READERS = 256;
 const PAGE = 1000;
 
-/** What a replica needs of its disk. */
+/** The part of the segment store that a replica uses. */
 export type CopyStore = Pick<
   SegmentStore,
   'incarnation' | 'create' | 'recover' | 'ingest' | 'openReader' | 'delete' | 'list' | 'copies'
@@ -29,31 +29,31 @@ export type CopyStore = Pick<
 
 export interface ReplicaOptions {
   readonly store: CopyStore;
-  /** As `RestoredDisk.copies`. */
+  /** See `RestoredDisk.copies`. */
   readonly restored?: ReadonlySet<string> | undefined;
-  /** The replica of a node. */
+  /** Returns the replica on a given node. */
   of(node: number): ReplicaPort;
 }
 
-/** Waits as long as so many bytes are worth. */
-export type Pace = (bytes: number) => Promise<void>;
+/** Rate limiter: waits in proportion to `bytes`. */
+export type ByteThrottle = (bytes: number) => Promise<void>;
 
-const noPace: Pace = async () => {};
+const noThrottle: ByteThrottle = async () => {};
 
-interface Writing {
+interface WriterEntry {
   readonly term: number;
   readonly writer: Promise<CopyWriter>;
-  /** Who waits for its turn; `undefined` while nobody has it. */
+  /** Callers waiting for the lock; `undefined` while it is free. */
   queue: (() => void)[] | undefined;
 }
 
-/** The copies on the disk of this node. Each is a prefix of its segment without a gap. */
+/** The copies on this node's disk. Each is a gapless prefix of its segment. */
 export class Replica implements ReplicaPort {
-  /** Segments whose copy here is to be looked after. */
+  /** Segments whose local copy upkeep has to check. */
   readonly suspects: Set<SegmentId> = new Set();
   readonly #options: ReplicaOptions;
-  readonly #writing = new Map<string, Writing>();
-  /** What writers have said to be acknowledged. */
+  readonly #writers = new Map<string, WriterEntry>();
+  /** Per copy, the committed offset reported by its writer. */
   readonly #committed = new Map<string, number>();
   readonly #readers = new Map<string, Promise<SegmentReader>>();
 
@@ -75,21 +75,21 @@ export class Replica implements ReplicaPort {
     await this.#options.store.create(target.copy, { base, epoch: 1, config: {}, state, mayUseReserve });
   }
 
-  /** For the segment's writer on this very node, who needs no answers over a network. */
+  /** Direct access for a segment writer on this node, bypassing the network. */
   async writer(target: Target, term: number): Promise<CopyWriter> {
     this.#check(target);
-    return await this.#writingOf(target.copy, term).writer;
+    return await this.#writerEntryOf(target.copy, term).writer;
   }
 
   async append(target: Target, options: AppendOptions, batches: readonly Uint8Array[]): Promise<{ end: number }> {
     this.#check(target);
     const { copy } = target;
     if (this.#options.restored?.has(copy) === true)
-      throw new StorageError('IO_ERROR', 'The copy was restored from a backup, and takes no appends', {
+      throw new StorageError('IO_ERROR', 'The copy was restored from a backup and does not accept appends', {
         where: `copy ${copy}`,
         outcome: 'none',
       });
-    const end = await this.#inTurn(copy, options.term, (writer) => store(writer, batches));
+    const end = await this.#withWriter(copy, options.term, (writer) => store(writer, batches));
     this.#committed.set(copy, Math.max(options.committed, this.#committed.get(copy) ?? 0));
     return { end };
   }
@@ -106,17 +106,21 @@ export class Replica implements ReplicaPort {
     };
   }
 
-  async raise(target: Target, { term, end, bytes, from }: RaiseOptions, pace: Pace = noPace): Promise<void> {
+  async raise(
+    target: Target,
+    { term, end, bytes, from }: RaiseOptions,
+    pace: ByteThrottle = noThrottle,
+  ): Promise<void> {
     this.#check(target);
     const { copy } = target;
     const own = await this.#options.store.copies.fence(copy, { epoch: term });
     if (own.end >= end) return;
     let lacking = bytes - own.bytes;
-    const reached = await this.#inTurn(copy, term, async (writer) => {
+    const reached = await this.#withWriter(copy, term, async (writer) => {
       for (let at = own.end; at < end; ) {
         const pulled = await this.#pull(copy, from, { at, end, lacking });
         const next = await store(writer, pulled.batches);
-        if (next <= at) throw damaged(target, `nothing follows on offset ${at}`);
+        if (next <= at) throw damaged(target, `no data at offset ${at}`);
         at = next;
         lacking -= pulled.bytes;
         await pace(pulled.bytes);
@@ -136,8 +140,12 @@ export class Replica implements ReplicaPort {
     this.#forget(copy);
   }
 
-  /** `pace` is told what was copied, and holds the next up. */
-  async fill(target: Target, { from, term, ...options }: FillOptions, pace: Pace = noPace): Promise<Filled> {
+  /** `pace` is called with the size of each chunk copied, and delays the next one. */
+  async fill(
+    target: Target,
+    { from, term, ...options }: FillOptions,
+    pace: ByteThrottle = noThrottle,
+  ): Promise<Filled> {
     this.#check(target);
     const { copy } = target;
     const source = this.#options.of(from.node);
@@ -149,7 +157,7 @@ export class Replica implements ReplicaPort {
         const { bytes, next } = await source.read(there, { at, to: end, maxBytes: READ_BYTES });
         splitBatches(bytes);
         if (bytes.length > 0) yield bytes;
-        if (next <= at) throw damaged(there, `nothing follows on offset ${at}`);
+        if (next <= at) throw damaged(there, `no data at offset ${at}`);
         at = next;
         await pace(bytes.length);
       }
@@ -167,7 +175,7 @@ export class Replica implements ReplicaPort {
   async verify(
     target: Target,
     { base, end }: { readonly base: number; readonly end: number },
-    pace: Pace = noPace,
+    pace: ByteThrottle = noThrottle,
   ): Promise<void> {
     this.#check(target);
     const reader = await this.#options.store.copies.reader(target.copy);
@@ -180,7 +188,7 @@ export class Replica implements ReplicaPort {
       } catch (error) {
         throw damaged(target, error instanceof Error ? error.message : String(error));
       }
-      if (next <= at) throw damaged(target, `nothing follows on offset ${at}`);
+      if (next <= at) throw damaged(target, `no data at offset ${at}`);
       at = next;
       await pace(bytes.length);
     }
@@ -216,22 +224,25 @@ export class Replica implements ReplicaPort {
   }
 
   #forget(copy: string): void {
-    this.#writing.delete(copy);
+    this.#writers.delete(copy);
     this.#committed.delete(copy);
     this.#readers.delete(copy);
   }
 
-  /** One after the other: who asks again while its first request still waits for the disk gets the same answer. */
-  async #inTurn<T>(copy: string, term: number, run: (writer: CopyWriter) => Promise<T>): Promise<T> {
-    const writing = this.#writingOf(copy, term);
+  /**
+   * Serializes writes to a copy, so that a retry sent while the first request is still waiting for the disk gets the
+   * same result.
+   */
+  async #withWriter<T>(copy: string, term: number, run: (writer: CopyWriter) => Promise<T>): Promise<T> {
+    const writing = this.#writerEntryOf(copy, term);
     const { queue } = writing;
     if (queue === undefined) writing.queue = [];
     else await new Promise<void>((resolve) => void queue.push(resolve));
     try {
       return await run(await writing.writer);
     } catch (error) {
-      // the next one asks the disk anew whether there may be another writer
-      if (this.#writing.get(copy) === writing) this.#writing.delete(copy);
+      // the next caller asks the store for a new writer
+      if (this.#writers.get(copy) === writing) this.#writers.delete(copy);
       throw error;
     } finally {
       const next = writing.queue?.shift();
@@ -240,19 +251,19 @@ export class Replica implements ReplicaPort {
     }
   }
 
-  #writingOf(copy: string, term: number): Writing {
-    const known = this.#writing.get(copy);
+  #writerEntryOf(copy: string, term: number): WriterEntry {
+    const known = this.#writers.get(copy);
     if (known !== undefined && known.term >= term) {
       if (known.term === term) return known;
-      throw new StorageError('FENCED', `Term ${term} is over: the copy has seen term ${known.term}`, {
+      throw new StorageError('FENCED', `Term ${term} is stale: the copy has seen term ${known.term}`, {
         where: `copy ${copy}`,
       });
     }
     const writer = this.#options.store.copies.resume(copy, { epoch: term, mayUseReserve: copyMayUseReserve(copy) });
     const writing = { term, writer, queue: undefined };
-    this.#writing.set(copy, writing);
+    this.#writers.set(copy, writing);
     writer.catch(() => {
-      if (this.#writing.get(copy) === writing) this.#writing.delete(copy);
+      if (this.#writers.get(copy) === writing) this.#writers.delete(copy);
     });
     return writing;
   }
@@ -269,8 +280,9 @@ export class Replica implements ReplicaPort {
   }
 
   /**
-   * What follows at another replica. Appends that may not be acknowledged are within the last {@link WINDOW_BYTES}: these come at once, or a crash in between
-   * would leave a part of one.
+   * Reads the next batches from another replica. Appends that may be unacknowledged are within the last
+   * {@link WINDOW_BYTES}. That range is returned in one piece, because a crash midway would otherwise leave a partial
+   * append.
    */
   async #pull(
     copy: string,
@@ -284,7 +296,7 @@ export class Replica implements ReplicaPort {
     do {
       const maxBytes = lacking > WINDOW_BYTES ? Math.min(READ_BYTES, lacking - WINDOW_BYTES) : READ_BYTES;
       const read = await source.read({ copy, storage: from.storage }, { at: next, to: end, maxBytes });
-      if (read.next <= next) throw damaged({ copy, storage: from.storage }, `nothing follows on offset ${next}`);
+      if (read.next <= next) throw damaged({ copy, storage: from.storage }, `no data at offset ${next}`);
       batches.push(...splitBatches(read.bytes));
       bytes += read.bytes.length;
       next = read.next;
@@ -303,7 +315,7 @@ export async function allCopies(store: Pick<CopyStore, 'list'>): Promise<Set<str
   return found;
 }
 
-/** Appends those that are not there yet. @returns the end, all below which is synced */
+/** Appends the batches that the copy does not have yet. @returns the end offset, below which everything is synced */
 async function store(writer: CopyWriter, batches: readonly Uint8Array[]): Promise<number> {
   for (;;) {
     const { end } = writer.offsets();
@@ -318,7 +330,10 @@ async function store(writer: CopyWriter, batches: readonly Uint8Array[]): Promis
   return writer.offsets().committed;
 }
 
-/** Those that follow on `end`, none when something is missing in between. @throws BATCH_INVALID when there is a gap among them */
+/**
+ * The batches that continue from `end`, or none if there is a gap before them.
+ * @throws BATCH_INVALID if there is a gap between them
+ */
 function following(batches: readonly Uint8Array[], end: number): readonly Uint8Array[] {
   const first = batches.findIndex((batch) => baseOf(batch) >= end);
   const lacking = first === 0 ? batches : first < 0 ? [] : batches.slice(first);
@@ -326,12 +341,12 @@ function following(batches: readonly Uint8Array[], end: number): readonly Uint8A
   for (const batch of lacking) {
     const base = baseOf(batch);
     if (base !== next && next === end) return [];
-    if (base !== next) throw new StorageError('BATCH_INVALID', `A batch at ${base} where ${next} is next`);
+    if (base !== next) throw new StorageError('BATCH_INVALID', `A batch starts at offset ${base}, expected ${next}`);
     next = nextOf(batch);
   }
   return lacking;
 }
 
 function damaged({ copy }: Target, what: string): StorageError {
-  return new StorageError('CORRUPT', `The copy is not what it should be: ${what}`, { where: `copy ${copy}` });
+  return new StorageError('CORRUPT', `The copy is damaged: ${what}`, { where: `copy ${copy}` });
 }

@@ -7,21 +7,21 @@ import {
   type SegmentId,
   StorageError,
 } from '@robustmq/core';
-import { type AppendAnswer, appendsService, decodeAppends, type SentAppend } from './append-message.ts';
+import { type AppendResponse, appendsService, decodeAppends, type SentAppend } from './append-message.ts';
 import { splitBatches } from './batches.ts';
 import type { AppendOptions, FillOptions, RaiseOptions, ReadOptions, ReplicaPort, Target } from './port.ts';
 
-/** All that a head may hold: what is asked says which of it is there. */
-type Head = { readonly what: keyof ReplicaPort; readonly timestamp: number; readonly id: SegmentId } & Target &
+/** All possible fields of a request header. `what` determines which are present. */
+type RequestHeader = { readonly what: keyof ReplicaPort; readonly timestamp: number; readonly id: SegmentId } & Target &
   AppendOptions &
   RaiseOptions &
   FillOptions &
   ReadOptions;
 
-/** Lets the other nodes use the disk of this one. @returns what ends it */
+/** Serves this node's disk to the other nodes. @returns a function that stops serving */
 export function serveReplica(nodes: Nodes, service: string, replica: ReplicaPort): () => void {
   const ends = [
-    nodes.serve(service, (request) => answer(replica, request)),
+    nodes.serve(service, (request) => handleRequest(replica, request)),
     nodes.serve(appendsService(service), async (request) =>
       encodeMessage(await Promise.all(decodeAppends(request).map((sent) => append(replica, sent)))),
     ),
@@ -31,8 +31,8 @@ export function serveReplica(nodes: Nodes, service: string, replica: ReplicaPort
   };
 }
 
-/** What one copy refuses is nothing to the others of its request. */
-async function append(replica: ReplicaPort, sent: SentAppend): Promise<AppendAnswer> {
+/** A failed append does not affect the other appends in the same request. */
+async function append(replica: ReplicaPort, sent: SentAppend): Promise<AppendResponse> {
   try {
     return (await replica.append(sent, sent, splitBatches(sent.batches))).end;
   } catch (error) {
@@ -40,8 +40,8 @@ async function append(replica: ReplicaPort, sent: SentAppend): Promise<AppendAns
   }
 }
 
-async function answer(replica: ReplicaPort, request: Uint8Array): Promise<Uint8Array> {
-  const { json: head, data: body } = decodeNodeMessage<Head>(request);
+async function handleRequest(replica: ReplicaPort, request: Uint8Array): Promise<Uint8Array> {
+  const { json: head, data: body } = decodeNodeMessage<RequestHeader>(request);
   const { copy, storage } = head;
   const target = { copy, storage };
   switch (head.what) {
@@ -80,7 +80,9 @@ async function answer(replica: ReplicaPort, request: Uint8Array): Promise<Uint8A
       await replica.delete(target);
       return encodeMessage({});
     default:
-      throw new StorageError('NOT_SUPPORTED', `a replica here does not know what "${head.what}" is`, { where: copy });
+      throw new StorageError('NOT_SUPPORTED', `this replica does not support the request "${head.what}"`, {
+        where: copy,
+      });
   }
 }
 

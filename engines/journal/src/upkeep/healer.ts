@@ -1,23 +1,26 @@
 import { isStorageError, type SegmentId, type StorageError, sleep } from '@robustmq/core';
 import { isDamage } from '../any-copy.ts';
-import { ensembleOf, isAmong, takesCopies } from '../placement.ts';
+import { acceptsCopies, ensembleOf, isAmong } from '../placement.ts';
 import type { Target } from '../replica/port.ts';
-import type { Pace } from '../replica/replica.ts';
-import { type Disk, isSame, type SegmentRow } from '../rows.ts';
+import type { ByteThrottle } from '../replica/replica.ts';
+import { type Disk, isSameDisk, type SegmentRow } from '../rows.ts';
 import type { KnownSegment } from '../segment-rows.ts';
 import type { UpkeepOptions } from './upkeep.ts';
 
 export interface HealerOptions extends UpkeepOptions {
   readonly signal: AbortSignal;
-  /** Of back-fill. */
-  readonly pace: Pace;
-  /** How many copies a segment should have by now. */
+  /** Throttles back-fill. */
+  readonly pace: ByteThrottle;
+  /** The segment's current target number of copies. */
   wanted(id: SegmentId, row: SegmentRow): number;
-  /** As {@link Upkeep.damaged}. */
+  /** See {@link Upkeep.damaged}. */
   damaged(id: SegmentId, copy: string, disk: Disk, error: StorageError): void;
 }
 
-/** Makes a copy of a sealed segment on this node when it belongs here, and drops one that does not. A node adds and removes only itself. */
+/**
+ * Copies a sealed segment to this node if it belongs here, and deletes the local copy if it does not. A node only ever
+ * adds or removes itself.
+ */
 export class Healer {
   readonly #options: HealerOptions;
 
@@ -25,10 +28,14 @@ export class Healer {
     this.#options = options;
   }
 
-  /** Takes the next step, if it is this node's. `isHere`: the disk has a copy, or a part of one. @returns whether there was one */
+  /**
+   * Performs the next step for the segment, if it is up to this node. `isHere`: the local disk has a full or partial
+   * copy.
+   * @returns whether there was such a step
+   */
   async heal(listed: KnownSegment, isHere: boolean): Promise<boolean> {
     if (this.#stepFor(listed, isHere) === undefined) return false;
-    // the list may be hours old
+    // the listing may be hours old
     const known = await this.#options.rows.get(listed.id);
     if (known?.row.copy === listed.row.copy) await this.#stepFor(known, isHere)?.();
     return true;
@@ -43,15 +50,16 @@ export class Healer {
     const isNamed = isAmong(self, row.replicas);
     if (isAmong(self, ensemble) ? !isNamed : isHere && whole.length === 0)
       return async () => {
-        if ((isHere && (await this.#isWhole(row))) || (await this.#copy(known, whole, isHere))) await this.#join(known);
+        if ((isHere && (await this.#isIntact(row))) || (await this.#copy(known, whole, isHere)))
+          await this.#join(known);
       };
     if (isAmong(self, ensemble) || !(isNamed || isHere)) return undefined;
     const isReplaced = ensemble.every((member) => member.presence === 'up' && isAmong(member, whole));
-    const isFull = ensemble.length >= Math.min(wanted, Math.max(1, members.filter(takesCopies).length));
+    const isFull = ensemble.length >= Math.min(wanted, Math.max(1, members.filter(acceptsCopies).length));
     return isReplaced && isFull ? () => this.#drop(known, ensemble, wanted) : undefined;
   }
 
-  /** The copy here goes once each of those that stay has read its own. */
+  /** Deletes the local copy after every remaining replica has verified its own. */
   async #drop({ id, row, revision }: KnownSegment, staying: readonly Disk[], wanted: number): Promise<void> {
     const { members, rows, replica, clock, logger, damaged } = this.#options;
     const { copy, base, end } = row;
@@ -64,19 +72,20 @@ export class Healer {
         throw error;
       }
     const tookMs = clock.monotonic() - began;
-    // under the revision that names those who stay: two nodes never go by relying on each other
-    const replicas = row.replicas.filter((disk) => !isSame(disk, members.self));
+    // guarded by the revision that lists the remaining replicas, so two nodes cannot both leave while relying on each
+    // other
+    const replicas = row.replicas.filter((disk) => !isSameDisk(disk, members.self));
     if ((await rows.put(id, { ...row, replicas, wanted }, revision)) === undefined) return;
-    await replica.delete(this.#here(row));
+    await replica.delete(this.#localTarget(row));
     logger.info({ segment: id }, 'a surplus copy of a segment was dropped');
-    // their disks have read at full speed
+    // the verification was not throttled, so let those disks rest
     await sleep(this.#options, tookMs);
   }
 
-  /** Who was silent when the end was settled may have all of it. */
-  async #isWhole(row: SegmentRow): Promise<boolean> {
+  /** A replica that was unresponsive when the segment was sealed may still have a complete copy. */
+  async #isIntact(row: SegmentRow): Promise<boolean> {
     try {
-      await this.#options.replica.verify(this.#here(row), row, this.#options.pace);
+      await this.#options.replica.verify(this.#localTarget(row), row, this.#options.pace);
       return true;
     } catch (error) {
       if (isDamage(error)) return false;
@@ -84,32 +93,32 @@ export class Healer {
     }
   }
 
-  /** The copy here is whole: the row says so from now on. */
+  /** Adds this node to the row's replicas once the local copy is complete. */
   async #join({ id, row }: KnownSegment): Promise<void> {
     const { members, replica, rows, logger, wanted } = this.#options;
     const { copy, end, term } = row;
     for (let now = await rows.get(id); now?.row.copy === copy; now = await rows.get(id)) {
-      // disks that are gone for good make room
+      // remove disks that are permanently gone
       const others = (await members.refresh()).filter(({ node }) => node !== members.self.node);
       const replicas = [...now.row.replicas.filter((disk) => isAmong(disk, others)), members.self];
       if ((await rows.put(id, { ...now.row, replicas, wanted: wanted(id, now.row) }, now.revision)) === undefined)
         continue;
-      await replica.seal(this.#here(row), { term, end });
-      logger.info({ segment: id }, 'a segment has a copy here again');
+      await replica.seal(this.#localTarget(row), { term, end });
+      logger.info({ segment: id }, 'restored the local copy of a segment');
       return;
     }
   }
 
-  /** Makes a copy here, from the first that has it undamaged. @returns false when nobody has */
+  /** Creates a local copy from the first replica that has an intact one. @returns false if none has */
   async #copy({ id, row }: KnownSegment, whole: readonly Disk[], isHere: boolean): Promise<boolean> {
     const { members, replica, damaged } = this.#options;
     const { copy, base, end, term } = row;
-    const here = this.#here(row);
+    const here = this.#localTarget(row);
     for (const from of whole.toSorted((a, b) => Number(members.isAvoided(a.node)) - Number(members.isAvoided(b.node))))
       try {
         if (isHere && (await this.#complete(row, from))) return true;
         if (isHere) {
-          // what is here may be worth something until it is certain that another one is good
+          // keep the local data until another copy is verified, since it may still be useful
           await members.of(from.node).verify({ copy, storage: from.storage }, { base, end });
           await replica.delete(here);
         }
@@ -123,13 +132,16 @@ export class Healer {
     return false;
   }
 
-  /** What its writer has left here may be a part of it: the rest is brought. @returns false when it is not */
+  /**
+   * Completes a partial copy left by the writer by fetching the rest.
+   * @returns false if that does not yield an intact copy
+   */
   async #complete(row: SegmentRow, from: Disk): Promise<boolean> {
     const { end, term } = row;
     try {
-      // all of it is acknowledged: it may come in any pieces
+      // everything is acknowledged, so it can be fetched in chunks of any size
       await this.#options.replica.raise(
-        this.#here(row),
+        this.#localTarget(row),
         { term, end, bytes: Number.POSITIVE_INFINITY, from },
         this.#options.pace,
       );
@@ -137,10 +149,10 @@ export class Healer {
       if (isStorageError(error, 'NODE_DOWN', 'TIMEOUT', 'CLOSED')) throw error;
       return false;
     }
-    return await this.#isWhole(row);
+    return await this.#isIntact(row);
   }
 
-  #here({ copy }: SegmentRow): Target {
+  #localTarget({ copy }: SegmentRow): Target {
     return { copy, storage: this.#options.members.self.storage };
   }
 }

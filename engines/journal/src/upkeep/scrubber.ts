@@ -1,29 +1,29 @@
 import { isStorageError } from '@robustmq/core';
 import { isDamage } from '../any-copy.ts';
-import type { Pace } from '../replica/replica.ts';
-import { type Disk, isSame, type SegmentRow } from '../rows.ts';
+import type { ByteThrottle } from '../replica/replica.ts';
+import { type Disk, isSameDisk, type SegmentRow } from '../rows.ts';
 import type { KnownSegment } from '../segment-rows.ts';
 import type { UpkeepOptions } from './upkeep.ts';
 
-/** Each copy is read once in so long. */
-const CHECK_MS = 14 * 24 * 3_600_000;
-/** A damaged copy that could not be given up is looked at again after so long. */
-const AGAIN_MS = 60_000;
+/** Each copy is verified once per interval. */
+const SCRUB_INTERVAL_MS = 14 * 24 * 3_600_000;
+/** Delay before rechecking a damaged copy that could not be discarded. */
+const RETRY_MS = 60_000;
 
-/** Reads the sealed copies of this node from time to time, and gives up those that are damaged. */
+/** Periodically verifies this node's sealed copies and discards damaged ones. */
 export class Scrubber {
   readonly #options: UpkeepOptions;
-  readonly #pace: Pace;
-  /** By copy: when it is read next. */
+  readonly #pace: ByteThrottle;
+  /** Per copy, the time of its next check. */
   readonly #due = new Map<string, number>();
   readonly #damaged = new Set<string>();
 
-  constructor(options: UpkeepOptions, pace: Pace) {
+  constructor(options: UpkeepOptions, pace: ByteThrottle) {
     this.#options = options;
     this.#pace = pace;
   }
 
-  /** @returns false when the copy here was no good */
+  /** @returns false if the local copy is damaged */
   async check({ id, row }: KnownSegment, isSuspect: boolean): Promise<boolean> {
     const { replica, rows, clock, members, random, logger } = this.#options;
     const { copy, base, end, term } = row;
@@ -33,11 +33,11 @@ export class Scrubber {
     if (due !== undefined && now < due && !isSuspect) return true;
     try {
       if (due === undefined) await replica.seal(here, { term, end });
-      // first turns are spread over the whole time
-      if (due === undefined && !isSuspect) this.#due.set(copy, now + random.next() * CHECK_MS);
+      // spread the first checks over the whole interval
+      if (due === undefined && !isSuspect) this.#due.set(copy, now + random.next() * SCRUB_INTERVAL_MS);
       else {
         await replica.verify(here, { base, end }, this.#pace);
-        this.#due.set(copy, now + CHECK_MS);
+        this.#due.set(copy, now + SCRUB_INTERVAL_MS);
       }
       this.#damaged.delete(copy);
       return true;
@@ -47,10 +47,10 @@ export class Scrubber {
       // deleted since it was listed
       if (known?.row.copy !== copy) return true;
       logger.error({ segment: id, err: error }, 'the copy of a segment on this node is damaged');
-      this.#due.set(copy, now + AGAIN_MS);
+      this.#due.set(copy, now + RETRY_MS);
       this.#damaged.add(copy);
-      const others = known.row.replicas.filter((disk) => !isSame(disk, members.self));
-      // as long as no other is known to be good this one stays: a part of it may be worth something
+      const others = known.row.replicas.filter((disk) => !isSameDisk(disk, members.self));
+      // keep this copy until another is known to be intact: part of it may still be useful
       if (!(await this.#isAnyGood(row, others))) return false;
       if ((await rows.put(id, { ...known.row, replicas: others }, known.revision)) === undefined) return false;
       this.#due.delete(copy);
@@ -60,7 +60,7 @@ export class Scrubber {
     }
   }
 
-  /** Whether a row still names this node for a copy that was found damaged. */
+  /** Whether the copy was found damaged and its row still lists this node. */
   isDamaged(copy: string): boolean {
     return this.#damaged.has(copy);
   }

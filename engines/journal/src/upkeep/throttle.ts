@@ -1,7 +1,7 @@
 import { type Clock, StorageError, sleep } from '@robustmq/core';
-import type { Pace } from '../replica/replica.ts';
+import type { ByteThrottle } from '../replica/replica.ts';
 
-/** Appends count as slow for so long after some were. */
+/** How long appends count as slow after a slow one was observed. */
 const SLOW_FOR_MS = 1000;
 
 export interface ThrottleOptions {
@@ -9,16 +9,16 @@ export interface ThrottleOptions {
   readonly signal: AbortSignal;
   readonly bytesPerSecond: number;
   readonly slowAppendMs: number;
-  /** Resolves when the appends that wait for the disk of this node now are synced. */
+  /** Resolves when the appends currently waiting for the local disk are synced. */
   synced(): Promise<void>;
 }
 
-/** Holds work in the background to a rate, and to half of it while appends are slow. @throws CLOSED */
-export function throttle(options: ThrottleOptions): Pace {
+/** Limits the rate of background work, and halves the rate while appends are slow. @throws CLOSED */
+export function throttle(options: ThrottleOptions): ByteThrottle {
   const { clock, signal, bytesPerSecond, slowAppendMs, synced } = options;
   let slowAt = Number.NEGATIVE_INFINITY;
   return async (bytes) => {
-    // asked here, so that appends pay nothing for being measured
+    // measured here, so that the append path has no measurement overhead
     const began = clock.monotonic();
     await synced();
     const now = clock.monotonic();

@@ -23,30 +23,30 @@ export interface UpkeepOptions {
   readonly logger: Logger;
 }
 
-/** Copies that no row names are deleted after so long: one may be about to get its row. */
-const ORPHAN_MS = 3_600_000;
-/** While nothing is missing and nobody comes or goes, all rows are read once in so long. */
-const REST_MS = 60_000;
+/** Grace period before deleting a copy that no row references: its row may be about to be written. */
+const ORPHAN_GRACE_MS = 3_600_000;
+/** Interval between scans of all rows while nothing is missing and membership is stable. */
+const IDLE_SCAN_INTERVAL_MS = 60_000;
 const SCRUB_BYTES_PER_SECOND = 10_000_000;
 
-/** Brings copies to where they should be: of what is written, by the next segment; of what is sealed, by copying. */
+/** Moves copies to where they belong: by rolling open segments, and by copying sealed ones. */
 export class Upkeep {
   readonly #options: UpkeepOptions;
   readonly #healer: Healer;
   readonly #scrubber: Scrubber;
   readonly #closing = new AbortController();
-  /** Copies here that no row names, and since when. */
+  /** Local copies that no row references, and since when. */
   readonly #orphans = new Map<string, number>();
-  /** Segments that had too few copies when this node looked last. */
+  /** Number of under-replicated segments at this node's last check. */
   lacking = 0;
-  /** And those with a copy to make, move or drop. */
+  /** Number of segments with a copy to create, move or delete. */
   misplaced = 0;
-  /** The members and settings with which those two were counted. */
+  /** The members and settings that `lacking` and `misplaced` were computed with. */
   #counted: string | undefined;
   #configs: SegmentConfigs | undefined;
   #healing: Promise<void> | undefined;
-  /** When, and with which members and settings, nothing was left to do. */
-  #well: { readonly at: number; readonly view: string } | undefined;
+  /** When, and with which members and settings, a pass last found nothing to do. */
+  #lastCleanPass: { readonly at: number; readonly view: string } | undefined;
 
   constructor(options: UpkeepOptions) {
     this.#options = options;
@@ -62,26 +62,35 @@ export class Upkeep {
     });
   }
 
-  /** A copy can't be read: unless it has only moved, its node is told, which checks it and makes it again from another. */
+  /**
+   * Handles an unreadable copy. Unless it has merely moved, its node is notified, checks the copy and restores it from
+   * another replica.
+   */
   damaged(id: SegmentId, copy: string, disk: Disk, error: StorageError): void {
     const { rows, logger } = this.#options;
-    const tell = (known: KnownSegment | undefined): void => {
+    const notify = (known: KnownSegment | undefined): void => {
       if (known === undefined || !isAmong(disk, known.row.replicas)) return;
-      logger.error({ segment: id, node: disk.node, err: error }, 'a copy of a segment cannot be read: another one is');
+      logger.error(
+        { segment: id, node: disk.node, err: error },
+        'a copy of a segment cannot be read: using another one',
+      );
       this.#alert(id, copy, disk);
     };
     rows
       .get(id)
-      .then(tell)
-      .catch(() => {}); // it reads each copy from time to time
+      .then(notify)
+      .catch(() => {}); // that node's scrubber will find it anyway
   }
 
-  /** A segment was sealed: those who are to make or drop a copy need not find out by themselves. */
+  /**
+   * Notifies the nodes that have to create or delete a copy of a newly sealed segment, so that they need not wait for
+   * their next scan.
+   */
   sealed(id: SegmentId, row: SegmentRow): void {
-    for (const disk of this.#movers(id, row, this.#options.members.known)) this.#alert(id, row.copy, disk);
+    for (const disk of this.#misplacedMembers(id, row, this.#options.members.known)) this.#alert(id, row.copy, disk);
   }
 
-  /** Looks who is there and what follows from that. What takes long goes on behind it. */
+  /** Surveys the members and acts on the result. Long-running work continues in the background. */
   async round(writers: ReadonlyMap<SegmentId, JournalWriter>, { signal, configs }: MaintainOptions): Promise<void> {
     const { members, logger } = this.#options;
     this.#configs = configs;
@@ -90,15 +99,15 @@ export class Upkeep {
     for (const [id, writer] of writers) {
       if (signal.aborted) return;
       for (const disk of writer.row.replicas) if (!isAmong(disk, living)) await writer.leaveOut(disk.node);
-      if (this.#movers(id, writer.row, living).length > 0) writer.rollSoon();
+      if (this.#misplacedMembers(id, writer.row, living).length > 0) writer.rollSoon();
       for (const { node, isUnverified } of living) if (isUnverified === true) await writer.rollUnlessIntact(node);
     }
     const view = JSON.stringify([all, configs?.revision]);
-    if (this.#isWell(view)) return;
+    if (this.#canSkipPass(view)) return;
     if (view !== this.#counted) await this.#count(view);
     this.#healing ??= this.#heal(view)
       .catch((error: unknown) => {
-        if (!this.#closing.signal.aborted) logger.warn({ err: error }, 'copies could not be looked after');
+        if (!this.#closing.signal.aborted) logger.warn({ err: error }, 'replica maintenance failed');
       })
       .finally(() => {
         this.#healing = undefined;
@@ -115,8 +124,8 @@ export class Upkeep {
     return config === undefined ? row.wanted : replicasOf(this.#options.settings, config);
   }
 
-  /** Those that should have a copy and have none, or the other way round. */
-  #movers(id: SegmentId, row: SegmentRow, members: readonly Member[]): Member[] {
+  /** Members that should have a copy but do not, or have one but should not. */
+  #misplacedMembers(id: SegmentId, row: SegmentRow, members: readonly Member[]): Member[] {
     const ensemble = ensembleOf(id, { ...row, wanted: this.#wanted(id, row) }, members);
     return members.filter((one) => one.presence === 'up' && isAmong(one, ensemble) !== isAmong(one, row.replicas));
   }
@@ -125,13 +134,13 @@ export class Upkeep {
     this.#options.members
       .of(node)
       .suspect({ copy, storage }, { id })
-      .catch(() => {}); // it reads all rows from time to time
+      .catch(() => {}); // that node's periodic scan will find it anyway
   }
 
-  #isWell(view: string): boolean {
+  #canSkipPass(view: string): boolean {
     const { clock, replica } = this.#options;
-    if (this.#well?.view !== view || replica.suspects.size > 0) return false;
-    return clock.monotonic() - this.#well.at < REST_MS;
+    if (this.#lastCleanPass?.view !== view || replica.suspects.size > 0) return false;
+    return clock.monotonic() - this.#lastCleanPass.at < IDLE_SCAN_INTERVAL_MS;
   }
 
   /** Updates the gauges without waiting for a pass, which may have hours of copying ahead. */
@@ -145,8 +154,8 @@ export class Upkeep {
 
   #addUp(page: readonly KnownSegment[], found: { lacking: number; misplaced: number }): void {
     const { known: members } = this.#options.members;
-    found.lacking += page.filter((known) => known.row.state === 'SEALED' && this.#isLacking(known)).length;
-    found.misplaced += page.filter(({ id, row }) => this.#movers(id, row, members).length > 0).length;
+    found.lacking += page.filter((known) => known.row.state === 'SEALED' && this.#isUnderReplicated(known)).length;
+    found.misplaced += page.filter(({ id, row }) => this.#misplacedMembers(id, row, members).length > 0).length;
   }
 
   async #heal(view: string): Promise<void> {
@@ -157,13 +166,13 @@ export class Upkeep {
     const found = { lacking: 0, misplaced: 0, busy: 0 };
     for await (const page of rows.pages()) {
       this.#addUp(page, found);
-      // a pass with much to copy takes long: what it has found shows meanwhile
+      // a pass with much to copy takes a long time, so publish partial counts
       this.lacking = Math.max(this.lacking, found.lacking);
       this.misplaced = Math.max(this.misplaced, found.misplaced);
       for (const known of page) {
         if (this.#closing.signal.aborted) return;
         named.add(known.row.copy);
-        const hadWork = known.row.state === 'SEALED' && (await this.#look(known, here.has(known.row.copy)));
+        const hadWork = known.row.state === 'SEALED' && (await this.#checkSegment(known, here.has(known.row.copy)));
         if (hadWork || (await this.#isInDoubt(known))) found.busy++;
       }
     }
@@ -173,27 +182,27 @@ export class Upkeep {
       this.lacking = found.lacking;
       this.misplaced = found.misplaced;
     }
-    this.#well = found.misplaced + found.busy === 0 ? { at: began, view } : undefined;
+    this.#lastCleanPass = found.misplaced + found.busy === 0 ? { at: began, view } : undefined;
     if (restored?.isUnverified === true && found.busy === 0) await restored.verified(members);
-    // a Meta without a single segment is not the one that these belong to
+    // if Meta has no segments at all, it is not the Meta that these copies belong to
     if (named.size > 0) await this.#sweep(new Set([...here].filter((copy) => !named.has(copy))));
   }
 
-  /** The row names this node's restored disk, which may not have what the row says. */
+  /** Whether the row lists this node's restored disk, which may lack the data that the row describes. */
   async #isInDoubt({ row }: KnownSegment): Promise<boolean> {
     const { restored, members } = this.#options;
     if (restored?.isUnverified !== true || !isAmong(members.self, row.replicas)) return false;
     return row.state === 'SEALED' ? this.#scrubber.isDamaged(row.copy) : !(await restored.isCurrent(row));
   }
 
-  #isLacking({ id, row }: KnownSegment): boolean {
+  #isUnderReplicated({ id, row }: KnownSegment): boolean {
     const { known } = this.#options.members;
     const whole = known.filter((member) => member.presence !== 'away' && isAmong(member, row.replicas));
     return whole.length < Math.min(this.#wanted(id, row), known.filter(({ isJournal }) => isJournal).length);
   }
 
   /** @returns whether this node had something to do for the segment */
-  async #look(known: KnownSegment, isHere: boolean): Promise<boolean> {
+  async #checkSegment(known: KnownSegment, isHere: boolean): Promise<boolean> {
     const { members, replica, logger } = this.#options;
     const isSuspect = replica.suspects.delete(known.id);
     try {
@@ -202,7 +211,7 @@ export class Upkeep {
     } catch (error) {
       if (this.#closing.signal.aborted) throw error;
       if (isSuspect) replica.suspects.add(known.id);
-      logger.warn({ segment: known.id, err: error }, 'a copy of a segment could not be looked after yet');
+      logger.warn({ segment: known.id, err: error }, 'maintenance of a segment copy failed and will be retried');
       return true;
     }
   }
@@ -214,7 +223,7 @@ export class Upkeep {
     for (const copy of unnamed) {
       const since = this.#orphans.get(copy) ?? now;
       this.#orphans.set(copy, since);
-      if (now - since < ORPHAN_MS || this.#closing.signal.aborted) continue;
+      if (now - since < ORPHAN_GRACE_MS || this.#closing.signal.aborted) continue;
       await replica.delete({ copy, storage: members.self.storage });
       this.#orphans.delete(copy);
       logger.info({ copy }, 'a copy that belongs to no segment was deleted');

@@ -1,10 +1,10 @@
 import type { StorageError } from '@robustmq/core';
 import { WINDOW_BYTES } from '../limits.ts';
 
-/** So much goes to a replica at once. */
+/** Maximum bytes sent to a replica per request. */
 const GROUP_BYTES = 1024 * 1024;
-/** So much that is acknowledged is kept for a replica that is behind. What it lacks beyond that is read from a copy. */
-const KEPT_BYTES = 2 * GROUP_BYTES;
+/** Acknowledged bytes retained for a lagging replica. Anything older is read back from a copy. */
+const MAX_RETAINED_BYTES = 2 * GROUP_BYTES;
 
 type Appended = { readonly next: number };
 
@@ -15,21 +15,24 @@ interface Append {
   readonly bytes: number;
 }
 
-interface Waiting extends Append {
+interface PendingAppend extends Append {
   readonly resolve: (appended: Appended) => void;
   readonly reject: (error: StorageError) => void;
 }
 
-/** Appends that are not acknowledged yet, in order. Their bytes are their callers' as soon as they are: what a replica is still to get is copied then. */
+/**
+ * The unacknowledged appends, in order. Callers may reuse an append's memory once it is acknowledged, so data that a
+ * replica still needs is copied at that point.
+ */
 export class AppendWindow {
-  #waiting: Waiting[] = [];
+  #waiting: PendingAppend[] = [];
   #bytes = 0;
-  /** Acknowledged, and right in front of those that wait. */
-  #kept: Append[] = [];
-  #keptBytes = 0;
+  /** Acknowledged appends that immediately precede the waiting ones. */
+  #retained: Append[] = [];
+  #retainedBytes = 0;
   #wakers: (() => void)[] = [];
 
-  hasRoom(bytes: number): boolean {
+  hasCapacity(bytes: number): boolean {
     return this.#bytes === 0 || this.#bytes + bytes <= WINDOW_BYTES;
   }
 
@@ -38,7 +41,10 @@ export class AppendWindow {
     return new Promise((resolve, reject) => void this.#waiting.push({ batches, base, next, bytes, resolve, reject }));
   }
 
-  /** Acknowledges what ends at or below `end`. All below `sent` has gone to every replica. @returns where the last of it ends */
+  /**
+   * Acknowledges appends that end at or below `end`. Everything below `sent` has been sent to every replica.
+   * @returns the end offset of the last one acknowledged
+   */
   settle(end: number, sent: number): number | undefined {
     this.#release(sent);
     let settled: number | undefined;
@@ -46,7 +52,7 @@ export class AppendWindow {
     for (const append of this.#waiting) {
       const { base, next, bytes, resolve } = append;
       if (next > end) break;
-      if (base === sent || this.#kept.length > 0) this.#keep(append);
+      if (base === sent || this.#retained.length > 0) this.#retain(append);
       count++;
       this.#bytes -= bytes;
       settled = next;
@@ -68,13 +74,13 @@ export class AppendWindow {
     this.#wake();
   }
 
-  /** Whole appends from an offset on; `undefined`: none that is here begins there. */
+  /** Whole appends starting at `offset`; `undefined` if no append in the window starts there. */
   from(offset: number): readonly Uint8Array[] | undefined {
     const batches: Uint8Array[] = [];
     let total = 0;
-    for (const { base, bytes, batches: some } of this.#kept.length === 0
+    for (const { base, bytes, batches: some } of this.#retained.length === 0
       ? this.#waiting
-      : this.#kept.concat(this.#waiting)) {
+      : this.#retained.concat(this.#waiting)) {
       if (base < offset) continue;
       if (total === 0 ? base > offset : total + bytes > GROUP_BYTES) break;
       for (const batch of some) batches.push(batch);
@@ -83,23 +89,23 @@ export class AppendWindow {
     return total === 0 ? undefined : batches;
   }
 
-  /** Resolves when `isDone`, which is asked whenever something has settled. */
+  /** Resolves once `isDone` returns true. It is checked whenever an append settles. */
   async until(isDone: () => boolean): Promise<void> {
     while (!isDone()) await new Promise<void>((resolve) => void this.#wakers.push(resolve));
   }
 
-  #keep({ batches, base, next, bytes }: Append): void {
-    if (this.#keptBytes + bytes > KEPT_BYTES) this.#release(next);
+  #retain({ batches, base, next, bytes }: Append): void {
+    if (this.#retainedBytes + bytes > MAX_RETAINED_BYTES) this.#release(next);
     else {
-      this.#kept.push({ batches: batches.map((batch) => Buffer.from(batch)), base, next, bytes });
-      this.#keptBytes += bytes;
+      this.#retained.push({ batches: batches.map((batch) => Buffer.from(batch)), base, next, bytes });
+      this.#retainedBytes += bytes;
     }
   }
 
   #release(below: number): void {
-    for (let first = this.#kept[0]; first !== undefined && first.next <= below; first = this.#kept[0]) {
-      this.#kept.shift();
-      this.#keptBytes -= first.bytes;
+    for (let first = this.#retained[0]; first !== undefined && first.next <= below; first = this.#retained[0]) {
+      this.#retained.shift();
+      this.#retainedBytes -= first.bytes;
     }
   }
 

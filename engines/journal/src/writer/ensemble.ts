@@ -1,8 +1,8 @@
 import { type Clock, type Counter, type Logger, type SegmentId, StorageError } from '@robustmq/core';
 import { gather } from '../gather.ts';
-import { GRACE_MS, LAST_MS, SILENT_MS, STUCK_MS } from '../limits.ts';
+import { GRACE_MS, NO_QUORUM_TIMEOUT_MS, REPLICA_TIMEOUT_MS, REQUIRED_REPLICA_TIMEOUT_MS } from '../limits.ts';
 import type { Members } from '../members.ts';
-import { type Disk, isSame, type SegmentRow } from '../rows.ts';
+import { type Disk, isSameDisk, type SegmentRow } from '../rows.ts';
 import type { SegmentRows } from '../segment-rows.ts';
 import { Follower, type Leader } from './follower.ts';
 
@@ -15,17 +15,17 @@ export interface EnsembleOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly leftOut: Counter;
-  /** As {@link Leader.waiting} and {@link Leader.acknowledged}. */
+  /** See {@link Leader.waiting} and {@link Leader.acknowledged}. */
   readonly source: Pick<Leader, 'waiting' | 'acknowledged'>;
-  /** More may be acknowledged. */
+  /** Called when the commit offset may have advanced. */
   advanced(): void;
   ended(error: StorageError): void;
 }
 
-/** The replicas of a segment that is written, and what of it may be acknowledged. */
+/** Tracks the replicas of an open segment and the offset up to which it can be acknowledged. */
 export class Ensemble implements Leader {
   readonly clock: Clock;
-  /** What was taken, and what the disk here has synced of it. */
+  /** `end`: end offset of the accepted appends. `localEnd`: how far the local disk has synced them. */
   end: number;
   localEnd: number;
   committed: number;
@@ -33,16 +33,16 @@ export class Ensemble implements Leader {
   #row: SegmentRow;
   #revision: number;
   #followers: readonly Follower[];
-  /** To be left out: from now on nothing is acknowledged because it has synced it. */
+  /** The follower being removed. It no longer counts towards acknowledgements. */
   #leaving: Follower | undefined;
-  /** Changes of the row, one after the other. */
+  /** Serializes changes to the row. */
   #changing: Promise<unknown> = Promise.resolve();
   #isOver = false;
-  /** Together with the replica here, `quorum` of them have all below this. */
+  /** Enough followers have everything below this offset to form a `quorum` with the local replica. */
   #othersEnd: number;
   /** The replica on this node, if there is one. */
   readonly #own: readonly Disk[];
-  /** So many of the others make a quorum. */
+  /** Number of followers needed for a quorum. */
   readonly #needed: number;
 
   constructor(options: EnsembleOptions) {
@@ -55,15 +55,15 @@ export class Ensemble implements Leader {
     this.localEnd = row.base;
     this.committed = row.base;
     this.#followers = row.replicas
-      .filter((disk) => !isSame(disk, members.self))
+      .filter((disk) => !isSameDisk(disk, members.self))
       .map((disk) => {
         const target = { copy: row.copy, storage: disk.storage };
         return new Follower(disk, members.of(disk.node), target, this);
       });
-    this.#own = row.replicas.filter((disk) => isSame(disk, members.self));
+    this.#own = row.replicas.filter((disk) => isSameDisk(disk, members.self));
     this.#needed = row.quorum - this.#own.length;
     this.#othersEnd = row.base;
-    this.#count();
+    this.#updateOthersEnd();
   }
 
   get row(): SegmentRow {
@@ -74,7 +74,7 @@ export class Ensemble implements Leader {
     return this.#row.term;
   }
 
-  /** All below has gone to every replica. */
+  /** Everything below this offset has been sent to every replica. */
   get sent(): number {
     return this.#followers.reduce((least, { sent }) => Math.min(least, sent), this.end);
   }
@@ -88,7 +88,7 @@ export class Ensemble implements Leader {
   }
 
   advanced(): void {
-    this.#count();
+    this.#updateOthersEnd();
     this.#options.advanced();
   }
 
@@ -96,7 +96,7 @@ export class Ensemble implements Leader {
     this.#options.ended(error);
   }
 
-  /** There is more to bring to the others. */
+  /** Tells the followers that there is new data. */
   wake(): void {
     for (const follower of this.#followers) follower.wake();
   }
@@ -106,24 +106,27 @@ export class Ensemble implements Leader {
     for (const follower of this.#followers) follower.stop();
   }
 
-  /** So much may be acknowledged: `quorum` replicas have it. One here is always among them, for it is the one that is read. */
-  mayCommit(): number {
+  /**
+   * The offset that can be acknowledged because `quorum` replicas have it. A local replica must always be among them,
+   * since reads use it.
+   */
+  committableOffset(): number {
     return Math.min(this.localEnd, this.#othersEnd);
   }
 
-  /** The other nodes that have synced all below `end`. */
-  reaching(end: number): Disk[] {
+  /** The other nodes that have synced everything below `end`. */
+  disksSyncedTo(end: number): Disk[] {
     return this.#followers.filter((follower) => follower.end >= end).map(({ disk }) => disk);
   }
 
-  /** Looks anew how far enough of the others have come. */
-  #count(): void {
+  /** Recomputes `#othersEnd`. */
+  #updateOthersEnd(): void {
     const ends = this.#followers.flatMap((follower) => (follower === this.#leaving ? [] : [follower.end]));
     this.#othersEnd = reachedBy(ends, this.#needed);
   }
 
   isLongDown({ isDown, disk }: Follower): boolean {
-    return isDown && this.#options.members.downMs(disk.node) >= SILENT_MS;
+    return isDown && this.#options.members.downMs(disk.node) >= REPLICA_TIMEOUT_MS;
   }
 
   silent(follower: Follower): void {
@@ -132,33 +135,33 @@ export class Ensemble implements Leader {
     void this.#leaveOut(follower);
   }
 
-  /** Goes without one that is silent, also while there is nothing to write. */
+  /** Removes an unresponsive replica, even while nothing is being written. */
   async leaveOut(node: number): Promise<void> {
     const follower = this.#followers.find(({ disk }) => disk.node === node);
     if (follower !== undefined && !this.#isOver && this.#leaving === undefined) await this.#leaveOut(follower);
   }
 
-  /** Whether the replica on another node still has all that it has acknowledged, and takes appends. */
+  /** Whether the replica on another node still has everything it acknowledged, and accepts appends. */
   async isIntact(node: number): Promise<boolean> {
     const follower = this.#followers.find(({ disk }) => disk.node === node);
-    return await (follower?.ask() ?? Promise.resolve()).then(
+    return await (follower?.fetchEnd() ?? Promise.resolve()).then(
       () => true,
       () => false,
     );
   }
 
-  /** Seals the row at the end, which is acknowledged, with those that have all of it. @returns the row */
+  /** Seals the row at the acknowledged end offset, listing the replicas that have a complete copy. @returns the row */
   seal(): Promise<SegmentRow> {
     return this.#change(async () => {
-      // who is about to have it all gets a moment for it
+      // give replicas that have almost caught up a moment to finish
       const late = this.#followers.map((follower) => follower.reached(this.end));
       await gather(this.clock, late, { enough: 0, graceMs: GRACE_MS });
-      const whole: Disk[] = [...this.#own, ...this.reaching(this.end)];
+      const whole: Disk[] = [...this.#own, ...this.disksSyncedTo(this.end)];
       return await this.#put({ ...this.#row, state: 'SEALED', end: this.end, replicas: whole });
     });
   }
 
-  /** `value`: as its row has it. */
+  /** `value` is the encoded checkpoint row. */
   checkpoint(value: Uint8Array): Promise<void> {
     const { id, rows } = this.#options;
     return this.#change(async () => {
@@ -170,25 +173,26 @@ export class Ensemble implements Leader {
     const { id, logger, leftOut } = this.#options;
     const others = this.#followers.filter((other) => other !== follower);
     if (others.length < this.#needed) {
-      // the next segment can do without a dead one, if there is a disk that this one does not use
+      // the next segment can avoid the dead node if there is a disk that this segment does not use
       const hasSpare =
         this.#options.members.known.filter(({ isJournal }) => isJournal).length > this.#row.replicas.length;
-      // no segment waits out the same second again
-      if (hasSpare && follower.lackingSince !== undefined && this.isLongDown(follower))
-        this.#endFor(follower, SILENT_MS);
-      else this.#giveUp(follower, follower.isDown && hasSpare ? SILENT_MS : LAST_MS);
+      // another segment has already waited out the timeout for this node
+      if (hasSpare && follower.behindSince !== undefined && this.isLongDown(follower))
+        this.#failWithTimeout(follower, REPLICA_TIMEOUT_MS);
+      else this.#giveUp(follower, follower.isDown && hasSpare ? REPLICA_TIMEOUT_MS : REQUIRED_REPLICA_TIMEOUT_MS);
       return;
     }
     this.#leaving = follower;
-    this.#count();
+    this.#updateOthersEnd();
     try {
       await this.#change(async () => {
-        // the row is going to say that fewer answers tell the whole end: so what is acknowledged must be on enough of the others, by their word of now
+        // after the row changes, recovery needs fewer responses, so first confirm that enough of the others have
+        // everything acknowledged
         const { committed } = this;
-        const asked = await Promise.allSettled(others.map((other) => other.ask()));
+        const asked = await Promise.allSettled(others.map((other) => other.fetchEnd()));
         const ends = asked.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
         if (reachedBy(ends, this.#needed) < committed) {
-          this.#giveUp(follower, STUCK_MS);
+          this.#giveUp(follower, NO_QUORUM_TIMEOUT_MS);
           return;
         }
         const replicas = this.#row.replicas.filter((disk) => disk !== follower.disk);
@@ -196,7 +200,10 @@ export class Ensemble implements Leader {
         follower.stop();
         this.#followers = others;
         leftOut.value++;
-        logger.warn({ segment: id, node: follower.disk.node }, 'a replica is silent: its segment goes on without it');
+        logger.warn(
+          { segment: id, node: follower.disk.node },
+          'a replica is unresponsive: its segment continues without it',
+        );
       });
     } catch (error) {
       this.ended(asStorageError(error, id));
@@ -206,15 +213,19 @@ export class Ensemble implements Leader {
     }
   }
 
-  /** Too few are left to acknowledge anything: a recovery may find more, and else says what is missing. */
+  /**
+   * Fails the writer after `afterMs`, since too few replicas are left to acknowledge anything. Recovery may find more,
+   * or reports what is missing.
+   */
   #giveUp(follower: Follower, afterMs: number): void {
-    const { lackingSince } = follower;
-    if (lackingSince !== undefined && this.clock.monotonic() - lackingSince >= afterMs) this.#endFor(follower, afterMs);
+    const { behindSince: lackingSince } = follower;
+    if (lackingSince !== undefined && this.clock.monotonic() - lackingSince >= afterMs)
+      this.#failWithTimeout(follower, afterMs);
   }
 
-  #endFor({ disk }: Follower, afterMs: number): void {
+  #failWithTimeout({ disk }: Follower, afterMs: number): void {
     this.ended(
-      new StorageError('TIMEOUT', `Too few replicas answer: node ${disk.node} has been silent for ${afterMs} ms`, {
+      new StorageError('TIMEOUT', `Too few replicas answer: node ${disk.node} has not responded for ${afterMs} ms`, {
         where: `segment ${this.#options.id}`,
         hint: 'Start the node again, or check the network between the nodes',
       }),
@@ -237,7 +248,7 @@ export class Ensemble implements Leader {
   }
 }
 
-/** How far `count` of the ends have come, all of them. */
+/** The highest offset that at least `count` of `ends` have reached. */
 function reachedBy(ends: readonly number[], count: number): number {
   return count === 0 ? Number.POSITIVE_INFINITY : (ends.toSorted((a, b) => b - a)[count - 1] ?? -1);
 }

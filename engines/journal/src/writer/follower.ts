@@ -1,5 +1,5 @@
 import { type Clock, isStorageError, StorageError, sleep } from '@robustmq/core';
-import { SILENT_MS } from '../limits.ts';
+import { REPLICA_TIMEOUT_MS } from '../limits.ts';
 import { nextOf } from '../replica/batches.ts';
 import type { ReplicaPort, Target } from '../replica/port.ts';
 import type { Disk } from '../rows.ts';
@@ -10,38 +10,41 @@ const MAX_RETRY_MS = 500;
 export interface Leader {
   readonly clock: Clock;
   readonly term: number;
-  /** One past the last offset that was taken. */
+  /** The last accepted offset plus one. */
   readonly end: number;
   readonly committed: number;
-  /** Whole appends from there on; `undefined`: what begins there was acknowledged, and `acknowledged` has it. */
+  /**
+   * Whole appends starting at `from`; `undefined` if that data is already acknowledged and must be read with
+   * `acknowledged`.
+   */
   waiting(from: number): readonly Uint8Array[] | undefined;
   acknowledged(from: number): Promise<readonly Uint8Array[]>;
-  /** A follower has more. */
+  /** Called when a follower has advanced. */
   advanced(): void;
-  /** Its node has been out of reach for a while, as other segments have found. */
+  /** Whether the follower's node has been unreachable for a while, as seen by any segment. */
   isLongDown(follower: Follower): boolean;
-  /** It has not answered for a while. */
+  /** Called when a follower has not responded for a while. */
   silent(follower: Follower): void;
-  /** Nothing more is to be written. */
+  /** Called when the writer must stop. */
   ended(error: StorageError): void;
 }
 
-/** Brings one replica what it lacks: one request at a time, with all that has come meanwhile. */
+/** Replicates to one replica, one request at a time. Each request carries everything appended in the meantime. */
 export class Follower {
   readonly disk: Disk;
-  /** All below is synced there. */
+  /** The replica has synced everything below this offset. */
   end: number;
-  /** Where the last request ends. */
+  /** End offset of the last request. */
   sent: number;
-  /** Since then it has lacked something, and has not answered. */
-  lackingSince: number | undefined;
-  /** Its last request found no connection: it is not just slow. */
+  /** The time since which it has been behind without a successful response. */
+  behindSince: number | undefined;
+  /** Its last request failed for lack of a connection, so it is not merely slow. */
   isDown = false;
   readonly #port: ReplicaPort;
   readonly #target: Target;
   readonly #leader: Leader;
   #isRunning = false;
-  #isOver = false;
+  #isStopped = false;
   #wakers: (() => void)[] = [];
 
   constructor(disk: Disk, port: ReplicaPort, target: Target, leader: Leader) {
@@ -53,59 +56,59 @@ export class Follower {
     this.#leader = leader;
   }
 
-  /** There is more to bring. */
+  /** Starts sending new data. */
   wake(): void {
-    if (this.#isRunning || this.#isOver) return;
+    if (this.#isRunning || this.#isStopped) return;
     this.#isRunning = true;
     void this.#run();
   }
 
   stop(): void {
-    this.#isOver = true;
-    this.#tell();
+    this.#isStopped = true;
+    this.#wakeWaiters();
   }
 
-  /** Resolves when it has all below `end`, or will not get it any more. */
+  /** Resolves when the replica has everything below `end`, or the follower has stopped. */
   async reached(end: number): Promise<void> {
-    while (this.end < end && !this.#isOver) await new Promise<void>((resolve) => void this.#wakers.push(resolve));
+    while (this.end < end && !this.#isStopped) await new Promise<void>((resolve) => void this.#wakers.push(resolve));
   }
 
-  /** Where it ends now, by its own word. @throws what keeps it from answering */
-  async ask(): Promise<number> {
+  /** Asks the replica for its current end offset. @throws the error that the request fails with */
+  async fetchEnd(): Promise<number> {
     const { end } = await this.#send([]);
-    this.#take(end);
+    this.#updateEnd(end);
     return end;
   }
 
   async #run(): Promise<void> {
     const leader = this.#leader;
-    // what is appended in this turn goes at once
+    // send all appends of this tick together
     await null;
-    for (let delay = FIRST_RETRY_MS; !this.#isOver && this.end < leader.end; ) {
-      const since = this.lackingSince ?? leader.clock.monotonic();
-      this.lackingSince = since;
+    for (let delay = FIRST_RETRY_MS; !this.#isStopped && this.end < leader.end; ) {
+      const since = this.behindSince ?? leader.clock.monotonic();
+      this.behindSince = since;
       try {
-        // what waits may be its caller's again as soon as it is acknowledged: it is sent in this very turn
+        // the caller may reuse a waiting append's memory once it is acknowledged, so it is sent in this same tick
         const batches = leader.waiting(this.end) ?? (await leader.acknowledged(this.end));
-        this.#take((await this.#send(batches)).end);
-        this.lackingSince = undefined;
+        this.#updateEnd((await this.#send(batches)).end);
+        this.behindSince = undefined;
         delay = FIRST_RETRY_MS;
         leader.advanced();
       } catch (error) {
-        if (this.#isOver) break;
-        const refusal = refusalOf(error, this.#target);
+        if (this.#isStopped) break;
+        const refusal = fencingErrorOf(error, this.#target);
         if (refusal !== undefined) {
           leader.ended(refusal);
           break;
         }
         this.isDown = isStorageError(error, 'NODE_DOWN');
-        if (leader.clock.monotonic() - since >= SILENT_MS || leader.isLongDown(this)) leader.silent(this);
+        if (leader.clock.monotonic() - since >= REPLICA_TIMEOUT_MS || leader.isLongDown(this)) leader.silent(this);
         await sleep(leader, delay);
         delay = Math.min(2 * delay, MAX_RETRY_MS);
       }
     }
     this.#isRunning = false;
-    this.lackingSince = undefined;
+    this.behindSince = undefined;
   }
 
   #send(batches: readonly Uint8Array[]): Promise<{ readonly end: number }> {
@@ -115,16 +118,16 @@ export class Follower {
     return this.#port.append(this.#target, { term, base: this.end, committed }, batches);
   }
 
-  #take(end: number): void {
+  #updateEnd(end: number): void {
     if (end < this.end)
-      throw new StorageError('CORRUPT', `it had all below ${this.end}, and ends at ${end}`, {
+      throw new StorageError('CORRUPT', `the replica had synced up to ${this.end}, but now ends at ${end}`, {
         where: `copy ${this.#target.copy} on node ${this.disk.node}`,
       });
     this.end = Math.min(end, this.#leader.end);
-    this.#tell();
+    this.#wakeWaiters();
   }
 
-  #tell(): void {
+  #wakeWaiters(): void {
     if (this.#wakers.length === 0) return;
     const wakers = this.#wakers;
     this.#wakers = [];
@@ -132,8 +135,8 @@ export class Follower {
   }
 }
 
-/** An answer that ends the writer: somebody has taken the segment over, or has deleted it. */
-function refusalOf(error: unknown, { copy }: Target): StorageError | undefined {
+/** Maps a response to the error that ends the writer, if the segment was taken over or deleted. */
+function fencingErrorOf(error: unknown, { copy }: Target): StorageError | undefined {
   if (isStorageError(error, 'FENCED')) return error;
   if (!isStorageError(error, 'SEGMENT_UNKNOWN', 'SEGMENT_SEALED')) return undefined;
   return new StorageError('FENCED', 'The segment was sealed or deleted by another node', {

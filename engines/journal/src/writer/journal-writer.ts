@@ -20,7 +20,7 @@ import { checkpointCodec, type SegmentRow } from '../rows.ts';
 import type { SegmentRows } from '../segment-rows.ts';
 import { AppendWindow } from './append-window.ts';
 import { Ensemble } from './ensemble.ts';
-import { type OwnCopy, RemoteCopy } from './remote-copy.ts';
+import { type LocalCopy, RemoteCopy } from './remote-copy.ts';
 
 const READ_BYTES = 1024 * 1024;
 
@@ -28,28 +28,28 @@ export interface JournalWriterOptions {
   readonly id: SegmentId;
   readonly row: SegmentRow;
   readonly revision: number;
-  /** Of the copy on this node, if it has one. */
+  /** Writer of the local copy, if this node has one. */
   readonly local: CopyWriter | undefined;
   readonly members: Members;
   readonly rows: SegmentRows;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Replicas that were silent. */
+  /** Counts replicas dropped for being unresponsive. */
   readonly leftOut: Counter;
-  /** Nothing is written any more. */
+  /** Called when the writer has stopped. */
   over(): void;
   sealed(row: SegmentRow): Promise<SegmentReader>;
 }
 
-/** Writes a segment on its replicas: an append is acknowledged once enough of them have synced it, and all before it. */
+/** Writes a segment to its replicas. An append is acknowledged once a quorum has synced it and all earlier appends. */
 export class JournalWriter implements SegmentWriter {
   readonly #options: JournalWriterOptions;
   readonly #ensemble: Ensemble;
-  readonly #local: OwnCopy;
+  readonly #local: LocalCopy;
   readonly #window = new AppendWindow();
   #failure: StorageError | undefined;
   #sealing: Promise<{ readonly end: number }> | undefined;
-  /** Core reads on through a writer that is sealed, and by then the copies may have moved. */
+  /** Core keeps reading through a sealed writer, and by then the copies may have moved. */
   #reader: SegmentReader | undefined;
   #isSealed = false;
   #isClosed = false;
@@ -70,7 +70,7 @@ export class JournalWriter implements SegmentWriter {
     this.#local = options.local ?? new RemoteCopy(members, this.#ensemble);
   }
 
-  /** As its row has it now. */
+  /** The segment's current row. */
   get row(): SegmentRow {
     return this.#ensemble.row;
   }
@@ -81,16 +81,16 @@ export class JournalWriter implements SegmentWriter {
   ): Promise<{ readonly next: number }> {
     if (this.#isRolling())
       return Promise.reject(this.#error('SEGMENT_MUST_ROLL', 'The next segment has other replicas'));
-    if (this.#isOver()) return Promise.reject(this.#ending());
+    if (this.#isStopped()) return Promise.reject(this.#stoppedError());
     let bytes = 0;
     let next = base;
     for (const batch of batches) {
       bytes += batch.length;
       next = nextOf(batch);
     }
-    if (!this.#window.hasRoom(bytes))
+    if (!this.#window.hasCapacity(bytes))
       return Promise.reject(this.#error('BACKPRESSURE', `No credit for ${bytes} bytes: wait for ready()`));
-    // what is refused here may be nowhere else either: its offsets are given again
+    // an append rejected locally must not reach any other replica, because its offsets will be reused
     const taken = this.#local.take(batches, base);
     if (!(taken instanceof Promise)) return Promise.reject(taken);
     const appended = this.#window.add({ batches, base, next, bytes });
@@ -108,8 +108,8 @@ export class JournalWriter implements SegmentWriter {
 
   ready(bytes: number): Promise<void> | undefined {
     if (this.#isRolling()) return undefined;
-    if (this.#isOver()) return Promise.reject(this.#ending());
-    return this.#window.hasRoom(bytes) ? this.#local.ready(bytes) : this.#whenReady(bytes);
+    if (this.#isStopped()) return Promise.reject(this.#stoppedError());
+    return this.#window.hasCapacity(bytes) ? this.#local.ready(bytes) : this.#whenReady(bytes);
   }
 
   async flush(): Promise<void> {
@@ -118,7 +118,7 @@ export class JournalWriter implements SegmentWriter {
   }
 
   async checkpoint(checkpoint: SegmentCheckpoint): Promise<void> {
-    if (this.#isOver()) throw this.#ending();
+    if (this.#isStopped()) throw this.#stoppedError();
     await this.#ensemble.checkpoint(checkpointCodec.encode(checkpoint));
   }
 
@@ -154,7 +154,7 @@ export class JournalWriter implements SegmentWriter {
     this.#stop(this.#error('CLOSED', 'The writer was closed', 'unknown'));
   }
 
-  /** Ends it: what was not acknowledged may be there or not. */
+  /** Fails the writer. The outcome of unacknowledged appends is unknown. */
   fail(error: StorageError): void {
     if (this.#failure !== undefined || this.#isSealed || this.#isClosed) return;
     this.#failure = error;
@@ -162,28 +162,32 @@ export class JournalWriter implements SegmentWriter {
     this.#stop(code === 'FENCED' ? error : new StorageError(code, message, { outcome: 'unknown', cause: error }));
   }
 
-  /** Another segment would have more replicas, or better placed ones. One that nobody writes is sealed at once: it gets its copies, and the next append another one. */
+  /**
+   * Requests a roll, because a new segment would have more or better placed replicas. An idle segment is sealed
+   * immediately, so that it gets its missing copies and the next append starts a new one.
+   */
   rollSoon(): void {
-    // an empty one is spared once, since its first append is probably on its way
-    const isAbandoned = this.#mustRoll && !this.#isOver();
+    // an empty segment is skipped once, since its first append is probably in flight
+    const isAbandoned = this.#mustRoll && !this.#isStopped();
     this.#mustRoll = true;
     const { committed, end } = this.#ensemble;
-    if ((this.#isRolling() || isAbandoned) && committed === end) this.seal().catch(() => {}); // whoever appends next is told
+    // the next append gets the error
+    if ((this.#isRolling() || isAbandoned) && committed === end) this.seal().catch(() => {});
   }
 
-  /** Rolls if the replica on a node whose disk was restored from a backup is from before that. */
+  /** Rolls if the replica on a node whose disk was restored from a backup predates the restore. */
   async rollUnlessIntact(node: number): Promise<void> {
     if (!(await this.#ensemble.isIntact(node))) this.rollSoon();
   }
 
-  /** Goes without the replica of a node that is gone. */
+  /** Removes the replica of a node that is gone. */
   leaveOut(node: number): Promise<void> {
     return this.#ensemble.leaveOut(node);
   }
 
   #settle(): void {
-    if (this.#isOver('sealing')) return;
-    const settled = this.#window.settle(this.#ensemble.mayCommit(), this.#ensemble.sent);
+    if (this.#isStopped('sealing')) return;
+    const settled = this.#window.settle(this.#ensemble.committableOffset(), this.#ensemble.sent);
     if (settled !== undefined) this.#ensemble.committed = settled;
   }
 
@@ -194,9 +198,9 @@ export class JournalWriter implements SegmentWriter {
   }
 
   async #seal(): Promise<{ readonly end: number }> {
-    if (this.#isOver('sealing')) throw this.#ending();
+    if (this.#isStopped('sealing')) throw this.#stoppedError();
     await this.flush();
-    if (this.#isOver('sealing')) throw this.#ending();
+    if (this.#isStopped('sealing')) throw this.#stoppedError();
     try {
       const row = await this.#ensemble.seal();
       this.#isSealed = true;
@@ -211,8 +215,8 @@ export class JournalWriter implements SegmentWriter {
   }
 
   async #whenReady(bytes: number): Promise<void> {
-    await this.#window.until(() => this.#window.hasRoom(bytes) || this.#isOver());
-    if (this.#isOver()) throw this.#ending();
+    await this.#window.until(() => this.#window.hasCapacity(bytes) || this.#isStopped());
+    if (this.#isStopped()) throw this.#stoppedError();
     await this.#local.ready(bytes);
   }
 
@@ -220,19 +224,19 @@ export class JournalWriter implements SegmentWriter {
     return this.#mustRoll && this.#ensemble.end > this.row.base && this.#failure === undefined && !this.#isClosed;
   }
 
-  #isOver(also?: 'sealing'): boolean {
+  #isStopped(also?: 'sealing'): boolean {
     const isSealing = this.#sealing !== undefined && also === undefined;
     return this.#failure !== undefined || this.#isClosed || this.#isSealed || isSealing;
   }
 
-  #ending(): StorageError {
+  #stoppedError(): StorageError {
     const cause = this.#failure;
     if (cause?.code === 'FENCED') return cause;
     if (cause !== undefined)
       return new StorageError('WRITER_FAILED', 'The writer has failed', {
         where: `segment ${this.#options.id}`,
         outcome: 'none',
-        hint: 'Recover the segment and go on in a new one',
+        hint: 'Recover the segment and continue in a new one',
         cause,
       });
     if (this.#isClosed) return this.#error('CLOSED', 'The writer is closed');

@@ -1,4 +1,7 @@
-/** Three processes over TCP: the one that is asked, and two hosts. These serve check after check, since the suite opens an engine a thousand times. */
+/**
+ * Three processes over TCP: the one that is asked, and two hosts. These serve check after check, since the suite opens
+ * an engine a thousand times.
+ */
 import { fork } from 'node:child_process';
 import { join } from 'node:path';
 import { StorageError, systemRandom } from '@robustmq/core';

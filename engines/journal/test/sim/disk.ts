@@ -1,6 +1,9 @@
 import { headerDigest, nextOffset, readHeader, StorageError } from '@robustmq/core';
 
-/** As the segment store gives a disk to a replica, which its own tests prove: what is written becomes durable in order, some time later, or not at all. */
+/**
+ * As the segment store gives a disk to a replica, which its own tests prove: what is written becomes durable in order,
+ * some time later, or not at all.
+ */
 export class SimDisk {
   storage;
   /** What lies on it, by name. */

@@ -141,7 +141,10 @@ function left(world, { state, replicas, quorum, copy }, without) {
   return replicas.filter(isThere).length - (state === 'SEALED' ? 1 : replicas.length - quorum + 1);
 }
 
-/** The first disk of a run is lost whatever the rows say: one must never be too many. Others are lost as long as the rows can do without them. */
+/**
+ * The first disk of a run is lost whatever the rows say: one must never be too many. Others are lost as long as the
+ * rows can do without them.
+ */
 async function wipe(world, { node, disk }) {
   if (world.losses > 0 && (await world.rows()).some((row) => left(world, row, disk) < 0)) return;
   world.say(`the disk of node ${node} is wiped`);

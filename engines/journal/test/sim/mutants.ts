@@ -79,7 +79,9 @@ export const MUTANTS = [
   },
   {
     name: 'a takeover seals on the one disk that has answered',
-    changes: [{ file: 'takeover.ts', from: 'if (whole.came.length >= quorum)', to: 'if (whole.came.length >= 1)' }],
+    changes: [
+      { file: 'takeover.ts', from: 'if (whole.succeeded.length >= quorum)', to: 'if (whole.succeeded.length >= 1)' },
+    ],
   },
   {
     name: 'an owner without a replica counts as one',

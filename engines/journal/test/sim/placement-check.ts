@@ -1,6 +1,9 @@
 import { hasRole } from '@robustmq/core';
 
-/** What is wrong with where a sealed segment lies once all is calm, as sentences. It shares no code with the engine's placement. */
+/**
+ * What is wrong with where a sealed segment lies once all is calm, as sentences. It shares no code with the engine's
+ * placement.
+ */
 export function misplacements({ copy, replicas, end }, wanted, machines) {
   const wrong = [];
   const named = machines.filter(({ disk }) => replicas.some(({ storage }) => storage === disk.storage));

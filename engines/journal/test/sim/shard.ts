@@ -3,8 +3,8 @@ import { encodeBatch, sleep } from '@robustmq/core';
 const FOR_A_PERSON = ['CORRUPT', 'SEGMENT_LOST', 'SEGMENT_UNKNOWN', 'FORMAT_TOO_NEW'];
 
 /**
- * A log of segments with one owner after the other, as core has it: who owns it has an epoch, writes down a segment before it makes it, and recovers what
- * is not sealed. Whoever was the owner before goes on until somebody tells.
+ * A log of segments with one owner after the other, as core has it: who owns it has an epoch, writes down a segment
+ * before it makes it, and recovers what is not sealed. Whoever was the owner before goes on until somebody tells.
  */
 export class SimShard {
   readonly name;

@@ -16,7 +16,10 @@ const CHAOS_MS = 12_000;
 /** Within so long after the last fault all is sealed, readable and where it belongs. */
 const CALM_MS = 150_000;
 
-/** Nodes that write segments on each other's disks, in one thread, by a clock that does not run: the same seed gives the same run. */
+/**
+ * Nodes that write segments on each other's disks, in one thread, by a clock that does not run: the same seed gives the
+ * same run.
+ */
 export class World {
   readonly clock = new VirtualClock();
   readonly random;

@@ -2,13 +2,16 @@ import { BATCH_HEADER_BYTES, type BatchHeader, nextOffset, readHeader } from '@r
 import type { Placement } from './format.ts';
 import { corrupt } from './image-error.ts';
 
-/** Where a batch begins in the bytes at hand. */
+/** A batch and its position in the given bytes. */
 export interface FoundBatch {
   readonly at: number;
   readonly header: BatchHeader;
 }
 
-/** The first batch in [from, to) for which `holds` is true. The bytes were checked: what is no batch was none when it was stored. */
+/**
+ * Returns the first batch in [from, to) for which `holds` is true. The bytes have passed their CRC check, so an invalid
+ * batch was already invalid when it was stored.
+ */
 export function findBatch(
   place: Placement,
   bytes: Uint8Array,
@@ -19,14 +22,16 @@ export function findBatch(
   for (let at = from; at < to; ) {
     const header = to - at < BATCH_HEADER_BYTES ? undefined : readHeader(bytes, at);
     if (header === undefined || header.bytes < BATCH_HEADER_BYTES || at + header.bytes > to)
-      throw corrupt(place, 'it was stored with bytes that are no batch');
+      throw corrupt(place, 'it was stored with bytes that are not a batch');
     if (holds(header)) return { at, header };
     at += header.bytes;
   }
   return undefined;
 }
 
-/** Where the batches end that lie in [from, to) and end at or in front of `limit`, at least the first. */
+/**
+ * Returns the end of the last batch in [from, to) that ends at or before `limit`. The first batch is always included.
+ */
 export function batchesUpTo(
   place: Placement,
   bytes: Uint8Array,

@@ -1,5 +1,5 @@
 /**
- * The index of an image: what each block holds and where. An entry, 56 bytes, little-endian:
+ * The index of an image: the content and position of each block. An entry is 56 bytes, little-endian:
  *
  *      0  offset of its first record i64, one past its last i64
  *     16  position u64, bytes u64
@@ -21,14 +21,14 @@ export interface Block {
   readonly batches: number;
 }
 
-/** Blocks by column: a thousand of them are no objects. */
+/** Holds the index in typed arrays, so that a thousand blocks do not need a thousand objects. */
 export class BlockIndex {
   readonly count: number;
   readonly #ends: Float64Array;
   readonly #maxTimestamps: Float64Array;
   readonly #view: DataView;
 
-  /** `bytes` is kept. */
+  /** Keeps a reference to `bytes` without copying it. */
   constructor(bytes: Uint8Array) {
     this.count = bytes.length / BLOCK_ENTRY_BYTES;
     this.#view = viewOf(bytes);
@@ -52,25 +52,28 @@ export class BlockIndex {
     };
   }
 
-  /** The first block with an offset at or above; `count` when there is none. */
+  /** Returns the first block with an offset at or above `offset`, or `count` if there is none. */
   blockOf(offset: number): number {
     return countWhile(this.count, (block) => (this.#ends[block] ?? 0) <= offset);
   }
 
-  /** The first block, from number `from` on, with a timestamp at or above; `count` when there is none. */
+  /**
+   * Returns the first block, starting at number `from`, with a timestamp at or above `timestamp`, or `count` if there
+   * is none.
+   */
   blockOfTimestamp(timestamp: number, from = 0): number {
     for (let i = from; i < this.count; i++) if ((this.#maxTimestamps[i] ?? timestamp) >= timestamp) return i;
     return this.count;
   }
 
-  /** The last block that begins in front of `position`, from number `from` on. */
+  /** Returns the last block that begins before `position`, searching from number `from`. */
   lastBefore(position: number, from: number): number {
     let last = from;
     while (last + 1 < this.count && this.block(last + 1).position < position) last++;
     return last;
   }
 
-  /** True when the blocks lie one behind the other as the footer says, with offsets that go up. */
+  /** Checks that the blocks are contiguous, agree with the footer, and have ascending offsets. */
   fits(footer: ImageFooter): boolean {
     let position = HEADER_BYTES;
     let next = footer.base;

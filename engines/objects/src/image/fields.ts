@@ -1,4 +1,7 @@
-/** 64-bit fields, little-endian, as numbers. What is no safe integer comes back rounded, and no check lets it through. */
+/**
+ * Reads and writes little-endian 64-bit fields as numbers. A value that is not a safe integer is returned rounded and
+ * fails the later validation.
+ */
 
 export function int64At(view: DataView, at: number): number {
   return view.getInt32(at + 4, true) * 2 ** 32 + view.getUint32(at, true);

@@ -1,17 +1,17 @@
 /**
- * The image of one sealed segment, as it lies in an object. Little-endian; positions count from the image's first byte, so it may lie
- * anywhere: an object holds one image, or several small ones one behind the other.
+ * The format of a sealed segment's image in an object. Little-endian. Positions are relative to the image's first byte,
+ * so an object can hold one image or several small ones in a row.
  *
  *     header    64 bytes
  *          0  magic "RMQO" u32, version u32
- *          8  uid, 16 bytes: names the attempt that wrote it
+ *          8  uid, 16 bytes: identifies the attempt that wrote it
  *         24  base u64
  *         32  epoch u32
  *         36  24 bytes of zeros
  *         60  crc u32 of bytes 0..59
- *     batches   whole record batches one behind the other, as they came; read and checked in blocks
- *     state     core's fold at base
- *     index     56 bytes a block (`block-index.ts`)
+ *     batches   whole record batches, contiguous and unmodified; read and checked in blocks
+ *     state     core's producer state at base
+ *     index     56 bytes per block (`block-index.ts`)
  *     footer    128 bytes
  *          0  base u64, end u64
  *         16  epoch u32, blocks u32
@@ -22,9 +22,9 @@
  *         92  digest u32: CRC32C over the headers of all batches
  *         96  smallest base timestamp i64, largest timestamp i64; both -1 without a batch
  *        112  crc u32 of bytes 0..111 and 116..127
- *        116  bytes of the footer u32, version u32, magic "RMQE" u32: there in every version to come
+ *        116  bytes of the footer u32, version u32, magic "RMQE" u32: present in all future versions
  *
- * Who has the footer needs no header: it is for those who find an image from its front, and says nothing else.
+ * The header only repeats fields of the footer. It exists for readers that scan an object from the front.
  */
 import { crc32c } from '@node-rs/crc32';
 import { int64At, setInt64, viewOf } from './fields.ts';
@@ -36,9 +36,9 @@ export const HEADER_BYTES = 64;
 export const FOOTER_BYTES = 128;
 export const BLOCK_ENTRY_BYTES = 56;
 
-/** Where an image lies. */
+/** The location of an image. */
 export interface Placement {
-  /** The whole key of the object. */
+  /** The full key of the object. */
   readonly key: string;
   /** The image's first byte in the object. */
   readonly at: number;
@@ -69,8 +69,8 @@ export interface ImageFooter extends ImageHeader {
   readonly maxTs: number;
 }
 
-/** What is wrong with bytes that should be a header or a footer. */
-export type FormatTrouble =
+/** Why a header or a footer could not be decoded. */
+export type FormatProblem =
   | { readonly trouble: 'damaged'; readonly what: string }
   | { readonly trouble: 'too-new'; readonly version: number };
 
@@ -86,13 +86,13 @@ export function encodeHeader({ uid, base, epoch }: ImageHeader): Uint8Array {
   return bytes;
 }
 
-export function decodeHeader(bytes: Uint8Array): ImageHeader | FormatTrouble {
+export function decodeHeader(bytes: Uint8Array): ImageHeader | FormatProblem {
   if (bytes.length < HEADER_BYTES) return damaged('its header is cut off');
   const view = viewOf(bytes);
   if (view.getUint32(0, true) !== HEADER_MAGIC) return damaged('it does not begin as a segment');
   if (view.getUint32(60, true) !== crc32c(bytes.subarray(0, 60))) return damaged('its header is damaged');
   const version = view.getUint32(4, true);
-  if (version !== IMAGE_VERSION) return ofVersion(version, 'its header');
+  if (version !== IMAGE_VERSION) return versionProblem(version, 'its header');
   return { uid: hexAt(bytes, 8), base: int64At(view, 24), epoch: view.getUint32(32, true) };
 }
 
@@ -122,13 +122,13 @@ export function encodeFooter(footer: ImageFooter): Uint8Array {
   return bytes;
 }
 
-/** `bytes`: exactly the footer's. */
-export function decodeFooter(bytes: Uint8Array): ImageFooter | FormatTrouble {
+/** `bytes` must be exactly the footer. */
+export function decodeFooter(bytes: Uint8Array): ImageFooter | FormatProblem {
   if (bytes.length !== FOOTER_BYTES) return damaged('its footer is cut off');
   const view = viewOf(bytes);
   if (view.getUint32(124, true) !== FOOTER_MAGIC) return damaged('it does not end as a segment');
   const version = view.getUint32(120, true);
-  if (version !== IMAGE_VERSION && !isFlipped(bytes)) return ofVersion(version, 'its footer');
+  if (version !== IMAGE_VERSION && !hasDamagedVersion(bytes)) return versionProblem(version, 'its footer');
   if (view.getUint32(112, true) !== footerCrc(bytes)) return damaged('its footer is damaged');
   const footer: ImageFooter = {
     base: int64At(view, 0),
@@ -151,11 +151,11 @@ export function decodeFooter(bytes: Uint8Array): ImageFooter | FormatTrouble {
   return fits(footer) ? footer : damaged('its footer does not add up');
 }
 
-export function isTrouble(decoded: object | FormatTrouble): decoded is FormatTrouble {
+export function isFormatProblem(decoded: object | FormatProblem): decoded is FormatProblem {
   return 'trouble' in decoded;
 }
 
-/** Each part lies right behind the one before. */
+/** Checks that the parts of the image are contiguous. */
 function fits(footer: ImageFooter): boolean {
   const { base, end, batchBytes, stateAt, stateBytes, indexAt, indexBytes, imageBytes, blocks } = footer;
   return (
@@ -170,8 +170,8 @@ function fits(footer: ImageFooter): boolean {
   );
 }
 
-/** With this version in it the footer is whole: a flipped bit made it another's. */
-function isFlipped(bytes: Uint8Array): boolean {
+/** Detects a damaged version field: the CRC matches once the current version is put back. */
+function hasDamagedVersion(bytes: Uint8Array): boolean {
   const ours = Buffer.from(bytes);
   ours.writeUInt32LE(IMAGE_VERSION, 120);
   return ours.readUInt32LE(112) === footerCrc(ours);
@@ -181,11 +181,11 @@ function footerCrc(bytes: Uint8Array): number {
   return crc32c(bytes.subarray(116, FOOTER_BYTES), crc32c(bytes.subarray(0, 112)));
 }
 
-function ofVersion(version: number, what: string): FormatTrouble {
+function versionProblem(version: number, what: string): FormatProblem {
   return version > IMAGE_VERSION ? { trouble: 'too-new', version } : damaged(`${what} is of version ${version}`);
 }
 
-function damaged(what: string): FormatTrouble {
+function damaged(what: string): FormatProblem {
   return { trouble: 'damaged', what };
 }
 

@@ -1,13 +1,13 @@
 import { StorageError } from '@robustmq/core';
-import type { FormatTrouble, Placement } from './format.ts';
+import type { FormatProblem, Placement } from './format.ts';
 
-const HINT = 'Put the object back as it was, or give the segment up with `topic recover --accept-loss`';
+const HINT = 'Restore the original object, or give up the segment with `topic recover --accept-loss`';
 
 export function corrupt(place: Placement, what: string): StorageError {
   return new StorageError('CORRUPT', `The stored segment is damaged: ${what}`, { where: whereOf(place), hint: HINT });
 }
 
-export function troubleOf(place: Placement, trouble: FormatTrouble): StorageError {
+export function formatError(place: Placement, trouble: FormatProblem): StorageError {
   if (trouble.trouble === 'damaged') return corrupt(place, trouble.what);
   return new StorageError(
     'FORMAT_TOO_NEW',

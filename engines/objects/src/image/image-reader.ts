@@ -7,45 +7,44 @@ import {
   type SegmentState,
   StorageError,
 } from '@robustmq/core';
-import type { FetchOptions, Pieces } from '../read/pieces.ts';
+import type { FetchOptions, PieceCache } from '../read/piece-cache.ts';
 import { ReadAhead } from '../read/read-ahead.ts';
 import { joinViews } from '../read/run.ts';
 import { batchesUpTo, findBatch } from './batches-in-block.ts';
-import { decodeHeader, HEADER_BYTES, type ImageFooter, isTrouble, type Placement } from './format.ts';
-import { corrupt, troubleOf } from './image-error.ts';
+import { decodeHeader, HEADER_BYTES, type ImageFooter, isFormatProblem, type Placement } from './format.ts';
+import { corrupt, formatError } from './image-error.ts';
 import type { IndexCache } from './index-cache.ts';
 import { type LoadedImage, serialsOf } from './loaded-image.ts';
 import { type ReadCursor, ReadCursors } from './read-cursors.ts';
-import { fetchedTwice } from './twice.ts';
+import { refetchIfCorrupt } from './refetch.ts';
 
-/** One read gives no more, whatever is asked for, unless a single batch has more. */
+/** Upper limit for one read, regardless of `maxBytes`, unless a single batch is larger. */
 export const MAX_READ_BYTES: number = 16 * 1024 * 1024;
 
 export interface OpenImageOptions extends FetchOptions {
   readonly indexes: IndexCache;
-  /** How many pieces are fetched ahead at most of a reader that goes from one batch to the next; 0: none. */
+  /** Maximum number of pieces to prefetch for a sequential reader. 0 disables read-ahead. */
   readonly readAheadPieces: number;
-  /** What the image must say of itself: an object in another's place is CORRUPT. */
+  /** Expected footer fields. A mismatch means that this is the wrong object, and is reported as CORRUPT. */
   readonly expect?: Partial<Pick<ImageFooter, 'uid' | 'base' | 'end' | 'epoch' | 'digest'>>;
 }
 
 /**
- * A reader of a sealed segment in an object. All that it gives was checked against its CRC.
+ * Opens a reader for a sealed segment in an object. Everything it returns has passed a CRC check.
  * @throws SEGMENT_LOST, CORRUPT, FORMAT_TOO_NEW, IO_ERROR
  */
-export async function openImage(pieces: Pieces, place: Placement, options: OpenImageOptions): Promise<ImageReader> {
+export async function openImage(pieces: PieceCache, place: Placement, options: OpenImageOptions): Promise<ImageReader> {
   const { indexes, readAheadPieces, expect = {}, signal, ...fetch } = options;
   const image = await indexes.load(place, { ...fetch, ...(signal === undefined ? {} : { signal }) });
   for (const [name, wanted] of Object.entries(expect)) {
-    const found = image.footer[name as keyof typeof expect]; // as it is declared
-    if (wanted !== undefined && found !== wanted)
-      throw corrupt(place, `it is of ${name} ${found}, and should be of ${wanted}`);
+    const found = image.footer[name as keyof typeof expect]; // `Object.entries` loses the key type
+    if (wanted !== undefined && found !== wanted) throw corrupt(place, `its ${name} is ${found}, expected ${wanted}`);
   }
   return new ImageReader(pieces, indexes, place, image, readAheadPieces, fetch);
 }
 
 export class ImageReader implements SegmentReader {
-  readonly #pieces: Pieces;
+  readonly #pieces: PieceCache;
   readonly #indexes: IndexCache;
   readonly #place: Placement;
   readonly #image: LoadedImage;
@@ -54,7 +53,7 @@ export class ImageReader implements SegmentReader {
   #closed = false;
 
   constructor(
-    pieces: Pieces,
+    pieces: PieceCache,
     indexes: IndexCache,
     place: Placement,
     image: LoadedImage,
@@ -80,9 +79,9 @@ export class ImageReader implements SegmentReader {
   }
 
   async state(): Promise<SegmentState> {
-    this.#refuseClosed();
+    this.#throwIfClosed();
     const { stateAt, stateBytes, stateCrc } = this.#image.footer;
-    return await fetchedTwice(this.#pieces, this.#place.key, async () => {
+    return await refetchIfCorrupt(this.#pieces, this.#place.key, async () => {
       const state = await this.#indexes.part(this.#place, stateAt, stateBytes, this.#fetch);
       if (crc32c(state) !== stateCrc) throw corrupt(this.#place, 'its state is damaged');
       return state;
@@ -93,23 +92,22 @@ export class ImageReader implements SegmentReader {
     from: number,
     { maxBytes, signal }: { readonly maxBytes: number; readonly signal?: AbortSignal },
   ): Promise<SegmentRead> {
-    this.#refuseClosed();
-    if (signal?.aborted === true)
-      throw new StorageError('ABORTED', 'The read was given up', { where: this.#place.key });
+    this.#throwIfClosed();
+    if (signal?.aborted === true) throw new StorageError('ABORTED', 'The read was aborted', { where: this.#place.key });
     const { index, footer } = this.#image;
     const number = index.blockOf(from);
     if (number === index.count) return { bytes: new Uint8Array(0), next: footer.end };
     const most = Math.min(maxBytes, MAX_READ_BYTES);
     const { cursor, position } = this.#cursors.at(from);
-    const { bytes, start, until } = await this.#from(from, { number, most, cursor, known: position, signal });
-    // positions from here on are those in `bytes`, which begin with the block
+    const { bytes, start, until } = await this.#blocksFrom(from, { number, most, cursor, known: position, signal });
+    // from here on, positions are relative to `bytes`, which starts at the block
     const origin = index.block(number).position;
     const last = index.block(until);
     const lastAt = last.position - origin;
     const limit = start + most;
     let { end, next } = { end: lastAt + last.bytes, next: last.end };
     if (end > limit) {
-      // blocks in front of the last one fit; of it, what does
+      // all blocks before the last one fit; take as many batches of the last one as fit
       ({ end, next } = batchesUpTo(this.#place, bytes, Math.max(start, lastAt), end, limit));
       if (end > limit && lastAt > start) ({ end, next } = { end: lastAt, next: index.block(until - 1).end });
     }
@@ -119,7 +117,7 @@ export class ImageReader implements SegmentReader {
   }
 
   async offsetForTimestamp(timestamp: number): Promise<number | undefined> {
-    this.#refuseClosed();
+    this.#throwIfClosed();
     const { index } = this.#image;
     const number = index.blockOfTimestamp(timestamp);
     if (number === index.count) return undefined;
@@ -134,8 +132,11 @@ export class ImageReader implements SegmentReader {
     this.#cursors.close();
   }
 
-  /** Blocks from `number` to `until`, which reach as far as `most` bytes behind the batch that holds `from`, and where that begins in them. */
-  async #from(from: number, { number, most, cursor, known, signal }: Wanted): Promise<Found> {
+  /**
+   * Fetches the blocks from `number` to `until`, which cover `most` bytes from the batch that contains `from`. Also
+   * returns that batch's position in them.
+   */
+  async #blocksFrom(from: number, { number, most, cursor, known, signal }: BlockRequest): Promise<FetchedBlocks> {
     const { index } = this.#image;
     const { position, bytes: length } = index.block(number);
     const until = index.lastBefore((known ?? position) + most, number);
@@ -151,16 +152,16 @@ export class ImageReader implements SegmentReader {
     return { bytes: await this.#blocks(number, more, signal), start: first.at, until: more };
   }
 
-  /** The bytes of whole blocks in a row, checked. */
+  /** Returns the CRC-checked bytes of consecutive whole blocks. */
   #blocks(number: number, until: number, signal: AbortSignal | undefined): Promise<Uint8Array> {
-    return fetchedTwice(this.#pieces, this.#place.key, () => this.#fetchBlocks(number, until, signal));
+    return refetchIfCorrupt(this.#pieces, this.#place.key, () => this.#fetchBlocks(number, until, signal));
   }
 
   async #fetchBlocks(number: number, until: number, signal: AbortSignal | undefined): Promise<Uint8Array> {
     const { index } = this.#image;
     const first = index.block(number);
     const last = index.block(until);
-    // the header comes with the first block, and is checked with it
+    // the header is fetched and checked together with the first block
     const from = number === 0 ? 0 : first.position;
     const views = await this.#pieces.range(
       this.#place,
@@ -185,28 +186,28 @@ export class ImageReader implements SegmentReader {
 
   #checkHeader(bytes: Uint8Array): void {
     const header = decodeHeader(bytes.subarray(0, HEADER_BYTES));
-    if (isTrouble(header)) throw troubleOf(this.#place, header);
+    if (isFormatProblem(header)) throw formatError(this.#place, header);
     const { uid, base, epoch } = this.#image.footer;
     if (header.uid !== uid || header.base !== base || header.epoch !== epoch)
-      throw corrupt(this.#place, 'its header and its footer are of two segments');
+      throw corrupt(this.#place, 'its header and its footer belong to different segments');
   }
 
-  #refuseClosed(): void {
+  #throwIfClosed(): void {
     if (this.#closed) throw new StorageError('CLOSED', 'The reader is closed', { where: this.#place.key });
   }
 }
 
-interface Wanted {
-  /** Of the block that holds the offset. */
+interface BlockRequest {
+  /** The number of the block that contains the offset. */
   readonly number: number;
   readonly most: number;
   readonly cursor: ReadCursor;
-  /** Where the batch that holds the offset begins, when the read before has told. */
+  /** The position of the batch that contains the offset, if known from the previous read. */
   readonly known: number | undefined;
   readonly signal: AbortSignal | undefined;
 }
 
-interface Found {
+interface FetchedBlocks {
   readonly bytes: Uint8Array;
   readonly start: number;
   readonly until: number;

@@ -6,30 +6,30 @@ import { encodeFooter, encodeHeader, FOOTER_BYTES, HEADER_BYTES, type ImageHeade
 export const BLOCK_BYTES: number = 256 * 1024;
 
 export interface ImageOptions extends ImageHeader {
-  /** One past the last offset the segment stands for. */
+  /** One past the last offset that the segment covers. */
   readonly end: number;
-  /** Core's fold at `base`. */
+  /** Core's producer state at `base`. */
   readonly state: Uint8Array;
-  /** A block has at most so many, unless a single batch has more; {@link BLOCK_BYTES} by default. */
+  /** Maximum block size, unless a single batch is larger. Defaults to {@link BLOCK_BYTES}. */
   readonly blockBytes?: number;
 }
 
 export interface ImageSummary {
-  /** Of all batches, as in IngestResult. */
+  /** Total size of the batches, as in IngestResult. */
   readonly bytes: number;
   /** The digest of the headers of all batches, as in IngestResult. */
   readonly crc: number;
   readonly imageBytes: number;
-  /** Smallest base timestamp and largest timestamp of all batches; -1 without any. */
+  /** Smallest base timestamp and largest timestamp of all batches, or -1 if there are none. */
   readonly minTs: number;
   readonly maxTs: number;
   readonly blocks: number;
 }
 
 /**
- * The image of a segment as a stream. The chunks of `batches` (whole batches, offsets ascending, in [base, end)) are passed on as they are, not copied: each belongs to
- * whoever takes it until the next is asked for, and no longer, if the source uses its buffers again.
- * @throws BATCH_INVALID from the stream, for batches that don't belong in it
+ * Streams the image of a segment. The chunks of `batches` (whole batches with ascending offsets in [base, end)) are
+ * passed on without copying. If the source reuses its buffers, a chunk is valid only until the next one is requested.
+ * @throws BATCH_INVALID from the stream, for a batch that is out of order or out of range
  */
 export function writeImage(
   options: ImageOptions,
@@ -48,7 +48,10 @@ export function writeImage(
   return { chunks: stream(), summary: () => builder.summary() };
 }
 
-/** The same at once, for a small segment: the chunks of `batches` with what belongs around them. Nothing is copied. */
+/**
+ * The non-streaming variant for a small segment: returns the chunks of `batches` between the header and the trailing
+ * parts. Nothing is copied.
+ */
 export function encodeImage(
   options: ImageOptions,
   batches: readonly Uint8Array[],
@@ -94,11 +97,11 @@ class ImageBuilder {
       if (!(base >= this.#next && end <= this.#options.end))
         throw new StorageError(
           'BATCH_INVALID',
-          `A batch of offsets ${base} to ${end} where ${this.#next} to ${this.#options.end} belongs`,
+          `A batch of offsets ${base} to ${end} is outside the expected range ${this.#next} to ${this.#options.end}`,
         );
       const at0 = HEADER_BYTES + this.#bytes;
       if (this.#open !== undefined && at0 - this.#open.position + bytes > this.#blockBytes) {
-        this.#cover(chunk, from, at);
+        this.#updateCrc(chunk, from, at);
         this.#seal();
         from = at;
       }
@@ -119,10 +122,10 @@ class ImageBuilder {
       this.#bytes += bytes;
       this.#digest = headerDigest(this.#digest, chunk, at);
     });
-    this.#cover(chunk, from, chunk.length);
+    this.#updateCrc(chunk, from, chunk.length);
   }
 
-  /** What lies behind the batches. */
+  /** Returns the parts that follow the batches: state, index and footer. */
   finish(): readonly Uint8Array[] {
     this.#seal();
     const { uid, base, end, epoch, state } = this.#options;
@@ -148,7 +151,7 @@ class ImageBuilder {
     return this.#summary;
   }
 
-  #cover(chunk: Uint8Array, from: number, to: number): void {
+  #updateCrc(chunk: Uint8Array, from: number, to: number): void {
     if (this.#open !== undefined && to > from) this.#open.crc = crc32c(chunk.subarray(from, to), this.#open.crc);
   }
 

@@ -1,31 +1,34 @@
 import { crc32c } from '@node-rs/crc32';
 import { StorageError } from '@robustmq/core';
 import { isAppended } from '../read/appended.ts';
-import type { FetchOptions, Pieces } from '../read/pieces.ts';
+import type { FetchOptions, PieceCache } from '../read/piece-cache.ts';
 import { joinViews } from '../read/run.ts';
 import type { RetryingStore } from '../store/retrying-store.ts';
 import { BlockIndex } from './block-index.ts';
-import { decodeFooter, FOOTER_BYTES, HEADER_BYTES, isTrouble, type Placement } from './format.ts';
-import { corrupt, troubleOf } from './image-error.ts';
+import { decodeFooter, FOOTER_BYTES, HEADER_BYTES, isFormatProblem, type Placement } from './format.ts';
+import { corrupt, formatError } from './image-error.ts';
 import { LoadedImage } from './loaded-image.ts';
-import { fetchedTwice } from './twice.ts';
+import { refetchIfCorrupt } from './refetch.ts';
 
-/** Read at once from the end of an image: has the index of a segment of 256 MiB in blocks of 256 KiB. Smaller images are read as pieces. */
+/**
+ * Bytes fetched from the end of an image in one request, enough for the index of a 256 MiB segment with 256 KiB blocks.
+ * Smaller images are read through the piece cache.
+ */
 export const TAIL_BYTES: number = 64 * 1024;
 
 type Store = Pick<RetryingStore, 'getRange' | 'getTail'>;
 
-/** Indexes of images that were read lately, at most `limit` bytes of them. */
+/** An LRU cache of image indexes, limited to `limitBytes`. */
 export class IndexCache {
   readonly #store: Store;
-  readonly #pieces: Pieces;
+  readonly #pieces: PieceCache;
   readonly #limit: number;
-  /** In the order of their last use. */
+  /** Ordered from least to most recently used. */
   readonly #images = new Map<string, LoadedImage>();
   readonly #loading = new Map<string, Promise<LoadedImage>>();
   #bytes = 0;
 
-  constructor(store: Store, pieces: Pieces, options: { readonly limitBytes: number }) {
+  constructor(store: Store, pieces: PieceCache, options: { readonly limitBytes: number }) {
     this.#store = store;
     this.#pieces = pieces;
     this.#limit = options.limitBytes;
@@ -35,30 +38,30 @@ export class IndexCache {
     return this.#bytes;
   }
 
-  /** @throws CORRUPT, FORMAT_TOO_NEW, and what the store throws */
+  /** @throws CORRUPT, FORMAT_TOO_NEW, and the store's errors */
   async load(place: Placement, options: FetchOptions): Promise<LoadedImage> {
     const name = nameOf(place);
-    const there = this.#images.get(name);
-    if (there !== undefined) {
+    const cached = this.#images.get(name);
+    if (cached !== undefined) {
       this.#images.delete(name);
-      this.#images.set(name, there);
-      return there;
+      this.#images.set(name, cached);
+      return cached;
     }
     const before = this.#loading.get(name);
     if (before !== undefined) return await before;
-    // others may wait for it too: not to be given up by the first
+    // other callers may share this load, so the first caller's signal must not abort it
     const { signal: _, ...unstoppable } = options;
     const load = (): Promise<LoadedImage> => this.#load(place, unstoppable);
-    const loading = fetchedTwice(this.#pieces, place.key, load).finally(() => {
+    const loading = refetchIfCorrupt(this.#pieces, place.key, load).finally(() => {
       if (this.#loading.get(name) === loading) this.#loading.delete(name);
     });
     this.#loading.set(name, loading);
     const image = await loading;
-    if (this.#loading.get(name) === undefined && !this.#images.has(name)) this.#keep(name, image);
+    if (this.#loading.get(name) === undefined && !this.#images.has(name)) this.#insert(name, image);
     return image;
   }
 
-  /** Forgets the images of an object. */
+  /** Evicts all images of an object. */
   drop(key: string): void {
     for (const [name, image] of this.#images) {
       if (!name.startsWith(`${key}\n`)) continue;
@@ -67,7 +70,7 @@ export class IndexCache {
     }
   }
 
-  /** Part of an image that isn't one of its blocks. */
+  /** Reads a part of an image that is outside its blocks. */
   async part(place: Placement, at: number, bytes: number, options: FetchOptions): Promise<Uint8Array> {
     if (bytes === 0) return new Uint8Array(0);
     const kept = this.#pieces.kept(place, place.at + at, bytes);
@@ -80,14 +83,14 @@ export class IndexCache {
     checkPlace(place);
     const tail = await this.#tail(place, options);
     const footer = decodeFooter(tail.subarray(tail.length - FOOTER_BYTES));
-    if (isTrouble(footer)) throw troubleOf(place, footer);
+    if (isFormatProblem(footer)) throw formatError(place, footer);
     if (footer.imageBytes !== place.bytes)
       throw corrupt(place, `it says that it has ${footer.imageBytes} bytes, ${place.bytes} were stored`);
     const { indexAt, indexBytes, indexCrc } = footer;
     const inTail = Math.min(indexBytes, tail.length - FOOTER_BYTES);
     const rest = await this.part(place, indexAt, indexBytes - inTail, options);
     const end = tail.length - FOOTER_BYTES;
-    // a copy: the tail has more than what is kept
+    // copy the index, so that the cache does not retain the whole tail
     const index = Buffer.concat([rest, tail.subarray(end - inTail, end)]);
     if (crc32c(index) !== indexCrc) throw corrupt(place, 'its index is damaged');
     const blocks = new BlockIndex(index);
@@ -98,7 +101,7 @@ export class IndexCache {
   async #tail(place: Placement, options: FetchOptions): Promise<Uint8Array> {
     const { key, at, bytes, objectBytes } = place;
     const wanted = Math.min(bytes, TAIL_BYTES);
-    // only of a whole object the store knows where it ends
+    // a tail read works only if the image is at the end of an object that is not appended to
     if (bytes <= TAIL_BYTES || at + bytes < objectBytes || isAppended(key))
       return await this.part(place, bytes - wanted, wanted, options);
     const kept = this.#pieces.kept(place, at + bytes - wanted, wanted);
@@ -109,7 +112,7 @@ export class IndexCache {
     return tail;
   }
 
-  #keep(name: string, image: LoadedImage): void {
+  #insert(name: string, image: LoadedImage): void {
     this.#images.set(name, image);
     this.#bytes += image.bytes;
     for (const [oldest, { bytes }] of this.#images) {
@@ -128,5 +131,5 @@ function checkPlace(place: Placement): void {
   const { at, bytes, objectBytes } = place;
   if (![at, bytes, objectBytes].every((one) => Number.isSafeInteger(one)) || at < 0 || at + bytes > objectBytes)
     throw new StorageError('INVALID_ARGUMENT', `No ${bytes} bytes from ${at} in ${objectBytes}`, { where: place.key });
-  if (bytes < HEADER_BYTES + FOOTER_BYTES) throw corrupt(place, `${bytes} bytes are no segment`);
+  if (bytes < HEADER_BYTES + FOOTER_BYTES) throw corrupt(place, `${bytes} bytes are too few for a segment`);
 }

@@ -2,11 +2,14 @@ import type { View } from '../read/run.ts';
 import type { BlockIndex } from './block-index.ts';
 import type { ImageFooter } from './format.ts';
 
-/** Footer and index of an image, shared by its readers, and which of its blocks were checked in which runs of memory. */
+/**
+ * An image's footer and index, shared by its readers. Also records which blocks have passed their CRC check, and in
+ * which buffers.
+ */
 export class LoadedImage {
   readonly footer: ImageFooter;
   readonly index: BlockIndex;
-  /** Two for each block: the serials of the runs that hold its beginning and its end; -1: not checked. */
+  /** Two entries per block: the serials of the buffers that held its start and its end, or -1 if it is unchecked. */
   readonly #checked: Float64Array;
 
   constructor(footer: ImageFooter, index: BlockIndex) {
@@ -15,7 +18,7 @@ export class LoadedImage {
     this.#checked = new Float64Array(index.count * 2).fill(-1);
   }
 
-  /** About what it takes in memory. */
+  /** Approximate memory usage. */
   get bytes(): number {
     return 512 + this.footer.indexBytes + this.index.count * 32;
   }
@@ -30,7 +33,10 @@ export class LoadedImage {
   }
 }
 
-/** The serials of what holds [from, to) of the views; -1 when there are more than two. */
+/**
+ * Returns the serials of the first and last buffer that hold [from, to) of the views, or -1 if the range spans more
+ * than two.
+ */
 export function serialsOf(views: readonly View[], from: number, to: number): readonly [number, number] {
   let first = -1;
   let last = -1;

@@ -1,40 +1,48 @@
 import type { ReadAhead } from '../read/read-ahead.ts';
 
-/** An offset, and the batch that holds it. */
-export interface Place {
+/** An offset and the position of the batch that contains it. */
+export interface OffsetPosition {
   readonly offset: number;
   readonly position: number;
 }
 
-/** Of one who goes on reading where the read before ended. */
+/** The state of one sequential reader. */
 export interface ReadCursor {
   readonly ahead: ReadAhead;
-  /** Of the read before: what was read and did not fit behind other batches is read once more, which is no jump. */
-  began: Place;
-  ended: Place;
+  /**
+   * Where the previous read began. A caller rereads batches that did not fit into its response, which still counts as
+   * sequential.
+   */
+  began: OffsetPosition;
+  ended: OffsetPosition;
 }
 
-const NOWHERE: Place = { offset: -1, position: -1 };
-/** Those who read one segment at once, at different places; of more, the ones that stood still for longest begin anew. */
-const MOST = 8;
+const NO_POSITION: OffsetPosition = { offset: -1, position: -1 };
+/** Maximum number of sequential readers tracked per segment. Beyond that, the least recently used cursor is dropped. */
+const MAX_CURSORS = 8;
 
-/** Several may read a segment by the same reader: what is read ahead for one must not end with each read of another. */
+/**
+ * Several consumers may share one segment reader. Each gets its own cursor, so that one consumer's read does not cancel
+ * another's read-ahead.
+ */
 export class ReadCursors {
   readonly #begin: () => ReadAhead;
-  /** The one that moved last comes last. */
+  /** Ordered from least to most recently used. */
   readonly #cursors: ReadCursor[] = [];
 
   constructor(begin: () => ReadAhead) {
     this.#begin = begin;
   }
 
-  /** The cursor that goes on at `offset`, and where that lies; or a new one, for which nothing lies anywhere. */
+  /**
+   * Returns the cursor that continues at `offset` and the position of that offset, or a new cursor without a position.
+   */
   at(offset: number): { readonly cursor: ReadCursor; readonly position: number | undefined } {
     const index = this.#cursors.findLastIndex(({ began, ended }) => ended.offset === offset || began.offset === offset);
     const [known] = index < 0 ? [] : this.#cursors.splice(index, 1);
-    const cursor = known ?? { ahead: this.#begin(), began: NOWHERE, ended: NOWHERE };
+    const cursor = known ?? { ahead: this.#begin(), began: NO_POSITION, ended: NO_POSITION };
     this.#cursors.push(cursor);
-    if (this.#cursors.length > MOST) this.#cursors.shift()?.ahead.close();
+    if (this.#cursors.length > MAX_CURSORS) this.#cursors.shift()?.ahead.close();
     const place = [cursor.ended, cursor.began].find((one) => one.offset === offset);
     return { cursor, position: place?.position };
   }

@@ -1,37 +1,40 @@
 /**
- * A file that this process appends to, and nobody else, until it has its size; then another one. It goes on in a new file after any failure too: what became of the last
- * append is not known then, and some stores refuse the next one for a minute. What nobody was told of is garbage at the end of a file.
+ * A file that only this process appends to. It rolls to a new file at the size limit and after any failure, because the
+ * outcome of the last append is then unknown and some stores reject the next append for a minute. Unacknowledged data
+ * stays at the end of the old file as garbage.
  */
 import { type Clock, isStorageError, type Random, StorageError } from '@robustmq/core';
-import { Backoff, REFUSAL_PATIENCE_MS } from '../store/backoff.ts';
+import { Backoff, DENIED_TIMEOUT_MS } from '../store/backoff.ts';
 import type { RetryingOptions, RetryingStore } from '../store/retrying-store.ts';
 
 export interface GrowingFileOptions {
   readonly store: RetryingStore;
   readonly clock: Clock;
   readonly random: Random;
-  /** A file takes no more once it has so many bytes. */
+  /** The file rolls once it has this many bytes. */
   readonly limitBytes: number;
   readonly patienceMs: number;
   keyOf(object: string): string;
-  /** Names the next file; Meta knows that it may be there when this has resolved. */
+  /** Allocates the name of the next file. When this resolves, Meta records that the file may exist. */
   next(): Promise<{ readonly object: string; readonly number: number }>;
-  /** It is there, and is not to be deleted before `closed`, even if nothing in it is needed any more. */
+  /**
+   * The file now exists. It must not be deleted before `closed` is called, even if nothing in it is needed any more.
+   */
   opened(object: string): void;
   closed(object: string): void;
-  /** Something was appended to it. @returns to be called once rows lead to that, or never will */
+  /** Pins the file after an append. @returns a function to call once rows point to the appended data, or never will */
   pin(object: string): () => void;
-  /** It may or may not be there, and nothing will lead to it. */
+  /** The file may or may not exist, and no row will point to it. */
   doubt(object: string): void;
 }
 
-/** Where something was appended. */
+/** The location of appended data. */
 export interface Appended {
   readonly object: string;
   readonly number: number;
-  /** Byte in the file. */
+  /** Byte position in the file. */
   readonly from: number;
-  /** To be called once rows lead to it, or never will: until then the file stays. */
+  /** Call this once rows point to the data, or never will. The file is not deleted before that. */
   settled(): void;
 }
 
@@ -51,7 +54,7 @@ export class GrowingFile {
     this.#options = options;
   }
 
-  /** `body` is made anew for each file that it is tried in. Tried again for as long as there is patience. */
+  /** Appends, and retries until the timeout. `body` is called again for each attempt, since the file may differ. */
   append(
     body: (file: { readonly number: number }) => readonly Uint8Array[],
     options: RetryingOptions,
@@ -59,12 +62,15 @@ export class GrowingFile {
     const attempt = async (): Promise<Appended> => {
       const chunks = body(await this.#current());
       const bytes = chunks.reduce((sum, { length }) => sum + length, 0);
-      return await this.#once(chunks, options, () => bytes);
+      return await this.#appendOnce(chunks, options, () => bytes);
     };
-    return this.#inTurn(() => this.#tryAgain(attempt, () => true));
+    return this.#serialized(() => this.#retry(attempt, () => true));
   }
 
-  /** Tried again until something of the chunks has been read: that can't be read again. @returns also how many bytes it was */
+  /**
+   * Appends a stream. Retries only while no chunk has been read, because the stream cannot be replayed.
+   * @returns the location and the number of bytes
+   */
   stream(chunks: AsyncIterable<Uint8Array>, options: RetryingOptions): Promise<Appended & { readonly bytes: number }> {
     let isRead = false;
     let bytes = 0;
@@ -75,8 +81,8 @@ export class GrowingFile {
         yield chunk;
       }
     };
-    const attempt = (): Promise<Appended> => this.#once(counted(), options, () => bytes);
-    return this.#inTurn(async () => ({ ...(await this.#tryAgain(attempt, () => !isRead)), bytes }));
+    const attempt = (): Promise<Appended> => this.#appendOnce(counted(), options, () => bytes);
+    return this.#serialized(async () => ({ ...(await this.#retry(attempt, () => !isRead)), bytes }));
   }
 
   async close(): Promise<void> {
@@ -85,7 +91,7 @@ export class GrowingFile {
     this.#roll();
   }
 
-  #inTurn<T>(run: () => Promise<T>): Promise<T> {
+  #serialized<T>(run: () => Promise<T>): Promise<T> {
     const running = this.#last.then(() => {
       if (this.#closing.signal.aborted) throw new StorageError('CLOSED', 'The engine is closed');
       return run();
@@ -94,23 +100,23 @@ export class GrowingFile {
     return running;
   }
 
-  async #tryAgain(attempt: () => Promise<Appended>, mayAgain: () => boolean): Promise<Appended> {
-    const { clock, random, patienceMs } = this.#options;
-    const backoff = new Backoff(clock, random, patienceMs);
+  async #retry(attempt: () => Promise<Appended>, mayRetry: () => boolean): Promise<Appended> {
+    const { clock, random, patienceMs: timeoutMs } = this.#options;
+    const backoff = new Backoff(clock, random, timeoutMs);
     for (;;) {
       try {
         return await attempt();
       } catch (error) {
-        // a file that somebody has deleted takes nothing more with it: there is another one
-        const isPassing = isStorageError(error) && (error.retryable || error.code === 'SEGMENT_LOST');
-        if (!isPassing || !mayAgain()) throw error;
-        if (error.code === 'STORE_DENIED' && backoff.elapsedMs >= REFUSAL_PATIENCE_MS) throw error;
+        // if the file was deleted externally, the append can continue in a new file
+        const isTransient = isStorageError(error) && (error.retryable || error.code === 'SEGMENT_LOST');
+        if (!isTransient || !mayRetry()) throw error;
+        if (error.code === 'STORE_DENIED' && backoff.elapsedMs >= DENIED_TIMEOUT_MS) throw error;
         if (!(await backoff.wait(this.#closing.signal))) throw error;
       }
     }
   }
 
-  async #once(
+  async #appendOnce(
     body: readonly Uint8Array[] | AsyncIterable<Uint8Array>,
     options: RetryingOptions,
     bytes: () => number,
@@ -125,7 +131,7 @@ export class GrowingFile {
     try {
       await store.append(keyOf(object), from, body, { ...options, takesNoMore });
     } catch (error) {
-      // surely not there: the name is as good for the next try
+      // the file was certainly not created, so the next attempt can reuse its name
       if (from === 0 && isStorageError(error) && error.outcome === 'none') throw error;
       if (from === 0) this.#options.doubt(object);
       this.#roll();

@@ -1,12 +1,13 @@
 /**
- * A write-ahead object: runs of many segments, as they were appended, one behind the other. Rows in Meta say where each lies, so nothing of
- * this is needed to read it; the index and the footer let an operator, or `archive verify`, see what an object holds.
- * A file that is appended to holds several of these, one behind the other; what is said of places counts from where each begins.
+ * A write-ahead object: runs of many segments, contiguous and as they were appended. Rows in Meta locate each run, so
+ * reads do not need this structure. The index and the footer let an operator or `archive verify` see what an object
+ * holds. An appended file holds several of these in a row, and positions are relative to the start of each.
  *
  *     0     magic 'RWAL' (4), version u16, zero u16, session's uid (16), number u64
  *    32     runs
  *     i     index: per run  uid of the segment (16), at u64, bytes u32, base u64, next u64, CRC32C u32
- *   -32     footer: index at u64, runs u32, CRC32C of index u32, CRC32C of the header u32, zero u32, magic 'LAWR', CRC32C of the 28 bytes before u32
+ *   -32     footer: index at u64, runs u32, CRC32C of index u32, CRC32C of the header u32, zero u32,
+ *           magic 'LAWR', CRC32C of the 28 bytes before u32
  */
 import { crc32c } from '@node-rs/crc32';
 
@@ -29,7 +30,7 @@ export interface PlacedRun {
   readonly crc: number;
 }
 
-/** One buffer of all, and where each run lies in it. */
+/** Encodes all runs into one buffer, and returns the position of each. */
 export function encodeLogObject(
   object: { readonly uid: string; readonly number: number },
   runs: readonly Run[],

@@ -7,22 +7,22 @@ import type { RetryingOptions, RetryingStore } from '../store/retrying-store.ts'
 import type { GrowingFile } from './growing-file.ts';
 import { encodeLogObject, type PlacedRun, type Run } from './log-object.ts';
 
-/** Where the runs of one flush lie. */
+/** Where the runs of one flush are stored. */
 export interface StoredLog {
   readonly object: string;
   readonly number: number;
-  /** Of what was appended to a file: where it begins. */
+  /** For data appended to a file: its start position. */
   readonly from?: number;
-  /** Of the object, or of what was appended. */
+  /** The size of the object or of the appended data. */
   readonly objectBytes: number;
   readonly placed: readonly PlacedRun[];
-  /** An earlier try may still arrive. */
+  /** Whether an earlier attempt may still reach the store. */
   readonly mayArriveLate: boolean;
-  /** To be called once rows lead to it, or never will. */
+  /** Call this once rows point to the data, or never will. */
   settled(): void;
 }
 
-/** What takes the node's write-ahead log. */
+/** The destination of the node's write-ahead log. */
 export interface LogTarget {
   put(runs: readonly Run[], options: Pick<RetryingOptions, 'for'>): Promise<StoredLog>;
 }
@@ -30,20 +30,20 @@ export interface LogTarget {
 export interface LogTargetOptions {
   readonly session: WriterSession;
   readonly names: ObjectNames;
-  /** A whole object that readers may want soon, by its key. */
+  /** Caches a whole object that readers may need soon. */
   keep(key: string, body: Uint8Array): void;
 }
 
 export interface LogObjectsOptions extends LogTargetOptions {
   readonly store: RetryingStore;
   readonly random: Random;
-  /** The object may or may not be there, and no row will ever lead to it. */
+  /** The object may or may not exist, and no row will ever point to it. */
   doubt(object: string): void;
-  /** It was put, and an earlier try to put it may still arrive. */
+  /** The object was put, but an earlier attempt may still reach the store. */
   mayArriveLate(object: string): void;
 }
 
-/** Each flush is an object of its own. */
+/** Puts each flush as a separate object. */
 export class LogObjects implements LogTarget {
   readonly #options: LogObjectsOptions;
 
@@ -62,7 +62,7 @@ export class LogObjects implements LogTarget {
   }
 }
 
-/** Flushes are appended to a file, one after the other. */
+/** Appends the flushes to a file, one after another. */
 export class LogFile implements LogTarget {
   readonly #options: LogTargetOptions & { readonly file: GrowingFile };
 

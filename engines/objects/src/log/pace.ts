@@ -1,31 +1,35 @@
 /**
- * When the next write-ahead object is put. Pure: the engine asks with real time, the forecast of costs with a made-up one.
+ * Decides when the next write-ahead object is put. It is a pure function: the engine calls it with real time, the cost
+ * forecast with simulated time.
  *
- * After a pause the first append waits `idleFlushMs` only, so that a lone message is not slow; then objects are `flushIntervalMs` apart,
- * so that a busy node puts few and large ones. A full buffer goes at once. What the budget of requests does not allow yet waits longer,
- * however full the buffer is: the bill is a promise, too.
+ * After a pause, the first append waits only `idleFlushMs`, so that a single message has low latency. After that,
+ * objects are `flushIntervalMs` apart, so that a busy node puts few, large objects. A full buffer is flushed
+ * immediately. The request budget delays even a full buffer, because the cost limit is a guarantee too.
  */
 export interface PaceSettings {
-  /** A buffer of so many bytes is put at once. */
+  /** A buffer of this size is flushed immediately. */
   readonly flushBytes: number;
   readonly flushIntervalMs: number;
   readonly idleFlushMs: number;
-  /** Objects on their way at once. */
+  /** Maximum number of concurrent uploads. */
   readonly uploads: number;
 }
 
 export interface PaceState {
   readonly bufferedBytes: number;
-  /** When the oldest of it came, ms. */
+  /** When the oldest buffered append arrived, in ms. */
   readonly bufferedSince: number;
-  /** When the last object was sent off; -Infinity: never. */
+  /** When the last upload started, or -Infinity if there has been none. */
   readonly lastFlush: number;
   readonly uploading: number;
-  /** How long the budget makes a request wait that is asked for now, ms. */
+  /** How long the request budget would delay a request issued now, in ms. */
   readonly budgetDelayMs: number;
 }
 
-/** Milliseconds from `now` until the buffer should be put; `undefined`: not before something else happens. */
+/**
+ * Returns the milliseconds from `now` until the next flush, or `undefined` if the buffer is empty or all upload slots
+ * are in use.
+ */
 export function flushDelay(settings: PaceSettings, state: PaceState, now: number): number | undefined {
   if (state.bufferedBytes === 0 || state.uploading >= settings.uploads) return undefined;
   const byTime = Math.max(state.bufferedSince + settings.idleFlushMs, state.lastFlush + settings.flushIntervalMs) - now;

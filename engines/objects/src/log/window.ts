@@ -8,8 +8,8 @@ interface Waiting {
 }
 
 /**
- * Bytes of appends that are not settled, over all writers of an instance: what bounds its memory. First come, first served. One append that is larger
- * than all of it goes alone.
+ * Limits the bytes of unsettled appends across all writers of an instance, which bounds its memory. Waiters are served
+ * in FIFO order. An append larger than the whole window is admitted only when the window is empty.
  */
 export class Window {
   readonly bytes: number;
@@ -26,32 +26,32 @@ export class Window {
 
   /** @throws BACKPRESSURE */
   take(bytes: number): void {
-    if (!this.#has(bytes))
-      throw new StorageError('BACKPRESSURE', `${this.#used} of ${this.bytes} bytes are on their way`);
+    if (!this.#hasCapacity(bytes))
+      throw new StorageError('BACKPRESSURE', `${this.#used} of ${this.bytes} bytes are in flight`);
     this.#used += bytes;
   }
 
   give(bytes: number): void {
     this.#used -= bytes;
-    for (let next = this.#waiting[0]; next !== undefined && this.#has(next.bytes); next = this.#waiting[0]) {
+    for (let next = this.#waiting[0]; next !== undefined && this.#hasCapacity(next.bytes); next = this.#waiting[0]) {
       this.#waiting.shift();
       next.resolve();
     }
   }
 
   ready(bytes: number, owner: object): Promise<void> | undefined {
-    if (this.#has(bytes)) return undefined;
+    if (this.#hasCapacity(bytes)) return undefined;
     return new Promise((resolve, reject) => this.#waiting.push({ bytes, owner, resolve, reject }));
   }
 
-  /** Tells those who wait for `owner`, or all, that there will be no credit. */
-  refuse(error: StorageError, owner?: object): void {
+  /** Rejects the waiters of `owner`, or all waiters. */
+  rejectWaiters(error: StorageError, owner?: object): void {
     const refused = this.#waiting.filter((one) => owner === undefined || one.owner === owner);
     this.#waiting = this.#waiting.filter((one) => !refused.includes(one));
     for (const { reject } of refused) reject(error);
   }
 
-  #has(bytes: number): boolean {
+  #hasCapacity(bytes: number): boolean {
     return this.#used === 0 || this.#used + bytes <= this.bytes;
   }
 }

@@ -1,39 +1,40 @@
 /**
- * What this engine keeps in its part of Meta. Meta is the truth: an object counts for nothing until a row leads to it, and no row leads to an
- * object before it is whole in the store.
+ * The rows that this engine stores in its part of Meta. Meta is the source of truth: an object has no effect until a
+ * row points to it, and no row points to an object before it is completely stored.
  *
- *     medium                        the cluster that the objects belong to
- *     life/<node>                   the session of the process that may write for a node: a new one fences the one before
- *     room/<node>                   numbers of log objects that this session may have put
- *     dead/<node>-<life>            a session that is over, whose orphans wait to be swept
- *     s/<segment>                   a segment: whoever rewrites its row fences all who knew it as it was
- *     c/<uid>                       core's newest checkpoint of an open segment; it goes in the commit that seals or deletes the segment
- *     p/<uid>/<base>                where a run of an open or not yet compacted segment lies, by the segment's uid
- *     o/<object>                    an object that is there, or that is about to be put
+ *     medium               the cluster that the objects belong to
+ *     life/<node>          the session that may write for a node; a new session fences the previous one
+ *     room/<node>          the numbers of the log objects that this session may have put
+ *     dead/<node>-<life>   an ended session whose orphans have not been swept yet
+ *     s/<segment>          a segment; rewriting the row fences everyone who holds an older revision
+ *     c/<uid>              core's latest checkpoint of an open segment; deleted by the commit that
+ *                          seals or deletes the segment
+ *     p/<uid>/<base>       the location of a run of an open or not yet compacted segment, by segment uid
+ *     o/<object>           an object that exists or is about to be put
  *
- * `life` in keys and rows is the number of a writer session: what is stored keeps its names.
+ * In stored keys and rows, `life` is the number of a writer session.
  */
 import { type RowCodec, rowCodec } from '@robustmq/core';
 
 export interface MediumRow {
   readonly cluster: string;
-  /** The mark that names the cluster has been put into the bucket. */
+  /** Whether the marker that names the cluster has been put into the bucket. */
   readonly marked: boolean;
-  /** What the mark says, where that is more than the cluster's name: since the archive was restored. */
+  /** The marker's content if it is more than the cluster's name, which is the case after a restore from the archive. */
   readonly mark?: string;
 }
 
-export interface LifeRow {
+export interface SessionRow {
   readonly life: number;
-  /** Part of its objects' names, so that they are nobody else's even if Meta should ever give a number twice. */
+  /** Part of the session's object names, which keeps them unique even if Meta ever issues a number twice. */
   readonly uid: string;
 }
 
-export interface RoomRow {
+export interface ReservationRow {
   readonly life: number;
-  /** Log objects of this session have numbers below this, */
+  /** All log objects of this session have numbers below this. */
   readonly reserved: number;
-  /** and what came of all below this is known: a row leads to them, or they have been deleted. */
+  /** The outcome of every log object below this number is known: a row points to it, or it has been deleted. */
   readonly settled: number;
 }
 
@@ -41,33 +42,38 @@ export interface DeadRow {
   readonly uid: string;
   readonly reserved: number;
   readonly settled: number;
-  /** Wall time, ms: what it had sent may arrive for a while after that. */
+  /** Wall time in ms. Requests that the session had sent may still arrive for a while after it. */
   readonly fencedAt: number;
 }
 
-/** Where the image of a sealed segment lies. */
+/** The location of a sealed segment's image. */
 export interface Place {
   /** The object's name below the cluster's prefix. */
   readonly object: string;
   readonly at: number;
   readonly bytes: number;
   readonly objectBytes: number;
-  /** Of what was appended to a file: where that begins. It counts as an object of its own, of `objectBytes`. */
+  /**
+   * For data appended to a file: its start position. The data is treated as a separate object of `objectBytes` bytes.
+   */
   readonly from?: number;
 }
 
 export interface SegmentRow {
   readonly uid: string;
-  /** `<node>-<life>` that wrote or sealed it. */
+  /** The session (`<node>-<life>`) that wrote or sealed the segment. */
   readonly life: string;
   readonly base: number;
   readonly epoch: number;
   /** -1 while open. */
   readonly end: number;
-  /** Core's state in base64 while it is small; else an object holds it. Absent once there is a place, which has it, too. */
+  /**
+   * Core's state in base64 if it is small; a larger state is in `stateObject`. Absent once `place` is set, because the
+   * image contains the state.
+   */
   readonly state?: string;
   readonly stateObject?: { readonly object: string; readonly bytes: number; readonly strayed?: boolean };
-  /** Of a segment that came whole. */
+  /** Set for an ingested segment. */
   readonly ingest?: { readonly attempt: string; readonly bytes: number; readonly crc: number };
   readonly place?: Place;
 }
@@ -81,7 +87,7 @@ export interface CheckpointRow {
 export interface PointerRow {
   readonly object: string;
   readonly objectBytes: number;
-  /** Of what was appended to a file: where that begins. */
+  /** For data appended to a file: its start position. */
   readonly from?: number;
   readonly at: number;
   readonly bytes: number;
@@ -95,19 +101,22 @@ export interface PointerRow {
 
 export interface ObjectRow {
   readonly kind: 'log' | 'segment' | 'state';
-  /** `planned`: it may be there, in part or whole. `stored`: it is. */
+  /** `planned`: the object may exist, partly or completely. `stored`: it exists. */
   readonly state: 'planned' | 'stored';
-  /** `<node>-<life>` that puts it. */
+  /** The session (`<node>-<life>`) that puts the object. */
   readonly life: string;
-  /** Of an upload in parts that has begun. */
+  /** The id of a multipart upload that has begun. */
   readonly upload?: string;
-  /** A try of its put ended without a word, and may still arrive: it is not forgotten before that. */
+  /**
+   * An attempt to put the object got no response and may still arrive. The row is kept until that is no longer
+   * possible.
+   */
   readonly strayed?: boolean;
 }
 
 export const mediumCodec: RowCodec<MediumRow> = rowCodec('M', 1, (json) => checked(json, ['cluster'], []));
-export const lifeCodec: RowCodec<LifeRow> = rowCodec('L', 1, (json) => checked(json, ['uid'], ['life']));
-export const roomCodec: RowCodec<RoomRow> = rowCodec('R', 1, (json) =>
+export const sessionCodec: RowCodec<SessionRow> = rowCodec('L', 1, (json) => checked(json, ['uid'], ['life']));
+export const reservationCodec: RowCodec<ReservationRow> = rowCodec('R', 1, (json) =>
   checked(json, [], ['life', 'reserved', 'settled']),
 );
 export const deadCodec: RowCodec<DeadRow> = rowCodec('D', 1, (json) =>
@@ -129,13 +138,13 @@ export const SEGMENT_PREFIX = 's/';
 export const POINTER_PREFIX = 'p/';
 export const OBJECT_PREFIX = 'o/';
 export const DEAD_PREFIX = 'dead/';
-export const LIFE_PREFIX = 'life/';
+export const SESSION_PREFIX = 'life/';
 
-export function lifeKey(node: number): string {
-  return `${LIFE_PREFIX}${node}`;
+export function sessionKey(node: number): string {
+  return `${SESSION_PREFIX}${node}`;
 }
 
-export function roomKey(node: number): string {
+export function reservationKey(node: number): string {
   return `room/${node}`;
 }
 
@@ -155,7 +164,7 @@ export function pointerPrefix(uid: string): string {
   return `${POINTER_PREFIX}${uid}/`;
 }
 
-/** In order of offsets: the widest has 16 digits. */
+/** Offsets are padded to 16 digits, the maximum, so that the keys sort in offset order. */
 export function pointerKey(uid: string, base: number): string {
   return `${pointerPrefix(uid)}${String(base).padStart(16, '0')}`;
 }
@@ -165,7 +174,7 @@ export function objectKey(object: string): string {
 }
 
 function checked<Row>(json: Record<string, unknown>, texts: readonly string[], numbers: readonly string[]): Row {
-  for (const key of texts) if (typeof json[key] !== 'string') throw new Error(`${key} is not a text`);
+  for (const key of texts) if (typeof json[key] !== 'string') throw new Error(`${key} is not a string`);
   for (const key of numbers) if (!Number.isSafeInteger(json[key])) throw new Error(`${key} is not a whole number`);
-  return json as Row; // every field was looked at
+  return json as Row; // the required fields were validated above
 }

@@ -1,10 +1,10 @@
 import { type Clock, datedTime, type MetaGuard, type Random, type RetryingMeta, StorageError } from '@robustmq/core';
 import { logObject } from '../keys.ts';
-import { deadCodec, deadKey, lifeCodec, lifeKey, roomCodec, roomKey } from './rows.ts';
+import { deadCodec, deadKey, reservationCodec, reservationKey, sessionCodec, sessionKey } from './rows.ts';
 
-/** Numbers of log objects that are reserved in Meta at once: so many a session leaves to be swept at most. */
-const RESERVED_AT_ONCE = 64;
-/** The next ones are asked for when so few are left. */
+/** How many log object numbers are reserved in Meta at a time. This bounds what a session leaves to be swept. */
+const RESERVATION_SIZE = 64;
+/** More numbers are reserved when fewer than this many remain. */
 const RESERVE_BELOW = 16;
 
 export interface SessionOptions {
@@ -15,50 +15,51 @@ export interface SessionOptions {
 }
 
 /**
- * One process of a node, as far as it may write. Every commit that makes an object count is guarded by the session's row, so that one commit ends
- * all that a former process may still have on its way.
+ * The right of one process of a node to write. Every commit that references an object is guarded by the session's row,
+ * so a single commit fences everything that a former process still has in flight.
  */
 export class WriterSession {
   /** `<node>-<session>` */
   readonly name: string;
   readonly uid: string;
-  /** What every commit that adds a reference to an object must hold. */
+  /** The guard required on every commit that adds a reference to an object. */
   readonly guard: MetaGuard;
   readonly #options: SessionOptions;
-  readonly #life: number;
+  readonly #sessionNumber: number;
   #next = 0;
   #reserved = 0;
   #reserving: Promise<void> | undefined;
-  /** Numbers in use of which it is not known yet what came of them, in order. */
-  readonly #open = new Set<number>();
+  /** Numbers in use whose outcome is not known yet, in ascending order. */
+  readonly #unsettled = new Set<number>();
 
   constructor(options: SessionOptions, life: number, uid: string, revision: number) {
     this.#options = options;
-    this.#life = life;
+    this.#sessionNumber = life;
     this.name = `${options.node}-${life}`;
     this.uid = uid;
-    this.guard = { key: lifeKey(options.node), revision };
+    this.guard = { key: sessionKey(options.node), revision };
   }
 
-  /** A number for a log object that Meta knows may be used. @throws FENCED, CLOSED */
+  /** Returns the next log object number, which is already reserved in Meta. @throws FENCED, CLOSED */
   async number(): Promise<number> {
     while (this.#next >= this.#reserved) await this.#reserve();
-    // its failure shows when the numbers are needed
+    // a failure is reported later, when the numbers run out
     if (this.#reserved - this.#next < RESERVE_BELOW) this.#reserve().catch(() => {});
     const number = this.#next++;
-    this.#open.add(number);
+    this.#unsettled.add(number);
     return number;
   }
 
-  /** A row leads to the object of that number. */
+  /** Records that a row points to the object with this number. */
   settled(number: number): void {
-    this.#open.delete(number);
+    this.#unsettled.delete(number);
   }
 
-  /** An object was deleted, and cannot come back. */
+  /** Records that an object was deleted and cannot reappear. */
   gone(object: string): void {
     const number = Number(object.slice(object.lastIndexOf('/') + 1));
-    if (this.#open.has(number) && object === logObject(this.name, this.uid, number)) this.#open.delete(number);
+    if (this.#unsettled.has(number) && object === logObject(this.name, this.uid, number))
+      this.#unsettled.delete(number);
   }
 
   #reserve(): Promise<void> {
@@ -70,20 +71,20 @@ export class WriterSession {
 
   async #reserveMore(): Promise<void> {
     const { meta, node, random } = this.#options;
-    const reserved = this.#reserved + RESERVED_AT_ONCE;
-    const [settled = this.#next] = this.#open;
-    const value = roomCodec.encode({ life: this.#life, reserved, settled });
+    const reserved = this.#reserved + RESERVATION_SIZE;
+    const [settled = this.#next] = this.#unsettled;
+    const value = reservationCodec.encode({ life: this.#sessionNumber, reserved, settled });
     const result = await meta.commit({
       id: random.uuid(),
       guards: [this.guard],
-      puts: [{ key: roomKey(node), value }],
+      puts: [{ key: reservationKey(node), value }],
     });
     if (!result.ok) throw fencedSession(this.name);
     this.#reserved = reserved;
   }
 }
 
-/** Begins a new session of a node, and ends the one before: nothing of that one is committed any more. */
+/** Begins a new session for a node and fences the previous one, which can no longer commit. */
 export async function beginSession(options: SessionOptions): Promise<WriterSession> {
   const { random, node, clock } = options;
   const uid = random.uuid();
@@ -91,7 +92,7 @@ export async function beginSession(options: SessionOptions): Promise<WriterSessi
   return new WriterSession({ meta: options.meta, node, random, clock }, life, uid, revision);
 }
 
-/** Ends the session of a node that is not seen any more. */
+/** Ends the session of a node that has disappeared. */
 export async function endSession(options: SessionOptions): Promise<void> {
   await replaceSession(options, '');
 }
@@ -99,12 +100,12 @@ export async function endSession(options: SessionOptions): Promise<void> {
 async function replaceSession(options: SessionOptions, uid: string): Promise<{ life: number; revision: number }> {
   const { meta, node, random, clock } = options;
   for (;;) {
-    const found = await meta.get(lifeKey(node));
-    const room = await meta.get(roomKey(node));
-    const before = found === undefined ? undefined : lifeCodec.decode(found.value, found.key);
-    const rooms = room === undefined ? undefined : roomCodec.decode(room.value, room.key);
+    const found = await meta.get(sessionKey(node));
+    const room = await meta.get(reservationKey(node));
+    const before = found === undefined ? undefined : sessionCodec.decode(found.value, found.key);
+    const rooms = room === undefined ? undefined : reservationCodec.decode(room.value, room.key);
     const life = (before?.life ?? 0) + 1;
-    const over =
+    const ended =
       before === undefined || before.uid === ''
         ? []
         : [
@@ -121,13 +122,13 @@ async function replaceSession(options: SessionOptions, uid: string): Promise<{ l
     const result = await meta.commit({
       id: random.uuid(),
       guards: [
-        { key: lifeKey(node), revision: found?.revision ?? 0 },
-        { key: roomKey(node), revision: room?.revision ?? 0 },
+        { key: sessionKey(node), revision: found?.revision ?? 0 },
+        { key: reservationKey(node), revision: room?.revision ?? 0 },
       ],
       puts: [
-        { key: lifeKey(node), value: lifeCodec.encode({ life, uid }) },
-        { key: roomKey(node), value: roomCodec.encode({ life, reserved: 0, settled: 0 }) },
-        ...over,
+        { key: sessionKey(node), value: sessionCodec.encode({ life, uid }) },
+        { key: reservationKey(node), value: reservationCodec.encode({ life, reserved: 0, settled: 0 }) },
+        ...ended,
       ],
     });
     if (result.ok) return { life, revision: result.revision };
@@ -135,7 +136,7 @@ async function replaceSession(options: SessionOptions, uid: string): Promise<{ l
 }
 
 export function fencedSession(name: string): StorageError {
-  return new StorageError('FENCED', `Another process has taken the place of ${name}`, {
-    hint: 'Two processes run with one node id: give each node an id of its own',
+  return new StorageError('FENCED', `Another process has taken over from session ${name}`, {
+    hint: 'Two processes are running with the same node id: give each node a unique id',
   });
 }

@@ -1,26 +1,26 @@
 import type { RetryingStore } from '../store/retrying-store.ts';
 
 /**
- * What one append added to a file counts as an object of its own: it is never changed, and its pieces are cached by themselves. Its key is that of the file and
- * where the append begins.
+ * The data of one append to a file is treated as a separate object: it is immutable and its pieces are cached
+ * separately. Its key is the file's key plus the start position of the append.
  */
 export function appendedKey(key: string, from: number | undefined): string {
-  return from === undefined ? key : `${key}${MARK}${from}`;
+  return from === undefined ? key : `${key}${SEPARATOR}${from}`;
 }
 
 export function isAppended(key: string): boolean {
-  return MARKED.test(key);
+  return APPENDED_SUFFIX.test(key);
 }
 
-/** Of an object no name ends so; a prefix may hold whatever it likes. */
-const MARK = '#';
-const MARKED = /#(\d+)$/;
+/** No object name ends in `#` and digits. The prefix may contain any characters. */
+const SEPARATOR = '#';
+const APPENDED_SUFFIX = /#(\d+)$/;
 
-/** Reads of a store that know what was appended. */
+/** Wraps a store's reads so that they accept the keys of appended data. */
 export function readsOf(store: RetryingStore): Pick<RetryingStore, 'getRange' | 'getTail'> {
   return {
     getRange: (key, at, bytes, options) => {
-      const mark = MARKED.exec(key);
+      const mark = APPENDED_SUFFIX.exec(key);
       if (mark === null) return store.getRange(key, at, bytes, options);
       return store.getRange(key.slice(0, mark.index), Number(mark[1]) + at, bytes, options);
     },

@@ -1,33 +1,33 @@
-import type { FetchOptions, Pieces, ReadObject } from './pieces.ts';
+import type { FetchOptions, PieceCache, ReadObject } from './piece-cache.ts';
 
 /**
- * Fetches what one reader will ask for next, while it goes from one place to the one behind it: at first one piece, then twice as many with each piece it gets through.
- * A jump ends that. In halves of what may be ahead, so that pieces share requests.
+ * Prefetches for one sequential reader. The window starts at one piece and doubles with each piece that the reader
+ * finishes. A seek resets it. The window is refilled in halves, so that several pieces share a request.
  */
 export class ReadAhead {
-  readonly #pieces: Pieces;
+  readonly #pieces: PieceCache;
   readonly #object: ReadObject;
   /** One past the last byte that is worth fetching. */
   readonly #end: number;
-  readonly #most: number;
+  readonly #maxPieces: number;
   readonly #options: FetchOptions;
-  /** How many pieces may be ahead; 0: it has jumped. */
+  /** How many pieces may be prefetched. 0 after a seek. */
   #window = 0;
-  /** Where the reader is. */
+  /** The piece that the reader is in. */
   #piece = -1;
-  /** The last piece that was asked for. */
+  /** The last piece requested. */
   #ahead = -1;
-  #giveUp = new AbortController();
+  #abort = new AbortController();
 
-  constructor(pieces: Pieces, object: ReadObject, end: number, most: number, options: FetchOptions) {
+  constructor(pieces: PieceCache, object: ReadObject, end: number, maxPieces: number, options: FetchOptions) {
     this.#pieces = pieces;
     this.#object = object;
     this.#end = end;
-    this.#most = most;
+    this.#maxPieces = maxPieces;
     this.#options = options;
   }
 
-  /** The reader asks for bytes up to `to`; `sequential`: they follow those it asked for before. */
+  /** Reports that the reader requests bytes up to `to`. `sequential` means that they follow its previous read. */
   moved(to: number, sequential: boolean): void {
     const piece = this.#pieceOf(to);
     if (!sequential || piece < this.#piece) {
@@ -37,9 +37,9 @@ export class ReadAhead {
       return;
     }
     if (this.#window === 0) {
-      if (this.#most === 0) return;
+      if (this.#maxPieces === 0) return;
       this.#window = 1;
-    } else if (piece > this.#piece) this.#window = Math.min(this.#most, this.#window * 2);
+    } else if (piece > this.#piece) this.#window = Math.min(this.#maxPieces, this.#window * 2);
     this.#piece = piece;
     this.#ahead = Math.max(this.#ahead, piece);
     this.#fetch();
@@ -52,23 +52,23 @@ export class ReadAhead {
   #fetch(): void {
     const { pieceBytes } = this.#pieces;
     const last = this.#pieceOf(this.#end);
-    // who has all that there is leaves its share to others
+    // a reader that has fetched everything releases its share
     if (this.#ahead >= last) {
-      this.#pieces.rests(this);
+      this.#pieces.removeReader(this);
       return;
     }
-    this.#pieces.goesAhead(this);
+    this.#pieces.addReader(this);
     const window = Math.min(this.#window, this.#pieces.aheadShare);
     const until = Math.min(this.#piece + window, last);
     const wanted = until - this.#ahead;
     if (wanted <= 0 || (wanted < window / 2 && until < last)) return;
     const at = (this.#ahead + 1) * pieceBytes;
     this.#ahead = until;
-    // whoever reads there asks again, and is told what is wrong
+    // ignore errors: the actual read fetches the range again and reports them
     this.#pieces
       .range(this.#object, at, Math.min((until + 1) * pieceBytes, this.#end) - at, {
         ...this.#options,
-        signal: this.#giveUp.signal,
+        signal: this.#abort.signal,
       })
       .catch(() => {});
   }
@@ -76,9 +76,9 @@ export class ReadAhead {
   #stop(): void {
     if (this.#window === 0) return;
     this.#window = 0;
-    this.#pieces.rests(this);
-    this.#giveUp.abort();
-    this.#giveUp = new AbortController();
+    this.#pieces.removeReader(this);
+    this.#abort.abort();
+    this.#abort = new AbortController();
   }
 
   #pieceOf(to: number): number {

@@ -1,11 +1,14 @@
 import type { Run } from './run.ts';
 
-/** Runs by the pieces they hold, the least used ones dropped once all have more than `limit` bytes. What was handed out stays as it is. */
+/**
+ * An LRU cache of runs, indexed by the pieces they hold and limited to `limit` bytes. Eviction does not invalidate
+ * bytes that were already returned.
+ */
 export class RunCache {
   readonly #pieceBytes: number;
   readonly #limit: number;
   readonly #objects = new Map<string, Map<number, Run>>();
-  /** In the order of their last use. */
+  /** Ordered from least to most recently used. */
   readonly #used = new Set<Run>();
   #bytes = 0;
 
@@ -27,7 +30,7 @@ export class RunCache {
     return run;
   }
 
-  /** A run begins and ends where pieces do, or at the end of the object. */
+  /** The run must start at a piece boundary, and end at one or at the end of the object. */
   add(run: Run): void {
     if (run.bytes === 0 || run.bytes > this.#limit) return;
     const pieces = this.#objects.get(run.key) ?? new Map<number, Run>();
@@ -35,7 +38,7 @@ export class RunCache {
     for (const piece of this.#piecesOf(run)) {
       const before = pieces.get(piece);
       if (before !== undefined) this.#remove(before);
-      // what was there before may have been the object's last run
+      // removing the object's last run also removes its map, so set it again
       this.#objects.set(run.key, pieces);
       pieces.set(piece, run);
     }

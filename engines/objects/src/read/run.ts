@@ -1,8 +1,8 @@
-/** Bytes of an object that lie in memory in a row, in one buffer or in the chunks they were sent from. Never written again. */
+/** A contiguous, immutable range of an object in memory, held in one buffer or in the chunks it was uploaded from. */
 import { countWhile } from '@robustmq/core';
 
 export class Run {
-  /** Tells one run from another that holds the same bytes, or others that were at that place before. */
+  /** Distinguishes this run from earlier runs of the same range, whose bytes may differ. */
   readonly serial: number;
   readonly key: string;
   readonly from: number;
@@ -30,7 +30,7 @@ export class Run {
     return this.to - this.from;
   }
 
-  /** Adds views of [from, to), which lies in here. */
+  /** Appends views of [from, to), which must be within this run. */
   addViews(from: number, to: number, views: View[]): void {
     for (let i = this.#chunkAt(from); i < this.#chunks.length && (this.#starts[i] ?? to) < to; i++) {
       const start = this.#starts[i] ?? 0;
@@ -46,14 +46,14 @@ export class Run {
   }
 }
 
-/** A part of what was asked for. */
+/** One part of a requested range. */
 export interface View {
   readonly bytes: Uint8Array;
-  /** Of the {@link Run} it belongs to. */
+  /** The serial of the {@link Run} it belongs to. */
   readonly serial: number;
 }
 
-/** The bytes of views in a row; not copied when there is one. */
+/** Concatenates views. A single view is returned without copying. */
 export function joinViews(views: readonly View[]): Uint8Array {
   const [first] = views;
   return views.length === 1 && first !== undefined ? first.bytes : Buffer.concat(views.map(({ bytes }) => bytes));

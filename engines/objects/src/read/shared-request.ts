@@ -1,41 +1,44 @@
 import { StorageError } from '@robustmq/core';
 import type { Run } from './run.ts';
 
-/** A request for bytes that several may wait for. It is given up once all of them have gone; until then one who goes changes nothing for the others. */
+/**
+ * A read request shared by several waiters. It is aborted only when all of them have aborted, so one waiter's abort
+ * does not affect the others.
+ */
 export class SharedRequest {
-  readonly #giveUp = new AbortController();
-  readonly #landed: Promise<Run>;
+  readonly #abort = new AbortController();
+  readonly #result: Promise<Run>;
   #waiting = 0;
   #abandoned: (() => void) | undefined;
 
-  /** `abandoned` is called when the last one that waited has gone before it landed. */
+  /** `abandoned` is called if the last waiter aborts before the request completes. */
   constructor(start: (signal: AbortSignal) => Promise<Run>, abandoned: () => void) {
     this.#abandoned = abandoned;
-    this.#landed = Promise.resolve()
-      .then(() => start(this.#giveUp.signal))
+    this.#result = Promise.resolve()
+      .then(() => start(this.#abort.signal))
       .finally(() => {
         this.#abandoned = undefined;
       });
-    // each who waits is told; when nobody is left, nobody needs to be
-    this.#landed.catch(() => {});
+    // each waiter gets the error; avoid an unhandled rejection if none is left
+    this.#result.catch(() => {});
   }
 
   wait(signal?: AbortSignal): Promise<Run> {
     this.#waiting++;
-    if (signal === undefined) return this.#landed;
+    if (signal === undefined) return this.#result;
     return new Promise((resolve, reject) => {
-      const gone = (): void => {
-        reject(new StorageError('ABORTED', 'The read was given up'));
+      const onAbort = (): void => {
+        reject(new StorageError('ABORTED', 'The read was aborted'));
         this.#waiting--;
         if (this.#waiting > 0 || this.#abandoned === undefined) return;
         this.#abandoned();
-        this.#giveUp.abort();
+        this.#abort.abort();
       };
-      if (signal.aborted) gone();
+      if (signal.aborted) onAbort();
       else {
-        signal.addEventListener('abort', gone, { once: true });
-        const done = (): void => signal.removeEventListener('abort', gone);
-        this.#landed.then(
+        signal.addEventListener('abort', onAbort, { once: true });
+        const done = (): void => signal.removeEventListener('abort', onAbort);
+        this.#result.then(
           (run) => {
             done();
             resolve(run);

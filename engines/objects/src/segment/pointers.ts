@@ -2,32 +2,32 @@ import { crc32c } from '@node-rs/crc32';
 import { countWhile, forEachBatch, nextOffset, readHeader, type SegmentRead, StorageError } from '@robustmq/core';
 import type { PointerRow } from '../meta/rows.ts';
 
-/** Reads a range of an object by its name, whatever lies between. */
+/** Reads a range of an object by name, possibly through a cache. */
 export type ReadObject = (
   object: { readonly name: string; readonly bytes: number; readonly from: number | undefined },
   at: number,
   bytes: number,
 ) => Promise<Uint8Array>;
 
-/** Of a run that is looked through. */
+/** The chunk size for scanning a run. */
 const CHUNK_BYTES = 1024 * 1024;
-/** Between two places of a run that are remembered. */
-const MARK_BYTES = 64 * 1024;
+/** The distance between entries in a run's sparse index. */
+const INDEX_INTERVAL_BYTES = 64 * 1024;
 const HEADER_BYTES = 61;
 
-interface Mark {
+interface IndexEntry {
   readonly offset: number;
   readonly at: number;
 }
 
-/** The batches of a segment that lie as runs in write-ahead objects, in order. */
+/** The batches of a segment that are stored as runs in write-ahead objects, in order. */
 export class PointerLog {
   readonly #id: string;
   readonly #base: number;
   readonly #read: ReadObject;
   readonly #pointers: PointerRow[];
-  /** Runs that have been looked through and found whole. */
-  readonly #marks = new WeakMap<PointerRow, Promise<readonly Mark[]>>();
+  /** The sparse indexes of the runs that have been scanned and found intact. */
+  readonly #indexes = new WeakMap<PointerRow, Promise<readonly IndexEntry[]>>();
 
   constructor(id: string, base: number, pointers: readonly PointerRow[], read: ReadObject) {
     this.#id = id;
@@ -55,7 +55,7 @@ export class PointerLog {
   async read(from: number, maxBytes: number): Promise<SegmentRead> {
     const pointer = this.#pointers[this.#indexOf(from)];
     if (pointer === undefined) return { bytes: new Uint8Array(0), next: this.end };
-    const marks = await this.#look(pointer);
+    const marks = await this.#verifiedIndex(pointer);
     return await this.#readRun(pointer, lastAtOrBelow(marks, from), from, maxBytes);
   }
 
@@ -75,7 +75,7 @@ export class PointerLog {
     return undefined;
   }
 
-  /** All batches in order, in chunks that stay as they are. */
+  /** Yields all batches in order, in chunks that are never overwritten. */
   async *batches(): AsyncGenerator<Uint8Array> {
     for (let at = this.#base; at < this.end; ) {
       const { bytes, next } = await this.read(at, CHUNK_BYTES);
@@ -88,16 +88,20 @@ export class PointerLog {
     return countWhile(this.#pointers.length, (index) => (this.#pointers[index]?.next ?? 0) <= from);
   }
 
-  async #readRun(pointer: PointerRow, mark: Mark, from: number, maxBytes: number): Promise<SegmentRead> {
+  async #readRun(pointer: PointerRow, mark: IndexEntry, from: number, maxBytes: number): Promise<SegmentRead> {
     const until = pointer.at + pointer.bytes;
     let at = mark.at;
     for (;;) {
-      const chunk = await this.#range(pointer, at, Math.min(until - at, Math.max(maxBytes, MARK_BYTES) + MARK_BYTES));
-      const found = within(chunk, from, maxBytes);
+      const chunk = await this.#range(
+        pointer,
+        at,
+        Math.min(until - at, Math.max(maxBytes, INDEX_INTERVAL_BYTES) + INDEX_INTERVAL_BYTES),
+      );
+      const found = batchesFrom(chunk, from, maxBytes);
       if (found.whole !== undefined) return found.whole;
       at += found.passed;
       if (found.needed > 0) {
-        // the batch that was asked for is larger than what was fetched
+        // the requested batch is larger than the fetched chunk
         const bytes = await this.#range(pointer, at, found.needed);
         return { bytes, next: nextOffset(readHeader(bytes, 0)) };
       }
@@ -105,18 +109,18 @@ export class PointerLog {
     }
   }
 
-  /** Checks a run against its pointer once, and remembers where some of its batches lie. */
-  #look(pointer: PointerRow): Promise<readonly Mark[]> {
-    const known = this.#marks.get(pointer);
+  /** Verifies a run against its pointer once, and builds a sparse index of its batches. */
+  #verifiedIndex(pointer: PointerRow): Promise<readonly IndexEntry[]> {
+    const known = this.#indexes.get(pointer);
     if (known !== undefined) return known;
-    const looking = this.#lookThrough(pointer);
-    this.#marks.set(pointer, looking);
-    looking.catch(() => this.#marks.delete(pointer));
-    return looking;
+    const scanning = this.#scan(pointer);
+    this.#indexes.set(pointer, scanning);
+    scanning.catch(() => this.#indexes.delete(pointer));
+    return scanning;
   }
 
-  async #lookThrough(pointer: PointerRow): Promise<readonly Mark[]> {
-    const marks: Mark[] = [{ offset: pointer.base, at: pointer.at }];
+  async #scan(pointer: PointerRow): Promise<readonly IndexEntry[]> {
+    const marks: IndexEntry[] = [{ offset: pointer.base, at: pointer.at }];
     const until = pointer.at + pointer.bytes;
     let crc = 0;
     for (let at = pointer.at; at < until; ) {
@@ -125,14 +129,14 @@ export class PointerLog {
       at += bytes.length;
     }
     if (crc !== pointer.crc) throw this.#damaged(pointer, `CRC32C is ${crc}, Meta says ${pointer.crc}`);
-    // what it holds is what was written: from here on headers can be believed
+    // the CRC matches, so the batch headers can be trusted from here on
     for (let at = pointer.at; at < until; ) {
       const bytes = await this.#range(pointer, at, Math.min(CHUNK_BYTES, until - at));
       let passed = 0;
       while (bytes.length - passed >= HEADER_BYTES) {
         const header = readHeader(bytes, passed);
         const last = marks.at(-1)?.at ?? 0;
-        if (at + passed - last >= MARK_BYTES) marks.push({ offset: header.baseOffset, at: at + passed });
+        if (at + passed - last >= INDEX_INTERVAL_BYTES) marks.push({ offset: header.baseOffset, at: at + passed });
         passed += header.bytes;
       }
       if (passed === 0) throw this.#damaged(pointer, 'it ends in the middle of a batch');
@@ -151,13 +155,13 @@ export class PointerLog {
       `The run at byte ${pointer.at} of object ${pointer.object} is damaged: ${what}`,
       {
         where: this.#id,
-        hint: 'The object was changed from outside: restore it from a copy',
+        hint: 'The object was modified externally: restore it from a copy',
       },
     );
   }
 }
 
-function lastAtOrBelow(marks: readonly Mark[], offset: number): Mark {
+function lastAtOrBelow(marks: readonly IndexEntry[], offset: number): IndexEntry {
   let found = marks[0] ?? { offset, at: 0 };
   for (const mark of marks) {
     if (mark.offset > offset) break;
@@ -166,8 +170,11 @@ function lastAtOrBelow(marks: readonly Mark[], offset: number): Mark {
   return found;
 }
 
-/** Whole batches of `chunk` from the one that holds `from`; else how many bytes lie in front of it, and how many it has. */
-function within(
+/**
+ * Returns the whole batches of `chunk`, starting with the one that contains `from`. If that batch is not completely in
+ * the chunk, returns how many bytes to skip and, if known, the batch's size.
+ */
+function batchesFrom(
   chunk: Uint8Array,
   from: number,
   maxBytes: number,
@@ -180,7 +187,7 @@ function within(
     const header = readHeader(chunk, at);
     const isWanted = nextOffset(header) > from;
     if (at + header.bytes > chunk.length) {
-      // one that is not asked for may reach far behind the chunk
+      // a batch that is skipped may extend far beyond the chunk
       if (start === -1)
         return { whole: undefined, passed: isWanted ? at : at + header.bytes, needed: isWanted ? header.bytes : 0 };
       break;

@@ -18,7 +18,7 @@ import { planObject, putObject } from '../put-object.ts';
 import { PointerLog } from './pointers.ts';
 import { type Content, SegmentView, ViewReader } from './view.ts';
 
-/** A state up to this size lies in the segment's row; a larger one in an object. */
+/** A state up to this size is stored in the segment's row, and a larger one in an object. */
 const INLINE_STATE_BYTES = 8 * 1024;
 
 export interface FoundSegment {
@@ -26,7 +26,7 @@ export interface FoundSegment {
   readonly revision: number;
 }
 
-/** The rows of segments, and what they lead to. */
+/** Accesses the rows of segments and the data that they point to. */
 export class Segments {
   readonly #environment: Environment;
 
@@ -43,13 +43,14 @@ export class Segments {
   /** @throws SEGMENT_UNKNOWN */
   async get(id: string): Promise<FoundSegment> {
     const found = await this.find(id);
-    if (found === undefined) throw new StorageError('SEGMENT_UNKNOWN', 'Meta knows of no such segment', { where: id });
+    if (found === undefined) throw new StorageError('SEGMENT_UNKNOWN', 'The segment is not in Meta', { where: id });
     return found;
   }
 
   /**
-   * Writes the row if it is still as it was at `revision` (0: if there is none). @returns the row's new revision, or `undefined`
-   * @throws FENCED when another process has taken this one's place
+   * Writes the row if its revision is still `revision` (0 if the row must not exist).
+   * @returns the new revision, or `undefined` on a conflict
+   * @throws FENCED if another process has taken over from this one
    */
   async replace(id: string, row: SegmentRow, revision: number): Promise<number | undefined> {
     const { meta, session, random, objects } = this.#environment;
@@ -70,15 +71,18 @@ export class Segments {
       ...{ id: random.uuid(), guards: [{ key, revision }, session.guard], puts },
       deletes: row.end < 0 ? [] : [checkpointKey(row.uid)],
     });
-    // it was another process that put it, and this one that will delete it
+    // another process may have put the object, but this one will delete it
     if (object !== undefined && strayed === true) this.#environment.mayArriveLate(object);
     if (object !== undefined && (result.ok || revision === 0)) objects.stored(object, result.ok ? [row.uid] : []);
-    // whoever tries again finds the segment as it was, for ever
+    // throw, because a retry would find the segment unchanged and loop forever
     if (!result.ok && result.key === session.guard.key) throw fencedSession(session.name);
     return result.ok ? result.revision : undefined;
   }
 
-  /** Of an open segment whose row is as it was at `revision`. @throws FENCED, META_LIMIT when it is too large for a row */
+  /**
+   * Stores the checkpoint of an open segment whose row is still at `revision`.
+   * @throws FENCED, or META_LIMIT if it is too large for a row
+   */
   async putCheckpoint(
     id: string,
     { uid, revision }: { readonly uid: string; readonly revision: number },
@@ -91,7 +95,7 @@ export class Segments {
       guards: [{ key: segmentKey(id), revision }, session.guard],
       puts: [{ key: checkpointKey(uid), value }],
     });
-    if (!result.ok) throw new StorageError('FENCED', 'Another owner has the segment, or it is gone', { where: id });
+    if (!result.ok) throw new StorageError('FENCED', 'The segment has another owner or was deleted', { where: id });
   }
 
   async checkpoint(uid: string): Promise<SegmentCheckpoint | undefined> {
@@ -101,7 +105,7 @@ export class Segments {
     return { at, state: Buffer.from(state, 'base64') };
   }
 
-  /** What Meta has of a segment's runs now, by offset. */
+  /** Returns the runs of a segment that are currently in Meta, ordered by offset. */
   async runs(uid: string): Promise<PointerRow[]> {
     const pointers: PointerRow[] = [];
     for await (const entry of this.#environment.meta.rows(pointerPrefix(uid)))
@@ -110,9 +114,10 @@ export class Segments {
   }
 
   /**
-   * The runs of a segment in order, all of them. The rows of runs go one after the other once an image has taken their place, so that some may be
-   * missing to whoever has read the segment's row before. @returns `undefined` if that was so: the row has changed
-   * @throws CORRUPT when one is missing, and nobody has taken it away
+   * Returns all runs of a segment in order. Once an image has replaced the runs, their rows are deleted gradually, so a
+   * caller that read the segment's row earlier may find some missing.
+   * @returns `undefined` in that case, because the row has changed
+   * @throws CORRUPT if a run is missing although the row is unchanged
    */
   async pointers(id: string, { row, revision }: FoundSegment): Promise<PointerRow[] | undefined> {
     const pointers = await this.runs(row.uid);
@@ -125,7 +130,7 @@ export class Segments {
       }
       next = pointer.next;
     }
-    // an open one ends where its runs do
+    // an open segment ends where its runs end
     if (gap === undefined && (row.end < 0 || row.end === next)) return pointers;
     const now = await this.find(id);
     if (now?.revision !== revision) return undefined;
@@ -153,7 +158,7 @@ export class Segments {
     return { kind: 'runs', log, state: () => this.#state(row) };
   }
 
-  /** Stores a state in front of the row that leads to it. @returns the fields of the row */
+  /** Stores a state before the row that points to it is written. @returns the fields for that row */
   async putState(id: string, state: SegmentState): Promise<Pick<SegmentRow, 'state' | 'stateObject'>> {
     if (state.length <= INLINE_STATE_BYTES) return { state: Buffer.from(state).toString('base64') };
     const uid = this.#environment.random.uuid();

@@ -7,14 +7,14 @@ import {
 } from '@robustmq/core';
 import type { PointerLog } from './pointers.ts';
 
-/** What is behind a view now: runs in write-ahead objects, or the segment's image. */
+/** The current storage behind a view: runs in write-ahead objects, or the segment's image. */
 export type Content =
   | { readonly kind: 'runs'; readonly log: PointerLog; state(): Promise<SegmentState> }
   | { readonly kind: 'image'; readonly image: SegmentReader };
 
 /**
- * Reads a segment. Compaction may move it from runs to an image under an open reader, and what the reader knew of goes after that: one that
- * finds its object gone asks once where the segment lies now.
+ * Reads a segment. Compaction may replace the runs with an image while a reader is open, and then deletes the runs. A
+ * read that finds its object missing therefore looks up the segment's current location once.
  */
 export class SegmentView {
   #content: Content;

@@ -13,10 +13,10 @@ import type { PointerRow } from '../meta/rows.ts';
 import type { PointerLog } from './pointers.ts';
 import type { SegmentView } from './view.ts';
 
-/** Runs of one open segment: each is a row in Meta, and an entry in memory. */
+/** Maximum number of runs in one open segment. Each run costs a row in Meta and an entry in memory. */
 export const MAX_RUNS = 1024;
 
-/** One append on its way to the log. */
+/** One append that is queued for the log. */
 export interface LogEntry {
   readonly writer: ObjectWriter;
   readonly batches: readonly Uint8Array[];
@@ -31,12 +31,12 @@ export interface WriterParts {
   readonly id: string;
   readonly uid: string;
   readonly base: number;
-  /** Of the segment's row in Meta: every run is committed under this. */
+  /** The revision of the segment's row in Meta, which guards the commit of every run. */
   readonly revision: number;
   readonly window: Window;
   readonly log: PointerLog;
   readonly view: SegmentView;
-  /** Settles once a row leads to the entry's bytes. */
+  /** Resolves once a row points to the entry's bytes. */
   dispatch(entry: LogEntry): Promise<void>;
   /** @throws FENCED */
   putCheckpoint(checkpoint: SegmentCheckpoint): Promise<void>;
@@ -52,7 +52,7 @@ export class ObjectWriter implements SegmentWriter {
   readonly revision: number;
   failure: StorageError | undefined;
   readonly #parts: WriterParts;
-  readonly #flights = new Set<Promise<void>>();
+  readonly #inFlight = new Set<Promise<void>>();
   #end: number;
   #sealing: Promise<{ readonly end: number }> | undefined;
   #sealed = false;
@@ -68,7 +68,7 @@ export class ObjectWriter implements SegmentWriter {
 
   offsets(): SegmentOffsets {
     const committed = this.#parts.log.end;
-    // what was dispatched before it failed may be there or not: recovery knows
+    // after a failure, only recovery can tell which dispatched appends were stored
     const end = this.failure === undefined ? this.#end : committed;
     return { base: this.base, committed, end, sealed: this.#sealed };
   }
@@ -80,17 +80,20 @@ export class ObjectWriter implements SegmentWriter {
     if (this.failure !== undefined) throw this.failure;
     if (this.#sealing !== undefined)
       throw new StorageError('SEGMENT_SEALED', 'The segment is sealed', { where: this.id });
-    if (base !== this.#end) throw new StorageError('OFFSET_MISMATCH', `${this.#end} is next`, { where: this.id });
+    if (base !== this.#end)
+      throw new StorageError('OFFSET_MISMATCH', `Expected offset ${this.#end}`, { where: this.id });
     if (this.#parts.log.pointers.length >= MAX_RUNS)
-      throw new StorageError('SEGMENT_MUST_ROLL', `The segment has its share of ${MAX_RUNS} runs`, { where: this.id });
+      throw new StorageError('SEGMENT_MUST_ROLL', `The segment has reached its limit of ${MAX_RUNS} runs`, {
+        where: this.id,
+      });
     const entry = this.#entry(batches, base);
     this.#parts.window.take(entry.bytes);
     this.#end = entry.next;
     const flight = this.#parts.dispatch(entry).finally(() => {
-      this.#flights.delete(flight);
+      this.#inFlight.delete(flight);
       this.#parts.window.give(entry.bytes);
     });
-    this.#flights.add(flight);
+    this.#inFlight.add(flight);
     await flight;
     return { next: entry.next };
   }
@@ -101,7 +104,7 @@ export class ObjectWriter implements SegmentWriter {
   }
 
   async flush(): Promise<void> {
-    await Promise.allSettled([...this.#flights]);
+    await Promise.allSettled([...this.#inFlight]);
   }
 
   checkpoint(checkpoint: SegmentCheckpoint): Promise<void> {
@@ -146,16 +149,16 @@ export class ObjectWriter implements SegmentWriter {
     await this.#parts.view.close();
   }
 
-  /** A row in Meta leads to it now. */
+  /** Adds a run whose row has been committed in Meta. */
   committed(pointer: PointerRow): void {
     this.#parts.log.add(pointer);
   }
 
-  /** Ends the writer. What is in flight settles when its turn comes, with this. */
+  /** Fails the writer. Appends in flight are rejected with this error, in order. */
   fail(error: StorageError): void {
     if (this.#sealed) return;
     this.failure ??= error;
-    this.#parts.window.refuse(error, this);
+    this.#parts.window.rejectWaiters(error, this);
   }
 
   #entry(batches: readonly Uint8Array[], base: number): LogEntry {

@@ -8,52 +8,52 @@ interface Advice {
   readonly hint: string;
 }
 
-/** What an operator does about it. */
+/** The error code and the operator's hint for each kind of store error. */
 const ADVICE: Readonly<Record<StoreTrouble, Advice>> = {
   'not-found': {
     code: 'SEGMENT_LOST',
     retryable: false,
-    hint: 'The object was deleted from outside: restore it from a copy',
+    hint: 'The object was deleted externally: restore it from a copy',
   },
   exists: {
     code: 'SEGMENT_EXISTS',
     retryable: false,
-    hint: 'Another writer uses the same names: give each cluster a prefix of its own',
+    hint: 'Another writer uses the same names: give each cluster its own prefix',
   },
-  conflict: { code: 'STORE_UNAVAILABLE', retryable: true, hint: 'It is tried again by itself' },
+  conflict: { code: 'STORE_UNAVAILABLE', retryable: true, hint: 'The request is retried automatically' },
   'slow-down': {
     code: 'STORE_UNAVAILABLE',
     retryable: true,
-    hint: 'The store asks for fewer requests: raise flushIntervalMs, or ask its operator for more',
+    hint: 'The store is throttling requests: raise flushIntervalMs, or ask its operator for a higher limit',
   },
   unreachable: {
     code: 'STORE_UNAVAILABLE',
     retryable: true,
-    hint: 'Check the address in the settings, the network, and that the store runs',
+    hint: 'Check the address in the settings, the network, and that the store is running',
   },
   timeout: {
     code: 'STORE_UNAVAILABLE',
     retryable: true,
-    hint: 'The store is slow or gone: check it, or raise requestTimeoutMs',
+    hint: 'The store is slow or down: check it, or raise requestTimeoutMs',
   },
-  server: { code: 'STORE_UNAVAILABLE', retryable: true, hint: "Look into the store's own log" },
-  'not-active': { code: 'STORE_UNAVAILABLE', retryable: true, hint: 'See that one of the servers is active' },
-  'read-only': { code: 'STORE_UNAVAILABLE', retryable: true, hint: 'The store takes no writes at the moment' },
+  server: { code: 'STORE_UNAVAILABLE', retryable: true, hint: "Check the store's own log" },
+  'not-active': { code: 'STORE_UNAVAILABLE', retryable: true, hint: 'Make sure that one of the servers is active' },
+  'read-only': { code: 'STORE_UNAVAILABLE', retryable: true, hint: 'The store does not accept writes at the moment' },
   unclosed: {
     code: 'STORE_UNAVAILABLE',
     retryable: true,
-    hint: 'The store has to close it first; it is tried again by itself',
+    hint: 'The store has to close the file first; the request is retried automatically',
   },
   full: { code: 'DISK_FULL', retryable: true, hint: 'Free space in the store, or raise its quota' },
   truncated: {
     code: 'CORRUPT',
     retryable: false,
-    hint: 'The object was changed from outside: restore it from a copy',
+    hint: 'The object was modified externally: restore it from a copy',
   },
   'wrong-range': {
     code: 'STORE_UNAVAILABLE',
     retryable: true,
-    hint: 'Something between here and the store changes requests: check proxies and caches',
+    hint: 'An intermediary is modifying requests to the store: check proxies and caches',
   },
   denied: {
     code: 'STORE_DENIED',
@@ -63,7 +63,7 @@ const ADVICE: Readonly<Record<StoreTrouble, Advice>> = {
   credentials: {
     code: 'STORE_DENIED',
     retryable: true,
-    hint: 'Set credentials that the store knows',
+    hint: 'Set credentials that the store accepts',
   },
   expired: {
     code: 'STORE_DENIED',
@@ -83,44 +83,44 @@ const ADVICE: Readonly<Record<StoreTrouble, Advice>> = {
   gone: {
     code: 'STORE_UNAVAILABLE',
     retryable: true,
-    hint: 'The folder of the objects was moved or deleted from outside: bring it back',
+    hint: 'The folder of the objects was moved or deleted externally: restore it',
   },
   'wrong-region': {
     code: 'STORE_MISCONFIGURED',
     retryable: false,
-    hint: 'It lies in another region: correct the setting region',
+    hint: 'The bucket is in another region: correct the region setting',
   },
   'no-upload': {
     code: 'STORE_UNAVAILABLE',
     retryable: true,
-    hint: 'The store has given the upload up; it is put again',
+    hint: 'The store has discarded the upload; the object is uploaded again',
   },
   frozen: {
     code: 'STORE_MISCONFIGURED',
     retryable: true,
-    hint: 'It is in a storage class that has to be restored before it is read: restore it, and leave these objects out of what moves them there',
+    hint: 'The object is in a storage class that must be restored before it can be read: restore it, and exclude these objects from the rule that moves them there',
   },
   aborted: { code: 'ABORTED', retryable: false, hint: '' },
   refused: {
     code: 'STORE_MISCONFIGURED',
     retryable: false,
-    hint: 'The store does not take such requests: check the settings of the instance against what the store supports',
+    hint: 'The store does not accept such requests: check the settings of the instance against what the store supports',
   },
 };
 
-export interface Known {
-  /** By any try. */
+export interface ErrorContext {
+  /** Whether any of the attempts may have been applied. */
   readonly mayBeApplied: boolean;
-  /** What the last answer was says nothing about the object. */
+  /** True if the last response says nothing reliable about the object. */
   readonly isUnsure: boolean;
-  /** Of the kind of store. */
+  /** Hints specific to this kind of store. */
   readonly hints: Hints;
 }
 
 export function asStorageError(
   error: StoreError,
   where: string,
-  { mayBeApplied, isUnsure, hints }: Known,
+  { mayBeApplied, isUnsure, hints }: ErrorContext,
 ): StorageError {
   const trouble = isUnsure ? 'unreachable' : error.trouble;
   const { code, retryable, hint: general } = ADVICE[trouble];
@@ -134,17 +134,17 @@ export function asStorageError(
   });
 }
 
-/** What the store said, of an error that it is behind. */
-export function troubleOf(error: unknown): StoreTrouble | undefined {
+/** Returns the kind of store error that caused `error`, if any. */
+export function storeErrorKindOf(error: unknown): StoreTrouble | undefined {
   return error instanceof StorageError && error.cause instanceof StoreError ? error.cause.trouble : undefined;
 }
 
-/** May the same request succeed in a moment? */
-export function isPassing(trouble: StoreTrouble): boolean {
-  return PASSING.has(trouble);
+/** Whether the same request may succeed if it is retried shortly. */
+export function isTransient(trouble: StoreTrouble): boolean {
+  return TRANSIENT.has(trouble);
 }
 
-const PASSING: ReadonlySet<StoreTrouble> = new Set([
+const TRANSIENT: ReadonlySet<StoreTrouble> = new Set([
   'gone',
   'conflict',
   'slow-down',
@@ -157,7 +157,7 @@ const PASSING: ReadonlySet<StoreTrouble> = new Set([
   'full',
   'truncated',
   'wrong-range',
-  // credentials may be renewed behind us, and a policy or a clock mended
+  // credentials may be renewed in the meantime, and a policy or a clock may be fixed
   'denied',
   'credentials',
   'expired',

@@ -2,7 +2,7 @@ import { type Clock, StorageError, type Timer } from '@robustmq/core';
 import { PROBE_REQUESTS } from './probe.ts';
 import type { Priority } from './retrying-store.ts';
 
-/** What a request counts as on the bill. Deleting and aborting is free. */
+/** The billing category of a request. Deletes and aborts are free. */
 export type RequestKind = 'put' | 'get';
 
 export interface BudgetSettings {
@@ -11,22 +11,25 @@ export interface BudgetSettings {
 }
 
 const HOUR_MS = 3_600_000;
-/** A request is on the bill when it arrives, this much later than it was let through at the most. */
+/** A request is billed when it arrives, which is at most this long after the budget admitted it. */
 const SLACK_MS = 60_000;
-/** This share of an hour's requests may be made at once, after a time without any. */
+/** The fraction of an hour's requests that may be made in a burst after an idle period. */
 const BURST = 0.1;
 /**
- * What a process begins with, and no more: nobody tells it what the one before it has spent, and a node that starts again and again would have a
- * burst each time. For the probe, the mark of a new store and the first object; for reading the mark twice, and tries that fail meanwhile.
+ * The tokens that a process starts with. It does not know what the previous process spent, so starting with more would
+ * give a node in a restart loop a full burst each time. The puts cover the probe, a new store's marker and the first
+ * object. The gets cover reading the marker twice, plus failed attempts.
  */
 export const START_REQUESTS: Readonly<Record<RequestKind, number>> = { put: PROBE_REQUESTS + 2, get: 8 };
-/** Housekeeping leaves this share of the burst to others. */
-const KEPT_FROM_UPKEEP = 0.25;
+/** Housekeeping leaves this fraction of the burst for other requests. */
+const RESERVED_FROM_HOUSEKEEPING = 0.25;
 const LANES: readonly Priority[] = ['hot', 'cold', 'upkeep'];
 
 /**
- * Requests that one process may make. In no window of an hour more arrive at the store than are set: what may come at once and what is added in an hour
- * make up the budget together. Each start within the hour may add `START_REQUESTS`, since a budget is not remembered. Who waits is served in order, live data before archived data before housekeeping.
+ * Limits the requests of one process with token buckets. The burst plus one hour's refill equals the configured budget,
+ * so the store never receives more than that in any one-hour window. The budget is not persisted, so each restart
+ * within the hour may add `START_REQUESTS`. Waiters are served in FIFO order by priority: live data, then archived
+ * data, then housekeeping.
  */
 export class RequestBudget {
   readonly #buckets: Readonly<Record<RequestKind, Bucket | undefined>>;
@@ -40,22 +43,22 @@ export class RequestBudget {
     };
   }
 
-  /** Resolves when the request may be made; it counts from then on. @throws ABORTED, CLOSED */
+  /** Resolves when the request may be made, and counts it. @throws ABORTED, CLOSED */
   take(kind: RequestKind, priority: Priority, signal?: AbortSignal): Promise<void> | undefined {
     return this.#buckets[kind]?.take(priority, signal);
   }
 
-  /** How long a request of live data would wait now, in ms; 0: not at all. */
+  /** How long a request for live data would have to wait now, in ms. */
   delayMs(kind: RequestKind): number {
     return this.#buckets[kind]?.delayMs() ?? 0;
   }
 
-  /** Requests that may be made at once; Infinity without a budget. */
+  /** The number of requests that may be made right now, or Infinity without a budget. */
   left(kind: RequestKind): number {
     return this.#buckets[kind]?.left() ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Requests that may be made at once after a time without any; Infinity without a budget. */
+  /** The number of requests that may be made in a burst after an idle period, or Infinity without a budget. */
   burst(kind: RequestKind): number {
     return this.#buckets[kind]?.burst ?? Number.POSITIVE_INFINITY;
   }
@@ -90,9 +93,9 @@ class Bucket {
 
   take(priority: Priority, signal: AbortSignal | undefined): Promise<void> | undefined {
     if (this.#closed) return Promise.reject(closed());
-    if (signal?.aborted === true) return Promise.reject(givenUp());
+    if (signal?.aborted === true) return Promise.reject(aborted());
     this.#refill();
-    if (this.#tokens >= this.#least(priority) && this.#isNext(priority)) {
+    if (this.#tokens >= this.#minTokens(priority) && this.#isNext(priority)) {
       this.#tokens--;
       return undefined;
     }
@@ -100,11 +103,11 @@ class Bucket {
       const queue = this.#waiting[priority];
       const leave = (): void => {
         queue.delete(waiting);
-        signal?.removeEventListener('abort', giveUp);
+        signal?.removeEventListener('abort', onAbort);
       };
-      const giveUp = (): void => {
+      const onAbort = (): void => {
         leave();
-        reject(givenUp());
+        reject(aborted());
         this.#arm();
       };
       const waiting: Waiting = {
@@ -117,7 +120,7 @@ class Bucket {
           reject(error);
         },
       };
-      signal?.addEventListener('abort', giveUp, { once: true });
+      signal?.addEventListener('abort', onAbort, { once: true });
       queue.add(waiting);
       this.#arm();
     });
@@ -125,7 +128,7 @@ class Bucket {
 
   delayMs(): number {
     this.#refill();
-    const missing = this.#least('hot') + this.#waiting.hot.size - this.#tokens;
+    const missing = this.#minTokens('hot') + this.#waiting.hot.size - this.#tokens;
     return missing <= 0 ? 0 : Math.ceil(missing / this.#perMs);
   }
 
@@ -140,9 +143,9 @@ class Bucket {
     for (const priority of LANES) for (const waiting of [...this.#waiting[priority]]) waiting.reject(closed());
   }
 
-  /** Tokens that must be there for one of this priority to be taken. */
-  #least(priority: Priority): number {
-    return priority === 'upkeep' ? 1 + Math.floor(this.burst * KEPT_FROM_UPKEEP) : 1;
+  /** The tokens that must be available before a request of this priority may take one. */
+  #minTokens(priority: Priority): number {
+    return priority === 'upkeep' ? 1 + Math.floor(this.burst * RESERVED_FROM_HOUSEKEEPING) : 1;
   }
 
   #isNext(priority: Priority): boolean {
@@ -155,14 +158,14 @@ class Bucket {
     this.#at = now;
   }
 
-  /** For the first in line: who comes later may be the first. */
+  /** Sets the timer for the first waiter in line. A later request with a higher priority may become the first. */
   #arm(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
     const priority = LANES.find((one) => this.#waiting[one].size > 0);
     if (priority === undefined || this.#closed) return;
     this.#refill();
-    const delay = Math.max(0, (this.#least(priority) - this.#tokens) / this.#perMs);
+    const delay = Math.max(0, (this.#minTokens(priority) - this.#tokens) / this.#perMs);
     this.#timer = this.#clock.timer(Math.ceil(delay), () => {
       this.#serve();
       this.#arm();
@@ -173,8 +176,8 @@ class Bucket {
     this.#refill();
     for (const priority of LANES) {
       for (const waiting of [...this.#waiting[priority]]) {
-        // a later priority never goes first
-        if (this.#tokens < this.#least(priority)) return;
+        // a lower priority never overtakes a higher one
+        if (this.#tokens < this.#minTokens(priority)) return;
         this.#tokens--;
         waiting.resolve();
       }
@@ -186,6 +189,6 @@ function closed(): StorageError {
   return new StorageError('CLOSED', 'The engine is closed', { outcome: 'none' });
 }
 
-function givenUp(): StorageError {
-  return new StorageError('ABORTED', 'The request was given up before the budget allowed it', { outcome: 'none' });
+function aborted(): StorageError {
+  return new StorageError('ABORTED', 'The request was aborted before the budget allowed it', { outcome: 'none' });
 }

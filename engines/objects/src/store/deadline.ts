@@ -2,8 +2,8 @@ import type { Clock, Timer } from '@robustmq/core';
 import { StoreError } from './port.ts';
 
 /**
- * Runs one request with a signal that fires when the caller gives up, or when it has taken too long; says which it was. It ends then, also when what
- * it runs does not: some of a library's steps hear no signal.
+ * Runs one request with a signal that fires when the caller aborts or the timeout passes, and throws an error that says
+ * which. It rejects at that moment even if `run` continues, because some library steps ignore the signal.
  */
 export async function withDeadline<T>(
   clock: Clock,
@@ -12,7 +12,7 @@ export async function withDeadline<T>(
   run: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const { what, signal } = options;
-  if (signal?.aborted) throw new StoreError('aborted', `${what}: given up before it was sent`, { mayBeApplied: false });
+  if (signal?.aborted) throw new StoreError('aborted', `${what}: aborted before it was sent`, { mayBeApplied: false });
   const controller = new AbortController();
   let timer: Timer | undefined;
   let giveUp = (): void => {};
@@ -27,7 +27,7 @@ export async function withDeadline<T>(
   signal?.addEventListener('abort', giveUp, { once: true });
   try {
     const running = run(controller.signal);
-    running.catch(() => {}); // it may fail when nobody waits for it any more
+    running.catch(() => {}); // the request may fail after the race has ended
     return await Promise.race([running, ended]);
   } finally {
     timer?.cancel();

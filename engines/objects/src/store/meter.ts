@@ -7,24 +7,24 @@ type Request = (typeof requestName)[number];
 
 const SECONDS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30];
 
-/** What one request costs, before the bytes. The forecast of costs asks the same question. */
+/** The price of one request, excluding data transfer. The cost forecast uses this too. */
 export function priceOf(request: Request, prices: Prices): number {
   if (request === 'DELETE') return 0;
   return (request === 'GET' || request === 'HEAD' ? prices.per1000Gets : prices.per1000Puts) / 1000;
 }
 
-/** One try of a request. */
-export interface Tried {
-  /** `ok`, or what went wrong. */
+/** One attempt of a request. */
+export interface Attempt {
+  /** `ok`, or the kind of error. */
   readonly result: string;
   readonly seconds: number;
   readonly bytesOut: number;
   readonly bytesIn: number;
 }
 
-const NOBODY: Shares = [{ segment: '', share: 1 }];
+const NO_SEGMENT: Shares = [{ segment: '', share: 1 }];
 
-/** Counts requests as the bill does: each try, for the instance and for the segments it was made for. */
+/** Counts requests as they are billed: every attempt, for the instance and for the segments it was made for. */
 export class Meter {
   readonly #instance: string;
   readonly #metrics: Metrics;
@@ -42,7 +42,7 @@ export class Meter {
     this.#prices = prices;
     this.#usage = usage;
     const histogram = (kind: Request) =>
-      metrics.histogram('robust_objects_request_seconds', 'Time of a request to the store', SECONDS, {
+      metrics.histogram('robust_objects_request_seconds', 'Duration of a request to the store', SECONDS, {
         instance,
         kind,
       });
@@ -54,13 +54,13 @@ export class Meter {
       });
     this.#bytesOut = bytes('out');
     this.#bytesIn = bytes('in');
-    this.#cost = metrics.counter('robust_objects_cost_total', 'What requests and reads have cost at the set prices', {
+    this.#cost = metrics.counter('robust_objects_cost_total', 'Cost of requests and reads at the configured prices', {
       instance,
     });
   }
 
-  /** @param shares for whom it was made; nobody: housekeeping */
-  count(request: Request, { result, seconds, bytesOut, bytesIn }: Tried, shares: Shares = NOBODY): void {
+  /** @param shares the segments that the request was made for; omitted for housekeeping */
+  count(request: Request, { result, seconds, bytesOut, bytesIn }: Attempt, shares: Shares = NO_SEGMENT): void {
     this.#counter(request, result).value++;
     this.#seconds.get(request)?.observe(seconds);
     const cost = priceOf(request, this.#prices) + (bytesIn / 1e9) * this.#prices.perGbRead;
@@ -83,7 +83,7 @@ export class Meter {
     const key = `${kind} ${result}`;
     let counter = this.#counters.get(key);
     if (counter === undefined) {
-      counter = this.#metrics.counter('robust_objects_requests_total', 'Requests to the store, each try', {
+      counter = this.#metrics.counter('robust_objects_requests_total', 'Requests to the store, counting each attempt', {
         instance: this.#instance,
         kind,
         result,

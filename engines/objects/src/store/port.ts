@@ -1,39 +1,47 @@
 /**
- * The object store as this engine needs it: nine calls, behind which stands a client library. Everything above this line works with any of them;
- * everything that is particular to a library, its retries and its errors stays below it.
+ * The object store operations that this engine needs, implemented on a client library. Code above this interface works
+ * with any library. Everything specific to a library, including its retries and errors, stays in the implementation.
  *
- * An implementation makes one attempt a call (no retries of its own: whoever retries must know what may have been applied), gives up after
- * its configured time, and throws nothing but {@link StoreError}.
+ * An implementation makes one attempt per call, because the caller that retries must know what may have been applied.
+ * It gives up after its configured timeout and throws only {@link StoreError}.
  */
 
 export interface ObjectStore {
-  /** What it is connected to, for messages: `http://127.0.0.1:9000/bucket`. */
+  /** The store's address, for messages: `http://127.0.0.1:9000/bucket`. */
   readonly where: string;
 
-  /** Stores a whole object. The chunks are not changed until it has settled. */
+  /** Stores a whole object. The chunks must not be modified until the promise settles. */
   put(key: string, body: readonly Uint8Array[], options: PutOptions): Promise<void>;
-  /** Exactly `bytes` bytes from `at`. @throws `not-found`, `truncated` when there are fewer, `wrong-range` when the answer is about others */
+  /**
+   * Reads exactly `bytes` bytes from position `at`.
+   * @throws `not-found`, `truncated` if there are fewer, `wrong-range` if the response covers a different range
+   */
   getRange(key: string, at: number, bytes: number, options?: CallOptions): Promise<Uint8Array>;
-  /** The last `bytes` bytes, or the whole object when it has fewer, and how large it is. */
+  /** Returns the last `bytes` bytes, or the whole object if it is smaller, together with the object's size. */
   getTail(
     key: string,
     bytes: number,
     options?: CallOptions,
   ): Promise<{ readonly bytes: Uint8Array; readonly size: number }>;
-  /** `undefined` when there is no such object. `uid`: what it was put with, if anything. */
+  /** Returns `undefined` if the object does not exist. `uid` is the one it was put with, if any. */
   head(key: string, options?: CallOptions): Promise<ObjectInfo | undefined>;
-  /** In ascending order of UTF-8 bytes, above `after`. What was put or deleted lately may be missing or still there on some stores. */
+  /**
+   * Lists the keys after `after` in ascending UTF-8 byte order. Some stores may not reflect recent puts and deletes.
+   */
   list(options: ListOptions): Promise<{
     readonly objects: readonly ListedObject[];
     readonly prefixes: readonly string[];
     readonly more: boolean;
   }>;
-  /** Idempotent: an object that is not there is deleted. */
+  /** Idempotent: deleting a missing object succeeds. */
   delete(key: string, options?: CallOptions): Promise<void>;
 
-  /** Begins an object that is put in parts. @returns the upload's id */
+  /** Begins a multipart upload. @returns the upload's id */
   beginUpload(key: string, options: PutOptions): Promise<string>;
-  /** `part` counts from 1; all but the last have at least {@link MIN_PART_BYTES}. @returns what `completeUpload` wants for it */
+  /**
+   * Parts are numbered from 1, and all but the last have at least {@link MIN_PART_BYTES}.
+   * @returns the part's token for `completeUpload`
+   */
   putPart(
     key: string,
     upload: string,
@@ -41,7 +49,7 @@ export interface ObjectStore {
     body: readonly Uint8Array[],
     options?: CallOptions,
   ): Promise<string>;
-  /** The object is there, whole, once this has resolved; it may take {@link COMPLETION_MS}. */
+  /** The complete object exists once this resolves, which may take up to {@link COMPLETION_MS}. */
   completeUpload(key: string, upload: string, parts: readonly string[], options?: CallOptions): Promise<void>;
   /** Idempotent. */
   abortUpload(key: string, upload: string, options?: CallOptions): Promise<void>;
@@ -50,19 +58,20 @@ export interface ObjectStore {
   close(): void;
 }
 
-/** What a store of files can besides. */
+/** The additional operations of a file store. */
 export interface FileStore extends ObjectStore {
-  /** From now on what is not whole yet lies in this folder (a key that ends in `/`), which one process has to itself. */
+  /** Sets the folder for incomplete files: a key that ends in `/` and is private to one process. */
   workIn(folder: string): void;
-  /** How many files of failures lie in that folder, as far as is known. */
+  /** The number of files that failed writes are known to have left in that folder. */
   readonly left: number;
-  /** Deletes a few of them. */
+  /** Deletes a few of the files left by failed writes. */
   tidyUp(options?: CallOptions): Promise<void>;
-  /** With all that is in it; idempotent. */
+  /** Deletes a folder recursively. Idempotent. */
   deleteFolder(folder: string, options?: CallOptions): Promise<void>;
   /**
-   * Adds to the end of a file that has `at` bytes, which is made when there are none. Nobody else appends to it; after a failure the caller does not either. What
-   * was added can be read once this has resolved, and will not be lost. Chunks are read once.
+   * Appends to a file that has `at` bytes, and creates it if `at` is 0. The caller is the file's only writer and must
+   * not append to it again after a failure. The data is readable and durable once this resolves. The chunks are read
+   * only once.
    */
   append(
     key: string,
@@ -77,7 +86,7 @@ export function isFileStore(store: ObjectStore): store is FileStore {
 }
 
 export const MIN_PART_BYTES: number = 5 * 1024 * 1024;
-/** S3 takes minutes to put a large object together, and says nothing meanwhile. */
+/** S3 can take minutes to assemble a large object, and sends no result until then. */
 export const COMPLETION_MS: number = 10 * 60_000;
 
 export interface CallOptions {
@@ -85,16 +94,19 @@ export interface CallOptions {
 }
 
 export interface AppendOptions extends CallOptions {
-  /** Called before it resolves when the store will refuse the next append to this file. */
+  /** Called before the append resolves if the store will reject further appends to this file. */
   readonly takesNoMore?: () => void;
 }
 
 export interface PutOptions extends CallOptions {
-  /** Stored as metadata: tells an object of ours from one of another attempt after a reply was lost. */
+  /** Stored as metadata. After a lost response, it distinguishes this attempt's object from another attempt's. */
   readonly uid: string;
-  /** Only when there is none of that name: `If-None-Match: *`. Never relied upon alone: not every store keeps it. */
+  /**
+   * Creates the object only if it does not exist (`If-None-Match: *`). Never the only safeguard, because not every
+   * store honours it.
+   */
   readonly ifAbsent?: boolean;
-  /** Kept for long and seldom read: what a storage class of the settings is meant for. */
+  /** The object is long-lived and rarely read, so the configured storage class applies. */
   readonly lasting?: boolean;
 }
 
@@ -102,7 +114,10 @@ export interface ListOptions extends CallOptions {
   readonly prefix: string;
   readonly after?: string;
   readonly limit: number;
-  /** Names up to the first of these behind `prefix` are given once, as `prefixes`. */
+  /**
+   * Keys that contain this delimiter after `prefix` are grouped up to its first occurrence and returned once, in
+   * `prefixes`.
+   */
   readonly delimiter?: string;
 }
 
@@ -118,52 +133,57 @@ export interface ListedObject {
   readonly putAt: number;
 }
 
-/** What went wrong, as far as what to do next depends on it. */
+/** The kinds of store error, distinguished as far as they need different handling. */
 export type StoreTrouble =
   /** No such object. */
   | 'not-found'
-  /** 412: a conditional create found one. */
+  /** 412: a conditional create found an existing object. */
   | 'exists'
-  /** 409: two conditional requests met; to be asked again. */
+  /** 409: two conditional requests collided. Retry. */
   | 'conflict'
-  /** 503 SlowDown, 429: to be asked again, later. */
+  /** 503 SlowDown or 429. Retry later. */
   | 'slow-down'
-  /** Connection refused, reset, cut, also in the middle of a body; a name that does not resolve; a body that was damaged on its way. */
+  /**
+   * The connection was refused, reset or cut (also mid-body), the name did not resolve, or a body was corrupted in
+   * transit.
+   */
   | 'unreachable'
   | 'timeout'
   /** 500, 502, 504 and the like. */
   | 'server'
-  /** The server that was asked does not serve at the moment (a standby), and none of the others does. */
+  /** The server is a standby, and none of the others is active. */
   | 'not-active'
-  /** It takes no writes at the moment: safe mode. */
+  /** The store does not accept writes at the moment (safe mode). */
   | 'read-only'
-  /** The object was being written when the servers that hold it ended, and can't be read until the store has closed it. */
+  /**
+   * The servers holding the object stopped while it was being written. It is unreadable until the store has closed it.
+   */
   | 'unclosed'
-  /** The store has no room: 507, MinIO's XMinioStorageFull, QuotaExceeded. */
+  /** The store is out of space: 507, MinIO's XMinioStorageFull, QuotaExceeded. */
   | 'full'
-  /** Fewer bytes than were asked for. */
+  /** The store returned fewer bytes than requested. */
   | 'truncated'
-  /** Other bytes than were asked for: a wrong Content-Range, 200 in place of 206. */
+  /** The store returned a different range than requested: a wrong Content-Range, or 200 instead of 206. */
   | 'wrong-range'
   /** 403 AccessDenied. */
   | 'denied'
   /** No credentials were found, or the store does not know them: InvalidAccessKeyId, SignatureDoesNotMatch. */
   | 'credentials'
-  /** ExpiredToken, RequestExpired: credentials were good once. */
+  /** ExpiredToken, RequestExpired: the credentials are no longer valid. */
   | 'expired'
   /** RequestTimeTooSkewed. */
   | 'clock-skew'
   /** NoSuchBucket. */
   | 'no-bucket'
-  /** 301 PermanentRedirect, AuthorizationHeaderMalformed: the bucket lies in another region. */
+  /** 301 PermanentRedirect, AuthorizationHeaderMalformed: the bucket is in another region. */
   | 'wrong-region'
-  /** The place where everything lies was there, and is not. */
+  /** The container of all objects existed before and has disappeared. */
   | 'gone'
   /** NoSuchUpload. */
   | 'no-upload'
-  /** Whoever called gave up. */
+  /** The caller aborted the request. */
   | 'aborted'
-  /** It is in a storage class that nothing is read from before it has been restored, which takes hours. */
+  /** The object's storage class requires a restore before reading, which takes hours. */
   | 'frozen'
   /** Anything else the store refuses (400, 405, 501 ...). */
   | 'refused';
@@ -176,7 +196,7 @@ const NEVER_SENT: ReadonlySet<string | undefined> = new Set([
   'ENETUNREACH',
 ]);
 
-/** A request that ended with this code of Node's has not reached the store. */
+/** Whether this Node error code means that the request never reached the store. */
 export function wasNeverSent(code: string | undefined): boolean {
   return NEVER_SENT.has(code);
 }
@@ -186,9 +206,9 @@ const BRAND = Symbol.for('robustmq.store-error');
 /** Branded, so that `instanceof` works across two copies of this package. */
 export class StoreError extends Error {
   readonly trouble: StoreTrouble;
-  /** False: certainly not carried out. */
+  /** False if the request certainly had no effect. */
   readonly mayBeApplied: boolean;
-  /** The store's own code (`NoSuchKey`) and HTTP status, where it gave any. */
+  /** The store's own error code (`NoSuchKey`) and HTTP status, if it returned them. */
   readonly code: string | undefined;
   readonly status: number | undefined;
 

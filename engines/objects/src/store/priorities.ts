@@ -7,29 +7,29 @@ export interface PrioritySettings {
   readonly coldGetsPerSecond: number;
 }
 
-/** Requests of housekeeping at once. */
-const UPKEEP_REQUESTS = 4;
+/** Maximum number of concurrent housekeeping requests. */
+const HOUSEKEEPING_REQUESTS = 4;
 
-/** How many requests of each kind are on their way at once, so that reads of old data delay nobody else. */
+/** Limits concurrent requests separately for each priority, so that reads of old data do not delay other requests. */
 export class Priorities {
-  readonly #gates: Readonly<Record<Priority, Gate>>;
-  readonly #coldPace: Pace;
+  readonly #gates: Readonly<Record<Priority, ConcurrencyLimit>>;
+  readonly #coldRateLimiter: RateLimiter;
 
   constructor(settings: PrioritySettings, clock: Clock) {
     this.#gates = {
-      hot: new Gate(settings.hotRequests),
-      cold: new Gate(settings.coldRequests),
-      upkeep: new Gate(UPKEEP_REQUESTS),
+      hot: new ConcurrencyLimit(settings.hotRequests),
+      cold: new ConcurrencyLimit(settings.coldRequests),
+      upkeep: new ConcurrencyLimit(HOUSEKEEPING_REQUESTS),
     };
-    this.#coldPace = new Pace(settings.coldGetsPerSecond, clock);
+    this.#coldRateLimiter = new RateLimiter(settings.coldGetsPerSecond, clock);
   }
 
-  /** Runs `request` when the priority has room. @throws ABORTED when `signal` fires before */
+  /** Runs `request` once the priority has a free slot. @throws ABORTED if `signal` fires first */
   async run<T>(priority: Priority, signal: AbortSignal, request: () => Promise<T>): Promise<T> {
     const gate = this.#gates[priority];
     await gate.enter(signal);
     try {
-      if (priority === 'cold') await this.#coldPace.next(signal);
+      if (priority === 'cold') await this.#coldRateLimiter.next(signal);
       return await request();
     } finally {
       gate.leave();
@@ -37,9 +37,9 @@ export class Priorities {
   }
 }
 
-class Gate {
+class ConcurrencyLimit {
   readonly #limit: number;
-  #inside = 0;
+  #active = 0;
   readonly #waiting = new Set<() => void>();
 
   constructor(limit: number) {
@@ -47,38 +47,38 @@ class Gate {
   }
 
   enter(signal: AbortSignal): Promise<void> | undefined {
-    if (signal.aborted) return Promise.reject(givenUp());
-    if (this.#inside < this.#limit) {
-      this.#inside++;
+    if (signal.aborted) return Promise.reject(aborted());
+    if (this.#active < this.#limit) {
+      this.#active++;
       return undefined;
     }
     return new Promise((resolve, reject) => {
       const leave = (): void => {
         this.#waiting.delete(enter);
-        signal.removeEventListener('abort', giveUp);
+        signal.removeEventListener('abort', onAbort);
       };
       const enter = (): void => {
         leave();
         resolve();
       };
-      const giveUp = (): void => {
+      const onAbort = (): void => {
         leave();
-        reject(givenUp());
+        reject(aborted());
       };
       this.#waiting.add(enter);
-      signal.addEventListener('abort', giveUp, { once: true });
+      signal.addEventListener('abort', onAbort, { once: true });
     });
   }
 
   leave(): void {
     const [next] = this.#waiting;
-    if (next === undefined) this.#inside--;
-    else next(); // its place stays taken
+    if (next === undefined) this.#active--;
+    else next(); // the slot passes directly to the next waiter
   }
 }
 
-/** At most so many a second, evenly, with a second's worth at once after a pause. */
-class Pace {
+/** Spaces requests evenly at a maximum rate, and allows a burst of one second's worth after a pause. */
+class RateLimiter {
   readonly #clock: Clock;
   readonly #intervalMs: number;
   readonly #burstMs: number;
@@ -92,25 +92,25 @@ class Pace {
   }
 
   next(signal: AbortSignal): Promise<void> | undefined {
-    if (signal.aborted) return Promise.reject(givenUp());
+    if (signal.aborted) return Promise.reject(aborted());
     const now = this.#clock.monotonic();
     this.#free = Math.max(this.#free, now - this.#burstMs) + this.#intervalMs;
     const delay = this.#free - now;
     if (delay <= 0) return undefined;
     return new Promise((resolve, reject) => {
-      const giveUp = (): void => {
+      const onAbort = (): void => {
         timer.cancel();
-        reject(givenUp());
+        reject(aborted());
       };
       const timer = this.#clock.timer(delay, () => {
-        signal.removeEventListener('abort', giveUp);
+        signal.removeEventListener('abort', onAbort);
         resolve();
       });
-      signal.addEventListener('abort', giveUp, { once: true });
+      signal.addEventListener('abort', onAbort, { once: true });
     });
   }
 }
 
-function givenUp(): StorageError {
-  return new StorageError('ABORTED', 'The request was given up before it was sent', { outcome: 'none' });
+function aborted(): StorageError {
+  return new StorageError('ABORTED', 'The request was aborted before it was sent', { outcome: 'none' });
 }

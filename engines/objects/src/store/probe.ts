@@ -6,10 +6,10 @@ const RACES = 2;
 export const PROBE_REQUESTS: number = RACERS * RACES;
 
 /**
- * Asks the store several times at once to create one object "if there is none". Where more than one is told that it did, or none, conditions cannot be
- * relied upon even as a second line of defence; some stores ignore them, some check and then act.
- * `keys` are names that no object has; what is left under them afterwards is for the caller to delete.
- * @throws StoreError when nothing can be told: the store can't be reached, or refuses us
+ * Sends several concurrent create-if-absent requests for one object. Unless exactly one succeeds, conditional creates
+ * are unreliable even as a second line of defence: some stores ignore the condition, and some check and then act.
+ * `keys` must be unused names, and the caller deletes whatever is left under them.
+ * @throws StoreError if the probe is inconclusive because the store is unreachable or denies access
  */
 export async function probeConditionalCreates(store: ObjectStore, keys: readonly string[]): Promise<boolean> {
   for (const key of keys.slice(0, RACES)) {
@@ -22,7 +22,7 @@ export async function probeConditionalCreates(store: ObjectStore, keys: readonly
     const refusals = results.flatMap((result) => (result.status === 'rejected' ? [result.reason as unknown] : []));
     for (const refusal of refusals) {
       if (!(refusal instanceof StoreError)) throw refusal;
-      // it does not know such requests
+      // the store does not support conditional requests
       if (refusal.trouble === 'refused') return false;
       if (refusal.trouble !== 'exists' && refusal.trouble !== 'conflict') throw refusal;
     }

@@ -1,42 +1,44 @@
 /**
- * What the engine itself calls: {@link ObjectStore} with patience. Asks again until it knows, within a time; counts each request
- * against the budget and for the topic that it is made for; ends in typed errors that say what to do.
+ * The interface that the engine calls: an {@link ObjectStore} with retries. It retries until the outcome is known or a
+ * timeout passes, counts each request against the budget and attributes it to its topic, and throws typed errors with
+ * hints.
  */
 import type { AppendOptions, ListedObject, ObjectInfo } from './port.ts';
 
-/** For whom a request is made: segments with their shares of it, which add up to 1. Nobody: housekeeping. */
+/** The segments that a request is made for, with shares that add up to 1. Housekeeping requests have none. */
 export type Shares = readonly { readonly segment: string; readonly share: number }[];
 
 export interface RetryingOptions {
   readonly for?: Shares;
   readonly signal?: AbortSignal;
-  /** How long it keeps trying, in ms; the configured time by default. */
+  /** How long to keep retrying, in ms. Defaults to the configured timeout. */
   readonly patienceMs?: number;
   /**
-   * `cold` reads have connections and a rate of their own, so that they delay nobody else. `hot`: reads and writes of live data. `upkeep`: compaction, sweeping.
-   * `hot` by default.
+   * `hot` (the default) is for reads and writes of live data. `cold` reads have their own connections and rate limit,
+   * so that they delay nothing else. `upkeep` is for compaction and sweeping.
    */
   readonly priority?: Priority;
   /**
-   * Of a put: told when a try of it ended without a word, although another one was answered. That try may still arrive: also after the object has been deleted, and
-   * then it is there again.
+   * For a put: called when an attempt got no response, even if a retry succeeds. That attempt may still arrive, and
+   * would recreate the object if it has been deleted by then.
    */
   readonly mayArriveLate?: () => void;
-  /** Of a put: it is kept for long and seldom read. */
+  /** For a put: the object is long-lived and rarely read. */
   readonly lasting?: boolean;
 }
 
 export type Priority = 'hot' | 'cold' | 'upkeep';
 
-/** Keys are the whole keys in the bucket. Every method throws nothing but StorageError. */
+/** Keys are full bucket keys. All methods throw only StorageError. */
 export interface RetryingStore {
   readonly where: string;
   /**
-   * Stores an object under a key that is nobody else's: sent again after a lost reply it is the same object. Where the probe has found
-   * conditional creates to be atomic it is created conditionally; finding its own (by uid) is success, another's `SEGMENT_EXISTS`.
+   * Stores an object under a unique key, so a retry after a lost response writes the same object. The create is
+   * conditional if the probe found that to be atomic. An existing object with the same uid then counts as success, and
+   * any other throws `SEGMENT_EXISTS`.
    */
   put(key: string, body: readonly Uint8Array[], uid: string, options?: RetryingOptions): Promise<void>;
-  /** @throws SEGMENT_LOST when the object is not there, CORRUPT when it is shorter, IO_ERROR */
+  /** @throws SEGMENT_LOST if the object does not exist, CORRUPT if it is too short, IO_ERROR */
   getRange(key: string, at: number, bytes: number, options?: RetryingOptions): Promise<Uint8Array>;
   getTail(
     key: string,
@@ -58,8 +60,10 @@ export interface RetryingStore {
   }>;
   delete(key: string, options?: RetryingOptions): Promise<void>;
   /**
-   * Stores an object of any size from a stream of chunks, in parts of `partBytes` put by several at once; below one part with a single put. `begun` is told an upload's id
-   * before its first part, and waited for. A failure aborts the upload. @returns bytes stored
+   * Stores an object of any size from a stream of chunks, as concurrent parts of `partBytes`, or with a single put if
+   * it is smaller than one part. `begun` receives the upload's id and is awaited before the first part. A failure
+   * aborts the upload.
+   * @returns bytes stored
    */
   putStream(
     key: string,
@@ -68,7 +72,7 @@ export interface RetryingStore {
     options: RetryingOptions & { readonly partBytes: number; readonly begun?: (upload: string) => Promise<void> },
   ): Promise<number>;
   abortUpload(key: string, upload: string, options?: RetryingOptions): Promise<void>;
-  /** Of a store of files: one try. @throws NOT_SUPPORTED elsewhere */
+  /** For file stores only. Makes a single attempt. @throws NOT_SUPPORTED for other stores */
   append(
     key: string,
     at: number,
@@ -76,8 +80,8 @@ export interface RetryingStore {
     options?: RetryingOptions & Pick<AppendOptions, 'takesNoMore'>,
   ): Promise<void>;
   deleteFolder(folder: string, options?: RetryingOptions): Promise<void>;
-  /** Of a store of files: deletes a few of those that failures have left. @returns whether there were any */
+  /** For file stores only: deletes a few of the files left by failed writes. @returns whether there were any */
   tidyUp(options?: RetryingOptions): Promise<boolean>;
-  /** Rejects what waits, with CLOSED, and closes the connections. */
+  /** Rejects pending requests with CLOSED and closes the connections. */
   close(): Promise<void>;
 }

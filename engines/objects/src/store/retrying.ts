@@ -2,8 +2,8 @@ import type { Clock, EngineHealth, Random } from '@robustmq/core';
 import { isStorageError, StorageError } from '@robustmq/core';
 import type { Hints } from '../backend.ts';
 import type { ObjectSettings } from '../settings.ts';
-import { asStorageError, isPassing, troubleOf } from './advice.ts';
-import { Backoff, REFUSAL_PATIENCE_MS } from './backoff.ts';
+import { asStorageError, isTransient, storeErrorKindOf } from './advice.ts';
+import { Backoff, DENIED_TIMEOUT_MS } from './backoff.ts';
 import type { RequestBudget, RequestKind } from './budget.ts';
 import type { Meter, requestName } from './meter.ts';
 import {
@@ -27,9 +27,9 @@ export interface RetryingParts {
   readonly meter: Meter;
   readonly clock: Clock;
   readonly random: Random;
-  /** May conditional creates be used? As the probe has found. */
+  /** Whether the probe found that conditional creates may be used. */
   isConditional(): boolean;
-  /** A name that nothing of meaning has, for a request that only shows whether the store serves it. */
+  /** Returns a key that is safe to use for a health check request. */
   checkKey(access: Access): string;
   health(report: EngineHealth): void;
 }
@@ -38,15 +38,15 @@ export function retryingStore(parts: RetryingParts): RetryingStore {
   return new Retrying(parts);
 }
 
-/** A damaged answer to a read may be the network's fault, once or twice; then it is the object's. */
-const MOST_DAMAGED = 3;
+/** A truncated response may be the network's fault once or twice. After this many, the object is considered damaged. */
+const MAX_TRUNCATED_READS = 3;
 
 type Request = (typeof requestName)[number];
 
 interface RequestOptions<T> extends RetryingOptions {
-  /** One try may take longer than all the patience: that begins with the first failure. */
+  /** One attempt may take longer than the whole retry timeout, so the timeout starts at the first failure. */
   readonly isSlow?: boolean;
-  /** Asked when the request has ended. */
+  /** Called after the request has ended. */
   readonly bytesOut?: () => number;
   readonly bytesIn?: (result: T) => number;
 }
@@ -76,7 +76,7 @@ class Retrying implements RetryingStore {
     const bytes = body.reduce((sum, { length }) => sum + length, 0);
     let mayArrive = false;
     try {
-      await this.#again('PUT', key, { ...options, bytesOut: () => bytes }, async (signal) => {
+      await this.#request('PUT', key, { ...options, bytesOut: () => bytes }, async (signal) => {
         const ifAbsent = this.#parts.isConditional();
         try {
           await this.#store.put(key, body, { uid, signal, ...lastingOf(options), ...(ifAbsent ? { ifAbsent } : {}) });
@@ -89,14 +89,14 @@ class Retrying implements RetryingStore {
         }
       });
     } catch (error) {
-      // of an earlier try, of this call or of something in between
-      if (troubleOf(error) === 'exists' && (await this.#isOurs(key, uid, options))) return;
+      // the object may come from an earlier attempt by this call or by an intermediary
+      if (storeErrorKindOf(error) === 'exists' && (await this.#isOurs(key, uid, options))) return;
       throw error;
     }
   }
 
   async getRange(key: string, at: number, bytes: number, options: RetryingOptions = {}): Promise<Uint8Array> {
-    return await this.#again('GET', key, { ...options, bytesIn: ({ length }) => length }, (signal) =>
+    return await this.#request('GET', key, { ...options, bytesIn: ({ length }) => length }, (signal) =>
       this.#store.getRange(key, at, bytes, { signal }),
     );
   }
@@ -106,18 +106,18 @@ class Retrying implements RetryingStore {
     bytes: number,
     options: RetryingOptions = {},
   ): Promise<{ readonly bytes: Uint8Array; readonly size: number }> {
-    return await this.#again('GET', key, { ...options, bytesIn: ({ bytes: tail }) => tail.length }, (signal) =>
+    return await this.#request('GET', key, { ...options, bytesIn: ({ bytes: tail }) => tail.length }, (signal) =>
       this.#store.getTail(key, bytes, { signal }),
     );
   }
 
   async head(key: string, options: RetryingOptions = {}): Promise<ObjectInfo | undefined> {
-    return await this.#again('HEAD', key, options, (signal) => this.#store.head(key, { signal }));
+    return await this.#request('HEAD', key, options, (signal) => this.#store.head(key, { signal }));
   }
 
   async list(options: Parameters<RetryingStore['list']>[0]): ReturnType<RetryingStore['list']> {
     const { prefix, after, limit, delimiter } = options;
-    return await this.#again('LIST', prefix, options, (signal) =>
+    return await this.#request('LIST', prefix, options, (signal) =>
       this.#store.list({
         prefix,
         limit,
@@ -129,11 +129,11 @@ class Retrying implements RetryingStore {
   }
 
   async delete(key: string, options: RetryingOptions = {}): Promise<void> {
-    await this.#again('DELETE', key, options, (signal) => this.#store.delete(key, { signal }));
+    await this.#request('DELETE', key, options, (signal) => this.#store.delete(key, { signal }));
   }
 
   async abortUpload(key: string, upload: string, options: RetryingOptions = {}): Promise<void> {
-    await this.#again('DELETE', key, options, (signal) => this.#store.abortUpload(key, upload, { signal }));
+    await this.#request('DELETE', key, options, (signal) => this.#store.abortUpload(key, upload, { signal }));
   }
 
   async append(
@@ -150,20 +150,20 @@ class Retrying implements RetryingStore {
         yield chunk;
       }
     };
-    await this.#again('PUT', key, { ...options, patienceMs: 0, bytesOut: () => sent }, (signal) =>
+    await this.#request('PUT', key, { ...options, patienceMs: 0, bytesOut: () => sent }, (signal) =>
       files.append(key, at, counted(), { signal, takesNoMore }),
     );
   }
 
   async deleteFolder(folder: string, options: RetryingOptions = {}): Promise<void> {
     const files = this.#files();
-    await this.#again('DELETE', folder, options, (signal) => files.deleteFolder(folder, { signal }));
+    await this.#request('DELETE', folder, options, (signal) => files.deleteFolder(folder, { signal }));
   }
 
   async tidyUp(options: RetryingOptions = {}): Promise<boolean> {
     const files = this.#files();
     if (files.left === 0) return false;
-    await this.#again('DELETE', 'the work folder', options, (signal) => files.tidyUp({ signal }));
+    await this.#request('DELETE', 'the work folder', options, (signal) => files.tidyUp({ signal }));
     return true;
   }
 
@@ -180,25 +180,26 @@ class Retrying implements RetryingStore {
       returnsParts: isFileStore(this.#store),
       whole: (body) => this.put(key, body, uid, retrying),
       begin: async () => {
-        const upload = await this.#again('POST', key, retrying, (signal) =>
+        const upload = await this.#request('POST', key, retrying, (signal) =>
           this.#store.beginUpload(key, { uid, signal, ...lastingOf(retrying) }),
         );
         try {
           await begun(upload);
         } catch (error) {
-          await this.abortUpload(key, upload, { ...retrying, patienceMs: 0 }).catch(() => {}); // nobody else knows it
+          // the upload's id was not recorded, so nothing else could abort it
+          await this.abortUpload(key, upload, { ...retrying, patienceMs: 0 }).catch(() => {});
           throw error;
         }
         return upload;
       },
       part: (upload, part, body) => {
         const bytes = body.reduce((sum, { length }) => sum + length, 0);
-        return this.#again('PUT', key, { ...retrying, bytesOut: () => bytes }, (signal) =>
+        return this.#request('PUT', key, { ...retrying, bytesOut: () => bytes }, (signal) =>
           this.#store.putPart(key, upload, part, body, { signal }),
         );
       },
       complete: (upload, parts) => this.#complete(key, upload, parts, uid, retrying),
-      abort: (upload) => this.abortUpload(key, upload, { ...retrying, patienceMs: REFUSAL_PATIENCE_MS }),
+      abort: (upload) => this.abortUpload(key, upload, { ...retrying, patienceMs: DENIED_TIMEOUT_MS }),
     });
   }
 
@@ -212,10 +213,13 @@ class Retrying implements RetryingStore {
 
   #files(): FileStore {
     if (isFileStore(this.#store)) return this.#store;
-    throw new StorageError('NOT_SUPPORTED', 'This is no store of files', { where: this.where });
+    throw new StorageError('NOT_SUPPORTED', 'This is not a file store', { where: this.where });
   }
 
-  /** A completion whose reply was lost is not there to be completed again: then the object is. */
+  /**
+   * If the response to a completion was lost, the retry finds no upload. The object itself then shows whether it
+   * succeeded.
+   */
   async #complete(
     key: string,
     upload: string,
@@ -224,16 +228,16 @@ class Retrying implements RetryingStore {
     options: RetryingOptions,
   ): Promise<void> {
     try {
-      await this.#again('POST', key, { ...options, isSlow: true }, (signal) =>
+      await this.#request('POST', key, { ...options, isSlow: true }, (signal) =>
         this.#store.completeUpload(key, upload, parts, { signal }),
       );
     } catch (error) {
-      if (troubleOf(error) === 'no-upload' && (await this.#isOurs(key, uid, options))) return;
+      if (storeErrorKindOf(error) === 'no-upload' && (await this.#isOurs(key, uid, options))) return;
       throw error;
     }
   }
 
-  /** Whether what lies there is of this attempt. Failing to find out, it may be. */
+  /** Whether the existing object was written by this attempt. If the check fails, the outcome is unknown. */
   async #isOurs(key: string, uid: string, options: RetryingOptions): Promise<boolean> {
     try {
       return (await this.head(key, options))?.uid === uid;
@@ -250,20 +254,20 @@ class Retrying implements RetryingStore {
     }
   }
 
-  #again<T>(
+  #request<T>(
     request: Request,
     key: string,
     options: RequestOptions<T>,
     run: (signal: AbortSignal) => Promise<T>,
   ): Promise<T> {
-    const running = this.#tryAgain(request, key, options, run);
+    const running = this.#retry(request, key, options, run);
     this.#running.add(running);
     const done = (): void => void this.#running.delete(running);
     running.then(done, done);
     return running;
   }
 
-  async #tryAgain<T>(
+  async #retry<T>(
     request: Request,
     key: string,
     options: RequestOptions<T>,
@@ -281,41 +285,41 @@ class Retrying implements RetryingStore {
     for (;;) {
       let failure: StoreError;
       try {
-        const result = await this.#once(request, options, signal, run);
-        this.#health.isWell(access);
+        const result = await this.#attempt(request, options, signal, run);
+        this.#health.recordSuccess(access);
         return result;
       } catch (error) {
         if (!(error instanceof StoreError) && !signal.aborted) throw error;
         if (error instanceof StoreError && error.mayBeApplied && CHANGES.has(access)) mayBeApplied = true;
         if (this.#closing.signal.aborted) throw ended('CLOSED', 'The engine is closed', mayBeApplied, error);
-        if (!(error instanceof StoreError)) throw ended('ABORTED', 'The request was given up', mayBeApplied, error);
+        if (!(error instanceof StoreError)) throw ended('ABORTED', 'The request was aborted', mayBeApplied, error);
         failure = error;
       }
       backoff ??= beginBackoff();
       const { trouble } = failure;
-      // the store has looked, so it is there and lets us
-      if (trouble === 'not-found' || trouble === 'exists') this.#health.isWell(access);
+      // these responses show that the store is reachable and grants access
+      if (trouble === 'not-found' || trouble === 'exists') this.#health.recordSuccess(access);
       if (trouble === 'truncated') damaged++;
       const isOver =
-        !isPassing(trouble) ||
-        damaged >= MOST_DAMAGED ||
-        (isRefusal(trouble) && backoff.elapsedMs >= Math.min(patienceMs, REFUSAL_PATIENCE_MS));
+        !isTransient(trouble) ||
+        damaged >= MAX_TRUNCATED_READS ||
+        (isAuthError(trouble) && backoff.elapsedMs >= Math.min(patienceMs, DENIED_TIMEOUT_MS));
       if (!isOver && (await backoff.wait(signal))) continue;
       if (this.#closing.signal.aborted) throw ended('CLOSED', 'The engine is closed', mayBeApplied, failure);
-      if (signal.aborted) throw ended('ABORTED', 'The request was given up', mayBeApplied, failure);
-      // cut off less often than that, it may be the way here
-      const isUnsure = trouble === 'truncated' && damaged < MOST_DAMAGED;
+      if (signal.aborted) throw ended('ABORTED', 'The request was aborted', mayBeApplied, failure);
+      // with fewer truncated responses than the limit, the network may be at fault
+      const isUnsure = trouble === 'truncated' && damaged < MAX_TRUNCATED_READS;
       const error = asStorageError(failure, key === '' ? this.where : `${this.where}, ${key}`, {
         mayBeApplied,
         isUnsure,
         hints: this.#parts.hints,
       });
-      this.#health.isWrong(access, trouble, error);
+      this.#health.recordFailure(access, trouble, error);
       throw error;
     }
   }
 
-  async #once<T>(
+  async #attempt<T>(
     request: Request,
     options: RequestOptions<T>,
     signal: AbortSignal,
@@ -324,7 +328,7 @@ class Retrying implements RetryingStore {
     const { budget } = this.#parts;
     const { priority = 'hot' } = options;
     const kind = kindOf(request);
-    // before it takes a place in the priority, where those would wait behind it who have a budget left
+    // wait for the budget before taking a slot, or requests that still have budget would queue behind this one
     if (kind !== undefined) await budget.take(kind, priority, signal);
     return await this.#priorities.run(priority, signal, () => this.#send(request, options, signal, run));
   }
@@ -354,14 +358,14 @@ class Retrying implements RetryingStore {
     }
   }
 
-  /** One request of a kind that has failed, to see whether it still does. */
+  /** Sends one request of a kind that has failed, to see whether it still fails. */
   async #check(access: Access): Promise<void> {
     const options: RetryingOptions = { patienceMs: 0, priority: 'upkeep' };
     const key = this.#parts.checkKey(access);
     if (access === 'read') await this.head(key, options);
     else if (access === 'list') await this.list({ ...options, prefix: key, limit: 1 });
     else {
-      // one that is left from an earlier check does as well
+      // an object left by an earlier check also counts as success
       if (access === 'write')
         await this.put(key, [Buffer.from('x')], this.#parts.random.uuid(), options).catch((error: unknown) => {
           if (!isStorageError(error, 'SEGMENT_EXISTS')) throw error;
@@ -390,7 +394,7 @@ function kindOf(request: Request): RequestKind | undefined {
   return request === 'GET' || request === 'HEAD' ? 'get' : 'put';
 }
 
-function isRefusal(trouble: StoreTrouble): boolean {
+function isAuthError(trouble: StoreTrouble): boolean {
   return trouble === 'denied' || trouble === 'credentials' || trouble === 'expired' || trouble === 'clock-skew';
 }
 

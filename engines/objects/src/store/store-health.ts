@@ -1,7 +1,9 @@
 import { type Clock, describeError, type EngineHealth, type StorageError, type Timer } from '@robustmq/core';
 import type { StoreTrouble } from './port.ts';
 
-/** Requests that fail and are well again together: who may not write may still read. */
+/**
+ * Groups of requests that fail and recover together. For example, a user who may not write may still be able to read.
+ */
 export type Access = 'read' | 'write' | 'list' | 'delete';
 
 export interface StoreHealthOptions {
@@ -14,8 +16,8 @@ export interface StoreHealthOptions {
 const FIRST_CHECK_MS = 2000;
 const MAX_CHECK_MS = 60_000;
 
-/** About the store, not about one object or one request. */
-const TROUBLES: ReadonlySet<StoreTrouble> = new Set([
+/** Errors that concern the whole store rather than one object or request. */
+const STORE_WIDE_ERRORS: ReadonlySet<StoreTrouble> = new Set([
   'slow-down',
   'unreachable',
   'timeout',
@@ -33,11 +35,14 @@ const TROUBLES: ReadonlySet<StoreTrouble> = new Set([
   'refused',
 ]);
 
-/** What is known of the store from its answers. As long as something is wrong it is asked now and then, so that a node without work notices too when it is over. */
+/**
+ * Derives the store's health from its responses. While something is failing, the store is checked periodically, so that
+ * an idle node also notices the recovery.
+ */
 export class StoreHealth {
   readonly #options: StoreHealthOptions;
-  readonly #wrong = new Map<Access, StorageError>();
-  #told: string | undefined;
+  readonly #errors = new Map<Access, StorageError>();
+  #reported: string | undefined;
   #timer: Timer | undefined;
   #checking = false;
   #nextMs = FIRST_CHECK_MS;
@@ -47,22 +52,22 @@ export class StoreHealth {
     this.#options = options;
   }
 
-  isWell(access: Access): void {
-    if (!this.#wrong.delete(access)) return;
-    this.#tell();
-    // what else was wrong may be well, too, and nobody may ask for long
+  recordSuccess(access: Access): void {
+    if (!this.#errors.delete(access)) return;
+    this.#report();
+    // other kinds of access may have recovered too, and may not be used for a long time, so check them soon
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#nextMs = FIRST_CHECK_MS;
-    this.#arm();
+    this.#scheduleCheck();
   }
 
-  /** A request has failed for good. */
-  isWrong(access: Access, trouble: StoreTrouble, error: StorageError): void {
-    if (!TROUBLES.has(trouble) || this.#closed) return;
-    this.#wrong.set(access, error);
-    this.#tell();
-    this.#arm();
+  /** Records a request that has failed after all retries. */
+  recordFailure(access: Access, trouble: StoreTrouble, error: StorageError): void {
+    if (!STORE_WIDE_ERRORS.has(trouble) || this.#closed) return;
+    this.#errors.set(access, error);
+    this.#report();
+    this.#scheduleCheck();
   }
 
   close(): void {
@@ -70,22 +75,22 @@ export class StoreHealth {
     this.#timer?.cancel();
   }
 
-  #tell(): void {
-    const errors = [...this.#wrong.values()];
+  #report(): void {
+    const errors = [...this.#errors.values()];
     const [worst = errors[0]] = errors.filter(({ code }) => code !== 'DISK_FULL');
     const health: EngineHealth =
       worst === undefined
         ? { status: 'ok', detail: '' }
         : { status: worst.code === 'DISK_FULL' ? 'full' : 'failed', detail: describeError(worst) };
-    const told = `${health.status} ${health.detail}`;
-    if (told === this.#told) return;
-    this.#told = told;
+    const summary = `${health.status} ${health.detail}`;
+    if (summary === this.#reported) return;
+    this.#reported = summary;
     if (health.status === 'ok') this.#nextMs = FIRST_CHECK_MS;
     this.#options.report(health);
   }
 
-  #arm(): void {
-    if (this.#timer !== undefined || this.#checking || this.#closed || this.#wrong.size === 0) return;
+  #scheduleCheck(): void {
+    if (this.#timer !== undefined || this.#checking || this.#closed || this.#errors.size === 0) return;
     this.#timer = this.#options.clock.timer(this.#nextMs, () => {
       this.#timer = undefined;
       this.#nextMs = Math.min(2 * this.#nextMs, MAX_CHECK_MS);
@@ -95,9 +100,9 @@ export class StoreHealth {
 
   async #check(): Promise<void> {
     this.#checking = true;
-    // what comes of it is told by the requests themselves
-    await Promise.allSettled([...this.#wrong.keys()].map((access) => this.#options.check(access)));
+    // the requests report their own results
+    await Promise.allSettled([...this.#errors.keys()].map((access) => this.#options.check(access)));
     this.#checking = false;
-    this.#arm();
+    this.#scheduleCheck();
   }
 }

@@ -1,9 +1,12 @@
 export interface StreamTarget {
   readonly partBytes: number;
   readonly partsAtOnce: number;
-  /** Whether the bytes of a part that was put are ours again. Over a store that is asked again after a lost reply, an earlier try may still send them. */
+  /**
+   * Whether a part's buffer may be reused once the part is put. With a store that is retried after a lost response, an
+   * earlier attempt may still be sending it.
+   */
   readonly returnsParts: boolean;
-  /** All of it, when that is less than a part. */
+  /** Puts the whole stream if it is smaller than one part. */
   whole(body: readonly Uint8Array[]): Promise<void>;
   begin(): Promise<string>;
   part(upload: string, part: number, body: readonly Uint8Array[]): Promise<string>;
@@ -11,7 +14,10 @@ export interface StreamTarget {
   abort(upload: string): Promise<void>;
 }
 
-/** Puts a stream in parts, some at once; memory holds those and the one that is being gathered. @returns bytes */
+/**
+ * Uploads a stream in concurrent parts. Memory holds only the parts in flight and the one being filled.
+ * @returns the number of bytes
+ */
 export async function putStream(chunks: AsyncIterable<Uint8Array>, target: StreamTarget): Promise<number> {
   const upload = new StreamUpload(target);
   try {
@@ -31,7 +37,7 @@ export async function putStream(chunks: AsyncIterable<Uint8Array>, target: Strea
   }
 }
 
-/** A buffer of its own: the source may use its chunks again, and a part is sent again after a failure. */
+/** A part has its own buffer, because the source may reuse its chunks and a part is resent after a failure. */
 class Part {
   readonly #bytes: Buffer;
   #used = 0;
@@ -44,7 +50,7 @@ class Part {
     return this.#used === this.#bytes.length;
   }
 
-  /** For other bytes. */
+  /** Resets the part for reuse. */
   emptied(): this {
     this.#used = 0;
     return this;
@@ -66,9 +72,9 @@ class StreamUpload {
   readonly #target: StreamTarget;
   #upload: string | undefined;
   readonly #etags: string[] = [];
-  readonly #flights = new Set<Promise<void>>();
-  /** New memory is slow: the system clears each page of it. */
-  readonly #returned: Part[] = [];
+  readonly #inFlight = new Set<Promise<void>>();
+  /** Buffers for reuse. Allocating is slow, because the OS zeroes every new page. */
+  readonly #freeParts: Part[] = [];
   #failure: { readonly error: unknown } | undefined;
   #parts = 0;
   #bytes = 0;
@@ -78,7 +84,7 @@ class StreamUpload {
   }
 
   emptyPart(): Part {
-    return this.#returned.pop()?.emptied() ?? new Part(this.#target.partBytes);
+    return this.#freeParts.pop()?.emptied() ?? new Part(this.#target.partBytes);
   }
 
   async put(part: Part): Promise<void> {
@@ -91,15 +97,15 @@ class StreamUpload {
       .then(
         (etag) => {
           this.#etags[index] = etag;
-          if (this.#target.returnsParts) this.#returned.push(part);
+          if (this.#target.returnsParts) this.#freeParts.push(part);
         },
         (error: unknown) => {
           this.#failure ??= { error };
         },
       )
-      .finally(() => void this.#flights.delete(flight));
-    this.#flights.add(flight);
-    if (this.#flights.size >= this.#target.partsAtOnce) await Promise.race(this.#flights);
+      .finally(() => void this.#inFlight.delete(flight));
+    this.#inFlight.add(flight);
+    if (this.#inFlight.size >= this.#target.partsAtOnce) await Promise.race(this.#inFlight);
     if (this.#failure !== undefined) throw this.#failure.error;
   }
 
@@ -109,15 +115,15 @@ class StreamUpload {
       return rest.body.length;
     }
     if (rest.body.length > 0) await this.put(rest);
-    await Promise.all(this.#flights);
+    await Promise.all(this.#inFlight);
     if (this.#failure !== undefined) throw this.#failure.error;
     await this.#target.complete(this.#upload, this.#etags);
     return this.#bytes;
   }
 
-  /** What it leaves when this fails, too, is found by the row that knows the upload. */
+  /** If the abort fails too, the upload is found later through the row that records its id. */
   async abort(): Promise<void> {
-    await Promise.all(this.#flights);
+    await Promise.all(this.#inFlight);
     if (this.#upload !== undefined) await this.#target.abort(this.#upload).catch(() => {});
   }
 }

@@ -5,12 +5,12 @@ test('an append that is larger than the window goes alone, and waits for others'
   const window = new Window(100);
   expect(window.ready(250, {})).toBeUndefined();
   window.take(250);
-  expect(() => window.take(1)).toThrow('250 of 100 bytes are on their way');
+  expect(() => window.take(1)).toThrow('250 of 100 bytes are in flight');
   window.give(250);
   window.take(10);
   const large = window.ready(250, {});
   expect(large).toBeInstanceOf(Promise);
-  expect(() => window.take(250)).toThrow('10 of 100 bytes are on their way');
+  expect(() => window.take(250)).toThrow('10 of 100 bytes are in flight');
   window.give(10);
   await large;
   window.take(250);

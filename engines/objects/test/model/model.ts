@@ -1,7 +1,8 @@
 /**
- * Writers on two nodes, processes that were thought dead, takeovers, copies, deletions, compaction and sweepers over one bucket and one Meta, both of which lose, delay
- * and reorder what they are asked. Virtual time; everything follows from the seed. What was acknowledged must be there, once, where it was said
- * to be, and in the end nothing may lie in the bucket that no row leads to.
+ * Writers on two nodes, processes that were thought dead, takeovers, copies, deletions, compaction and sweepers over
+ * one bucket and one Meta, both of which lose, delay and reorder what they are asked. Virtual time; everything follows
+ * from the seed. What was acknowledged must be there, once, where it was said to be, and in the end nothing may lie in
+ * the bucket that no row leads to.
  */
 import { encodeBatch, isStorageError, type SegmentReader, type SegmentWriter } from '@robustmq/core';
 import { decodeRecords, forEachBatch } from '@robustmq/core/batch';

@@ -127,7 +127,10 @@ export class Process {
   }
 }
 
-/** Meta behind a network: requests and replies get lost, and a request may be carried out long after everybody has given up on it. */
+/**
+ * Meta behind a network: requests and replies get lost, and a request may be carried out long after everybody has given
+ * up on it.
+ */
 class FlakyMeta implements Meta {
   readonly #inner: Meta;
   readonly #clock: Clock;

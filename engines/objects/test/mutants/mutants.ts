@@ -60,8 +60,8 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
     changes: [
       {
         file: 'log/log-writer.ts',
-        from: '      const uids = await this.#point(object, mayArriveLate, runs);\n',
-        to: '      for (const share of shares) for (const { resolve } of share.waiting) resolve();\n      const uids = await this.#point(object, mayArriveLate, runs);\n',
+        from: '      const uids = await this.#commitPointers(object, mayArriveLate, runs);\n',
+        to: '      for (const share of shares) for (const { resolve } of share.waiting) resolve();\n      const uids = await this.#commitPointers(object, mayArriveLate, runs);\n',
       },
     ],
   },
@@ -168,7 +168,11 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
         from: 'if ((its !== session.name && alive.has(its)) || own.has(object)) continue;',
         to: 'if (its === "") continue;',
       },
-      { file: 'sweeper.ts', from: 'if (now - this.#lookedAt >= LOOK_EVERY_MS) {', to: 'if (now >= this.#lookedAt) {' },
+      {
+        file: 'sweeper.ts',
+        from: 'if (now - this.#scannedAt >= SCAN_INTERVAL_MS) {',
+        to: 'if (now >= this.#scannedAt) {',
+      },
     ],
   },
   {

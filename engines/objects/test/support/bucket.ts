@@ -35,7 +35,10 @@ const MAX_KEY_BYTES = 1024;
 const MAX_PARTS = 10_000;
 const MAX_LISTED = 1000;
 
-/** A bucket in memory, as strict as S3 is. Each method is one instant; what happens on the way there and back is the connection's. */
+/**
+ * A bucket in memory, as strict as S3 is. Each method is one instant; what happens on the way there and back is the
+ * connection's.
+ */
 export class Bucket {
   readonly objects: Map<string, StoredObject> = new Map();
   readonly uploads: Map<string, Upload> = new Map();

@@ -12,7 +12,10 @@ export interface MemoryStoreOptions {
   readonly random: Random;
   /** Can be changed while it runs: {@link MemoryStore.weather}. */
   readonly weather?: Weather;
-  /** `racy`: looks, and puts a moment later whatever has come meanwhile; `ignored`: puts; `refused`: does not know such requests. */
+  /**
+   * `racy`: looks, and puts a moment later whatever has come meanwhile; `ignored`: puts; `refused`: does not know such
+   * requests.
+   */
   readonly conditionalCreates?: 'atomic' | 'racy' | 'ignored' | 'refused';
   readonly requestTimeoutMs?: number;
   /** Decides what happens to a request, before the weather does. */
@@ -20,8 +23,8 @@ export interface MemoryStoreOptions {
 }
 
 /**
- * One client's connection to a {@link Bucket}: several clients, also those of processes that are gone, share a bucket. Whatever it does follows from its
- * `random` and the order of calls; with a virtual clock a run repeats itself.
+ * One client's connection to a {@link Bucket}: several clients, also those of processes that are gone, share a bucket.
+ * Whatever it does follows from its `random` and the order of calls; with a virtual clock a run repeats itself.
  */
 export class MemoryStore implements ObjectStore {
   readonly where = 'memory';

@@ -13,18 +13,18 @@ import type { Clock } from '@robustmq/core';
 import type { CallOptions, ListOptions, ObjectInfo, ObjectStore, PutOptions } from '@robustmq/engine-objects';
 import { COMPLETION_MS, StoreError, withDeadline } from '@robustmq/engine-objects';
 import type { S3Settings } from '../settings.ts';
-import { BucketWays } from './bucket-ways.ts';
-import { absentIsGone, DEFAULT_REGION, headOrAbsent, noResult, oursIsMade, storeError } from './classify.ts';
+import { BucketTraits } from './bucket-traits.ts';
+import { DEFAULT_REGION, headOrAbsent, ignoreAlreadyOwned, ignoreNotFound, noResult, storeError } from './classify.ts';
 import { credentialsOf } from './credentials.ts';
 import type { LifecycleRule } from './lifecycle.ts';
-import { type ListAnswer, skipEmptyPages } from './pages.ts';
+import { type ListResponse, skipEmptyPages } from './pages.ts';
 import { checkRange, checkTail, readBody } from './ranges.ts';
 import type { S3Store } from './store.ts';
 import { wholeOf } from './whole.ts';
 
 type Sdk = typeof import('@aws-sdk/client-s3');
 
-/** The port on `@aws-sdk/client-s3`, which is loaded when it is first wanted. */
+/** Implements the store on `@aws-sdk/client-s3`, which is loaded on first use. */
 export async function openAwsStore(settings: S3Settings, clock: Clock): Promise<S3Store> {
   const sdk = await import('@aws-sdk/client-s3');
   const { endpoint, region } = settings;
@@ -35,17 +35,17 @@ export async function openAwsStore(settings: S3Settings, clock: Clock): Promise<
   };
   const config: S3ClientConfig = {
     region,
-    // whoever retries must know what may have been applied
+    // no retries in the SDK: the caller that retries must know what may have been applied
     maxAttempts: 1,
-    // the library adds to it and sets a timer of Node, which fires at once from 2^31 ms on
+    // the library adds to this value and passes it to a Node timer, which fires immediately from 2^31 ms on
     requestHandler: { ...agents, connectionTimeout: Math.min(settings.requestTimeoutMs, 2 ** 30) },
     forcePathStyle: settings.pathStyle ?? endpoint !== undefined,
     credentials: Object.assign(await credentialsOf(settings, clock), { memoized: true }),
-    // a turn of the connection for every large body
+    // `Expect: 100-continue` would cost a round trip for every large body
     expectContinueHeader: false,
     ...(endpoint === undefined ? {} : { endpoint }),
-    // the signature has one of the body, and what is read has our own; other stores than AWS know some of these only, and parts must not have one that the
-    // upload was not begun with
+    // the signature already covers the body, and reads are verified by the engine's own checksums. Stores other than
+    // AWS support only some checksums, and a part must not have one that its upload was not begun with.
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
   };
@@ -62,7 +62,7 @@ class AwsStore implements S3Store {
   readonly #settings: S3Settings;
   readonly #clock: Clock;
   readonly #closeSockets: () => void;
-  readonly #ways = new BucketWays();
+  readonly #bucketTraits = new BucketTraits();
 
   constructor(sdk: Sdk, client: S3Client, settings: S3Settings, clock: Clock, closeSockets: () => void) {
     this.#sdk = sdk;
@@ -74,18 +74,18 @@ class AwsStore implements S3Store {
   }
 
   get keepsVersions(): boolean {
-    return this.#ways.keepsVersions;
+    return this.#bucketTraits.keepsVersions;
   }
 
   async put(key: string, body: readonly Uint8Array[], options: PutOptions): Promise<void> {
     const { PutObjectCommand } = this.#sdk;
     const input = { ...this.#newObject(key, options), Body: wholeOf(body) };
-    const output = await this.#ways.send(input.Body, (ContentMD5) =>
+    const output = await this.#bucketTraits.send(input.Body, (ContentMD5) =>
       this.#call(`PUT ${key}`, options, (abortSignal) =>
         this.#client.send(new PutObjectCommand({ ...input, ContentMD5 }), { abortSignal }),
       ),
     );
-    this.#ways.saw(output.VersionId);
+    this.#bucketTraits.noteVersion(output.VersionId);
   }
 
   async getRange(key: string, at: number, bytes: number, options: CallOptions = {}): Promise<Uint8Array> {
@@ -122,7 +122,7 @@ class AwsStore implements S3Store {
     return skipEmptyPages(options.prefix, (token) => this.#page(options, token));
   }
 
-  async #page(options: ListOptions, token: string | undefined): Promise<ListAnswer> {
+  async #page(options: ListOptions, token: string | undefined): Promise<ListResponse> {
     const { ListObjectsV2Command } = this.#sdk;
     const { prefix, after, limit, delimiter } = options;
     const input = {
@@ -151,7 +151,7 @@ class AwsStore implements S3Store {
 
   async delete(key: string, options: CallOptions = {}): Promise<void> {
     const { DeleteObjectCommand } = this.#sdk;
-    await absentIsGone(
+    await ignoreNotFound(
       this.#call(`DELETE ${key}`, options, (abortSignal) =>
         this.#client.send(new DeleteObjectCommand({ Bucket: this.#settings.bucket, Key: key }), { abortSignal }),
       ),
@@ -182,7 +182,7 @@ class AwsStore implements S3Store {
       PartNumber: part,
       Body: wholeOf(body),
     };
-    const output = await this.#ways.send(input.Body, (ContentMD5) =>
+    const output = await this.#bucketTraits.send(input.Body, (ContentMD5) =>
       this.#call(`PUT part ${part} of ${key}`, options, (abortSignal) =>
         this.#client.send(new UploadPartCommand({ ...input, ContentMD5 }), { abortSignal }),
       ),
@@ -207,14 +207,14 @@ class AwsStore implements S3Store {
     const output = await this.#call(what, { ...options, timeoutMs: COMPLETION_MS }, (abortSignal) =>
       this.#client.send(new CompleteMultipartUploadCommand(input), { abortSignal }),
     );
-    // the library notices an error only where `</Error>` are the very last bytes
+    // the library detects an error only if the body ends exactly with `</Error>`
     if (output.ETag === undefined && output.Location === undefined) throw noResult(what);
   }
 
   async abortUpload(key: string, upload: string, options: CallOptions = {}): Promise<void> {
     const { AbortMultipartUploadCommand } = this.#sdk;
     const input = { Bucket: this.#settings.bucket, Key: key, UploadId: upload };
-    await absentIsGone(
+    await ignoreNotFound(
       this.#call(`abort upload of ${key}`, options, (abortSignal) =>
         this.#client.send(new AbortMultipartUploadCommand(input), { abortSignal }),
       ),
@@ -228,9 +228,10 @@ class AwsStore implements S3Store {
       Bucket: bucket,
       ...(region === DEFAULT_REGION
         ? {}
-        : { CreateBucketConfiguration: { LocationConstraint: region as BucketLocationConstraint } }), // the store says if it knows it
+        : // the store validates the region
+          { CreateBucketConfiguration: { LocationConstraint: region as BucketLocationConstraint } }),
     };
-    await oursIsMade(
+    await ignoreAlreadyOwned(
       this.#call(`create bucket ${bucket}`, {}, (abortSignal) =>
         this.#client.send(new CreateBucketCommand(input), { abortSignal }),
       ),
@@ -257,7 +258,7 @@ class AwsStore implements S3Store {
 
   #newObject(key: string, { uid, ifAbsent, lasting }: PutOptions): Omit<PutObjectCommandInput, 'Body'> {
     const { bucket, serverSideEncryption, kmsKeyId, storageClass, tags } = this.#settings;
-    const tagging = new URLSearchParams(tags as Record<string, string>).toString(); // as the schema says
+    const tagging = new URLSearchParams(tags as Record<string, string>).toString(); // the schema allows only strings
     return {
       Bucket: bucket,
       Key: key,
@@ -267,7 +268,8 @@ class AwsStore implements S3Store {
         ? {}
         : { ServerSideEncryption: serverSideEncryption as ServerSideEncryption }),
       ...(kmsKeyId === undefined ? {} : { SSEKMSKeyId: kmsKeyId }),
-      ...(storageClass === undefined || lasting !== true ? {} : { StorageClass: storageClass as StorageClass }), // the store says if it knows it
+      // the store validates the class
+      ...(storageClass === undefined || lasting !== true ? {} : { StorageClass: storageClass as StorageClass }),
       ...(tagging === '' ? {} : { Tagging: tagging }),
     };
   }
@@ -282,15 +284,15 @@ class AwsStore implements S3Store {
     return await this.#call(`GET ${key}`, options, async (abortSignal) => {
       const input = { Bucket: this.#settings.bucket, Key: key, Range: range };
       const output = await this.#client.send(new GetObjectCommand(input), { abortSignal });
-      this.#ways.saw(output.VersionId);
+      this.#bucketTraits.noteVersion(output.VersionId);
       const body = bodyOf(output);
-      // the library lets go of its signal once it has headers
+      // the library stops listening to the signal once it has the headers
       const cut = (): void => void body.destroy();
       abortSignal.addEventListener('abort', cut, { once: true });
       try {
         return await read(output);
       } catch (error) {
-        // what is left of it would keep the connection
+        // an unread rest of the body would tie up the connection
         body.destroy();
         throw error;
       } finally {
@@ -324,7 +326,7 @@ function bodyOf(output: GetObjectCommandOutput): Body {
 
 function failureOf(error: unknown): Parameters<typeof storeError>[0] {
   if (!(error instanceof Error)) return { message: String(error), cause: error };
-  // what the library's errors carry beside their name: that of the store, or of a socket
+  // the library's errors carry the store's code in `name`, or a socket's code in `code`
   const { name, message } = error;
   const { $metadata, code } = error as { $metadata?: { httpStatusCode?: number }; code?: unknown };
   const generic =

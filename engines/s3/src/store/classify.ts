@@ -2,14 +2,14 @@ import { StoreError, type StoreTrouble, wasNeverSent } from '@robustmq/engine-ob
 
 /** What a client library knows of a failed request. */
 export interface Failure {
-  /** The store's own: `NoSuchKey`. */
+  /** The store's own error code, such as `NoSuchKey`. */
   readonly code?: string | undefined;
   readonly status?: number | undefined;
   readonly message: string;
   readonly cause?: unknown;
 }
 
-/** By the store's code; whatever status comes with it. */
+/** Error kinds by the store's error code, regardless of the HTTP status. */
 const BY_CODE: Readonly<Record<string, StoreTrouble>> = {
   NoSuchKey: 'not-found',
   NoSuchLifecycleConfiguration: 'not-found',
@@ -32,7 +32,7 @@ const BY_CODE: Readonly<Record<string, StoreTrouble>> = {
   XMinioServerNotInitialized: 'server',
   RequestTimeout: 'timeout',
   TimeoutError: 'timeout',
-  // what we sent was damaged or cut on its way
+  // the request body was corrupted or truncated in transit
   IncompleteBody: 'unreachable',
   BadDigest: 'unreachable',
   XAmzContentSHA256Mismatch: 'unreachable',
@@ -44,7 +44,7 @@ const BY_CODE: Readonly<Record<string, StoreTrouble>> = {
   AccessDenied: 'denied',
   AllAccessDisabled: 'denied',
   AccountProblem: 'denied',
-  // of the key that objects are encrypted with: whoever has disabled it may enable it again
+  // errors of the encryption key: a disabled key may be enabled again
   'KMS.DisabledException': 'denied',
   'KMS.InvalidKeyUsageException': 'denied',
   'KMS.KMSInvalidStateException': 'denied',
@@ -61,7 +61,7 @@ const BY_CODE: Readonly<Record<string, StoreTrouble>> = {
   RequestExpired: 'expired',
   RequestTimeTooSkewed: 'clock-skew',
   NoSuchBucket: 'no-bucket',
-  // somebody else's, in a name space that all accounts share
+  // the bucket belongs to another account, since all accounts share one namespace
   BucketAlreadyExists: 'no-bucket',
   PermanentRedirect: 'wrong-region',
   AuthorizationHeaderMalformed: 'wrong-region',
@@ -72,7 +72,7 @@ const BY_CODE: Readonly<Record<string, StoreTrouble>> = {
   InvalidRange: 'truncated',
 };
 
-/** Where the store gave no code that is known: a HEAD has no body to give one in. */
+/** Used if the store returned no known error code. A HEAD response has no body to carry one. */
 function byStatus(status: number): StoreTrouble {
   if (status === 404) return 'not-found';
   if (status === 412) return 'exists';
@@ -88,7 +88,7 @@ function byStatus(status: number): StoreTrouble {
   return status >= 500 ? 'server' : 'refused';
 }
 
-/** Of Node and its sockets. */
+/** Error kinds by Node's socket error code. */
 const BY_ERRNO: Readonly<Record<string, StoreTrouble>> = {
   ETIMEDOUT: 'timeout',
   ESOCKETTIMEDOUT: 'timeout',
@@ -104,8 +104,8 @@ const BY_ERRNO: Readonly<Record<string, StoreTrouble>> = {
 };
 
 /**
- * The store certainly did nothing: it said so, or it was never reached. Not among them is SlowDown: it may stand for a write that too few
- * of its drives have taken, and for what a proxy says of a store that it has waited for.
+ * Errors after which the request certainly had no effect. SlowDown is not one of them: it may mean a write that too few
+ * of the store's drives accepted, or come from a proxy that gave up waiting for the store.
  */
 const NOT_APPLIED: ReadonlySet<StoreTrouble> = new Set([
   'not-found',
@@ -127,7 +127,7 @@ const NOT_APPLIED: ReadonlySet<StoreTrouble> = new Set([
 
 export function storeError(failure: Failure, what: string): StoreError {
   const { code, status, message, cause } = failure;
-  const trouble = troubleOf(code, status);
+  const trouble = errorKindOf(code, status);
   return new StoreError(trouble, `${what}: ${message === '' ? (code ?? `status ${status}`) : message}`, {
     mayBeApplied: !NOT_APPLIED.has(trouble) && !wasNeverSent(code),
     code,
@@ -136,17 +136,17 @@ export function storeError(failure: Failure, what: string): StoreError {
   });
 }
 
-/** S3 sends status 200 before it knows the outcome: only the result in the body says that it went well. */
+/** S3 sends status 200 before it knows the outcome, so only the result in the body confirms success. */
 export function noResult(what: string): StoreError {
-  return new StoreError('server', `${what}: the answer has status 200, but no result`, { mayBeApplied: true });
+  return new StoreError('server', `${what}: the response has status 200, but no result`, { mayBeApplied: true });
 }
 
-function troubleOf(code: string | undefined, status: number | undefined): StoreTrouble {
+function errorKindOf(code: string | undefined, status: number | undefined): StoreTrouble {
   const known = code === undefined ? undefined : (BY_CODE[code] ?? BY_ERRNO[code]);
   if (known !== undefined) return known;
-  // a success, with a body that is cut or can't be parsed, is no refusal
+  // a success status with a truncated or unparsable body is not a rejection
   if (status !== undefined && status >= 300) return byStatus(status);
-  // no answer of the store, and nothing that is known: a connection that ended
+  // no error response and no known code: assume that the connection ended
   return 'unreachable';
 }
 
@@ -158,7 +158,7 @@ export async function headOrAbsent<T>(run: Promise<T>): Promise<T | undefined> {
     if (!(error instanceof StoreError)) throw error;
     if (error.trouble === 'not-found') return undefined;
     if (error.status !== 400 || error.trouble !== 'refused') throw error;
-    // ExpiredToken has this status, and the answer to a HEAD has no body to name it in
+    // ExpiredToken has this status, and a HEAD response has no body that could name it
     throw new StoreError('expired', `${error.message} (status 400: credentials may have expired)`, {
       ...{ mayBeApplied: false, status: error.status },
       cause: error,
@@ -166,8 +166,8 @@ export async function headOrAbsent<T>(run: Promise<T>): Promise<T | undefined> {
   }
 }
 
-/** Runs a creation of a bucket: one that is ours already does as well. */
-export async function oursIsMade(run: Promise<unknown>): Promise<void> {
+/** Runs a bucket creation. A bucket that this account already owns counts as success. */
+export async function ignoreAlreadyOwned(run: Promise<unknown>): Promise<void> {
   try {
     await run;
   } catch (error) {
@@ -176,11 +176,11 @@ export async function oursIsMade(run: Promise<unknown>): Promise<void> {
   }
 }
 
-/** Where the region is said: everywhere but in the first one. */
+/** Bucket creation must name the region, except for this one. */
 export const DEFAULT_REGION = 'us-east-1';
 
-/** Runs a deletion: what is not there has been deleted. */
-export async function absentIsGone(run: Promise<unknown>): Promise<void> {
+/** Runs a deletion. A missing object or upload counts as success. */
+export async function ignoreNotFound(run: Promise<unknown>): Promise<void> {
   try {
     await run;
   } catch (error) {

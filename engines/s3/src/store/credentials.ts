@@ -12,13 +12,14 @@ export interface Credentials {
 export type CredentialSource = () => Promise<Credentials>;
 
 /** How long before they expire credentials are renewed. */
-const EARLY_MS = 300_000;
-/** Those that do not say when they expire are looked up again after that: somebody may have written new ones into a file. */
+const RENEW_BEFORE_EXPIRY_MS = 300_000;
+/** Credentials without an expiry are reloaded after this long, because their file may have been updated. */
 const REREAD_MS = 60_000;
 
 /**
- * What requests are signed with: the settings' own, or what the environment, a profile or the machine's role gives, renewed in time.
- * Both clients ask here, since each would keep some of them for ever.
+ * Returns the source of signing credentials: those in the settings, or else those of the environment, a profile or the
+ * machine's role, renewed before they expire. Both clients use it, because each would cache some kinds of credentials
+ * forever.
  */
 export async function credentialsOf(settings: S3Settings, clock: Clock): Promise<CredentialSource> {
   const { accessKeyId, secretAccessKey, sessionToken, profile } = settings;
@@ -27,13 +28,13 @@ export async function credentialsOf(settings: S3Settings, clock: Clock): Promise
     return async () => own;
   }
   const { fromIni, fromNodeProviderChain } = await import('@aws-sdk/credential-providers');
-  // a new one each time: the library keeps what it has found
+  // create a new provider each time, because the library caches its result
   return renewed(clock, () =>
     profile === undefined ? fromNodeProviderChain({ ignoreCache: true })() : fromIni({ profile, ignoreCache: true })(),
   );
 }
 
-/** Asks `find` once for all who ask, and again when what it gave is old. */
+/** Caches the result of `find` until it is stale. Concurrent callers share one call. */
 export function renewed(clock: Clock, find: () => Promise<Credentials>): CredentialSource {
   let current: { readonly credentials: Credentials; readonly until: number } | undefined;
   let finding: Promise<Credentials> | undefined;
@@ -42,11 +43,11 @@ export function renewed(clock: Clock, find: () => Promise<Credentials>): Credent
     try {
       const credentials = await find();
       const { expiration } = credentials;
-      const left = expiration === undefined ? REREAD_MS : expiration.getTime() - clock.wall() - EARLY_MS;
+      const left = expiration === undefined ? REREAD_MS : expiration.getTime() - clock.wall() - RENEW_BEFORE_EXPIRY_MS;
       current = { credentials, until: clock.monotonic() + left };
       return credentials;
     } catch (error) {
-      // they may still be good: the store says
+      // the cached credentials may still be valid, so let the store decide
       if (current !== undefined) return current.credentials;
       throw new StoreError('credentials', `no credentials: ${error instanceof Error ? error.message : String(error)}`, {
         mayBeApplied: false,

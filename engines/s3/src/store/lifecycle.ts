@@ -1,7 +1,7 @@
-/** Of a bucket's lifecycle, as much as matters here. */
+/** The relevant fields of a bucket's lifecycle rule. */
 export interface LifecycleRule {
   readonly isEnabled: boolean;
-  /** Of the keys that it is for. */
+  /** The key prefix that the rule applies to. */
   readonly prefix: string;
   readonly deletesOldVersions: boolean;
 }

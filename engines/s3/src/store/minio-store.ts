@@ -6,17 +6,17 @@ import type { CallOptions, ListOptions, ObjectInfo, ObjectStore, PutOptions } fr
 import { COMPLETION_MS, StoreError, withDeadline } from '@robustmq/engine-objects';
 import type { Client } from 'minio';
 import type { S3Settings } from '../settings.ts';
-import { BucketWays } from './bucket-ways.ts';
-import { absentIsGone, DEFAULT_REGION, headOrAbsent, noResult, oursIsMade, storeError } from './classify.ts';
+import { BucketTraits } from './bucket-traits.ts';
+import { DEFAULT_REGION, headOrAbsent, ignoreAlreadyOwned, ignoreNotFound, noResult, storeError } from './classify.ts';
 import { type Credentials, credentialsOf } from './credentials.ts';
 import type { LifecycleRule } from './lifecycle.ts';
-import { type ListAnswer, skipEmptyPages } from './pages.ts';
+import { type ListResponse, skipEmptyPages } from './pages.ts';
 import { checkRange, checkTail, readBody } from './ranges.ts';
 import type { S3Store } from './store.ts';
 import { wholeOf } from './whole.ts';
 import { textOf, textsOf, unescapeXml } from './xml.ts';
 
-/** Of an answer that is no object: a list of a thousand keys, at the most. */
+/** Size limit of an XML response. The largest one is a listing of a thousand keys. */
 const MAX_XML_BYTES = 16 * 1024 * 1024;
 
 interface Request {
@@ -29,8 +29,8 @@ interface Request {
 }
 
 /**
- * The port on `minio`, which is loaded when it is first wanted. Its signing, regions and error answers are used; its own puts and gets are not: they
- * split, retry and read ahead in ways of their own.
+ * Implements the store on `minio`, which is loaded on first use. It uses the library's signing, region handling and
+ * error parsing, but not its puts and gets, which do their own splitting, retries and read-ahead.
  */
 export async function openMinioStore(settings: S3Settings, clock: Clock): Promise<S3Store> {
   const { Client: MinioClient } = await import('minio');
@@ -44,7 +44,7 @@ export async function openMinioStore(settings: S3Settings, clock: Clock): Promis
   });
   const exchanges = new AsyncLocalStorage<Exchange>();
   const client = new MinioClient({
-    // the library takes an IPv6 address only without its brackets
+    // the library accepts an IPv6 address only without brackets
     endPoint: url.hostname.replace(/^\[|\]$/g, ''),
     ...(url.port === '' ? {} : { port: Number(url.port) }),
     useSSL: isTls,
@@ -52,15 +52,15 @@ export async function openMinioStore(settings: S3Settings, clock: Clock): Promis
     pathStyle: settings.pathStyle ?? endpoint !== undefined,
     transportAgent: agent,
     transport: transportOf(isTls ? httpsRequest : httpRequest, exchanges),
-    // whoever retries must know what may have been applied
+    // no retries in the library: the caller that retries must know what may have been applied
     retryOptions: { disableRetry: true },
-    // the library asks it for nothing else
-    credentialsProvider: { getCredentials: async () => asItsOwn(await credentials()) } as unknown as Provider,
+    // the library calls no other method of the provider
+    credentialsProvider: { getCredentials: async () => toMinioCredentials(await credentials()) } as unknown as Provider,
   });
   return new MinioStore({ client, settings, clock, exchanges, closeSockets: () => agent.destroy() });
 }
 
-/** The regions in China have a domain of their own. */
+/** The regions in China have their own domain. */
 export function awsEndpoint(region: string): string {
   return `https://s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`;
 }
@@ -69,16 +69,17 @@ type ClientOptions = ConstructorParameters<typeof Client>[0];
 type Provider = NonNullable<ClientOptions['credentialsProvider']>;
 type Transport = NonNullable<ClientOptions['transport']>;
 
-/** What goes into a call and out of it beside the library. */
+/** Per-call data that is passed around the library, to and from the transport. */
 interface Exchange {
   readonly signal: AbortSignal;
-  /** Of the answer. */
+  /** The status of the response. */
   status?: number;
 }
 
 /**
- * How the library sends. It takes no signal and its errors have no status, so these come in and go out beside the call. And it drops an answer with a
- * status that it would retry, unread, with its connection: such a status is hidden from it.
+ * The library's HTTP transport. The library accepts no abort signal and its errors have no status, so both are passed
+ * through async-local storage. The library also discards a response with a retryable status unread, together with its
+ * connection, so such a status is hidden from it.
  */
 function transportOf(request: typeof httpRequest, exchanges: AsyncLocalStorage<Exchange>): Transport {
   const transport: Pick<Transport, 'request'> = {
@@ -87,17 +88,18 @@ function transportOf(request: typeof httpRequest, exchanges: AsyncLocalStorage<E
       return request({ ...options, ...(exchange === undefined ? {} : { signal: exchange.signal }) }, (response) => {
         const { statusCode = 0 } = response;
         if (exchange !== undefined) exchange.status = statusCode;
-        if (statusCode >= 500 || statusCode === 408 || statusCode === 429) response.statusCode = HIDDEN + statusCode;
+        if (statusCode >= 500 || statusCode === 408 || statusCode === 429)
+          response.statusCode = HIDDEN_STATUS_OFFSET + statusCode;
         answer(response);
       });
-    }) as Transport['request'], // the one of its forms that the library uses
+    }) as Transport['request'], // the only overload that the library uses
   };
-  return transport as Transport; // and the only method
+  return transport as Transport; // `request` is the only method that the library uses
 }
 
-const HIDDEN = 1000;
+const HIDDEN_STATUS_OFFSET = 1000;
 
-function asItsOwn({ accessKeyId, secretAccessKey, sessionToken }: Credentials): object {
+function toMinioCredentials({ accessKeyId, secretAccessKey, sessionToken }: Credentials): object {
   return {
     getAccessKey: () => accessKeyId,
     getSecretKey: () => secretAccessKey,
@@ -120,7 +122,7 @@ class MinioStore implements S3Store {
   readonly #clock: Clock;
   readonly #exchanges: AsyncLocalStorage<Exchange>;
   readonly #closeSockets: () => void;
-  readonly #ways = new BucketWays();
+  readonly #bucketTraits = new BucketTraits();
 
   constructor({ client, settings, clock, exchanges, closeSockets }: Parts) {
     this.#client = client;
@@ -132,7 +134,7 @@ class MinioStore implements S3Store {
   }
 
   get keepsVersions(): boolean {
-    return this.#ways.keepsVersions;
+    return this.#bucketTraits.keepsVersions;
   }
 
   async put(key: string, body: readonly Uint8Array[], options: PutOptions): Promise<void> {
@@ -146,7 +148,7 @@ class MinioStore implements S3Store {
       options,
       { method: 'GET', key, headers, expected: [200, 206] },
       (response) => {
-        checkRange(answerOf(response), { at, bytes }, key);
+        checkRange(rangeResponseOf(response), { at, bytes }, key);
         return readBody(response, bytes, bytes, key);
       },
     );
@@ -161,7 +163,7 @@ class MinioStore implements S3Store {
     return await this.#call(`GET ${key}`, options, request, async (response) => {
       const length = response.headers['content-length'];
       const body = await readBody(response, length === undefined ? undefined : Number(length), bytes, key);
-      return { bytes: body, size: checkTail(answerOf(response), body.length, key) };
+      return { bytes: body, size: checkTail(rangeResponseOf(response), body.length, key) };
     });
   }
 
@@ -182,7 +184,7 @@ class MinioStore implements S3Store {
     return skipEmptyPages(options.prefix, (token) => this.#page(options, token));
   }
 
-  async #page(options: ListOptions, token: string | undefined): Promise<ListAnswer> {
+  async #page(options: ListOptions, token: string | undefined): Promise<ListResponse> {
     const { prefix, after, limit, delimiter } = options;
     const query = [
       ['continuation-token', token],
@@ -196,7 +198,7 @@ class MinioStore implements S3Store {
     const request: Request = { method: 'GET', query: query.join('&'), expected: [200] };
     const xml = await this.#call(`LIST ${prefix}`, options, request, xmlOf);
     if (!/<\/ListBucket\w*>/.test(xml)) throw noResult(`LIST ${prefix}`);
-    // a store that does not know the wish gives names as they are
+    // a store that ignores `encoding-type` returns the names unencoded
     const isEncoded = textOf(xml, 'EncodingType') === 'url';
     const plain = (value: string): string =>
       isEncoded ? decodeURIComponent(unescapeXml(value).replaceAll('+', ' ')) : unescapeXml(value);
@@ -213,7 +215,9 @@ class MinioStore implements S3Store {
   }
 
   async delete(key: string, options: CallOptions = {}): Promise<void> {
-    await absentIsGone(this.#call(`DELETE ${key}`, options, { method: 'DELETE', key, expected: [200, 204] }, drained));
+    await ignoreNotFound(
+      this.#call(`DELETE ${key}`, options, { method: 'DELETE', key, expected: [200, 204] }, drained),
+    );
   }
 
   async beginUpload(key: string, options: PutOptions): Promise<string> {
@@ -249,7 +253,7 @@ class MinioStore implements S3Store {
     body: readonly Uint8Array[],
   ): Promise<string> {
     const whole = wholeOf(body);
-    return this.#ways.send(whole, (md5) => {
+    return this.#bucketTraits.send(whole, (md5) => {
       const headers = { ...request.headers, ...(md5 === undefined ? {} : { 'content-md5': md5 }) };
       const put: Request = { ...request, method: 'PUT', headers, body: whole, expected: [200] };
       return this.#call(what, options, put, async (response) => {
@@ -275,7 +279,7 @@ class MinioStore implements S3Store {
     };
     const what = `complete upload of ${key}`;
     const xml = await this.#call(what, { ...options, timeoutMs: COMPLETION_MS }, request, xmlOf);
-    // a store that has sent its status may still fail, and says so in the body
+    // a store may still fail after sending status 200, and then reports the error in the body
     const code = textOf(xml, 'Code');
     if (code !== undefined) throw storeError({ code, message: textOf(xml, 'Message') ?? '' }, what);
     if (!xml.includes('</CompleteMultipartUpload')) throw noResult(what);
@@ -283,7 +287,7 @@ class MinioStore implements S3Store {
 
   async abortUpload(key: string, upload: string, options: CallOptions = {}): Promise<void> {
     const query = `uploadId=${uriEncode(upload)}`;
-    await absentIsGone(
+    await ignoreNotFound(
       this.#call(`abort upload of ${key}`, options, { method: 'DELETE', key, query, expected: [204] }, drained),
     );
   }
@@ -294,7 +298,9 @@ class MinioStore implements S3Store {
       region === DEFAULT_REGION
         ? ''
         : `<CreateBucketConfiguration><LocationConstraint>${region}</LocationConstraint></CreateBucketConfiguration>`;
-    await oursIsMade(this.#call(`create bucket ${bucket}`, {}, { method: 'PUT', body, expected: [200] }, drained));
+    await ignoreAlreadyOwned(
+      this.#call(`create bucket ${bucket}`, {}, { method: 'PUT', body, expected: [200] }, drained),
+    );
   }
 
   async lifecycle(): Promise<readonly LifecycleRule[]> {
@@ -313,7 +319,7 @@ class MinioStore implements S3Store {
 
   #newObject({ uid, ifAbsent, lasting }: PutOptions): Record<string, string> {
     const { serverSideEncryption, kmsKeyId, storageClass, tags } = this.#settings;
-    const tagging = new URLSearchParams(tags as Record<string, string>).toString(); // as the schema says
+    const tagging = new URLSearchParams(tags as Record<string, string>).toString(); // the schema allows only strings
     return {
       'x-amz-meta-uid': uid,
       ...(ifAbsent === true ? { 'if-none-match': '*' } : {}),
@@ -336,7 +342,7 @@ class MinioStore implements S3Store {
         return await this.#exchanges.run(exchange, () => this.#send(request, read, abort));
       } catch (error) {
         if (error instanceof StoreError) throw error;
-        // the library wraps what its source of credentials says
+        // the library wraps errors from the credentials provider
         if (error instanceof Error && error.cause instanceof StoreError) throw error.cause;
         throw storeError(failureOf(error, exchange.status), what);
       }
@@ -357,7 +363,7 @@ class MinioStore implements S3Store {
       [...expected],
       this.#settings.region,
     );
-    this.#ways.saw(versionOf(response));
+    this.#bucketTraits.noteVersion(versionOf(response));
     const cut = (): void => void response.destroy();
     abort.addEventListener('abort', cut, { once: true });
     try {
@@ -371,7 +377,9 @@ class MinioStore implements S3Store {
   }
 }
 
-/** The library signs a query as it is given; the store checks it with all but unreserved characters escaped. */
+/**
+ * The library signs the query as given, but the store verifies it with everything except unreserved characters escaped.
+ */
 function uriEncode(text: string): string {
   return encodeURIComponent(text).replace(/[!'()*]/g, (found) => `%${found.charCodeAt(0).toString(16).toUpperCase()}`);
 }
@@ -389,13 +397,13 @@ async function xmlOf(response: IncomingMessage): Promise<string> {
   return Buffer.from(await readBody(response, undefined, MAX_XML_BYTES, 'XML')).toString('utf8');
 }
 
-function answerOf(response: IncomingMessage): { status: number | undefined; contentRange: string | undefined } {
+function rangeResponseOf(response: IncomingMessage): { status: number | undefined; contentRange: string | undefined } {
   return { status: response.statusCode, contentRange: response.headers['content-range'] };
 }
 
 function failureOf(error: unknown, status: number | undefined): Parameters<typeof storeError>[0] {
   if (!(error instanceof Error)) return { message: String(error), cause: error };
-  // an answer of the store has its code; a socket's failure Node's
+  // `code` is the store's error code, or Node's for a socket error
   const { code } = error as { code?: unknown };
   return {
     code: typeof code === 'string' && code !== '' ? code : undefined,

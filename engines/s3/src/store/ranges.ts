@@ -3,33 +3,37 @@ import { StoreError } from '@robustmq/engine-objects';
 /** `bytes 5-9/100` */
 const CONTENT_RANGE = /^bytes (\d+)-(\d+)\/(\d+)$/;
 
-export interface RangeAnswer {
+export interface RangeResponse {
   readonly status: number | undefined;
   readonly contentRange: string | undefined;
 }
 
-/** A store, or something in between, may answer a range with other bytes: then nothing of the answer can be used. @throws wrong-range, truncated */
+/**
+ * Validates a range response. A store or an intermediary may return a different range, which makes the whole response
+ * unusable.
+ * @throws wrong-range, truncated
+ */
 export function checkRange(
-  answer: RangeAnswer,
-  asked: { readonly at: number; readonly bytes: number },
+  answer: RangeResponse,
+  requested: { readonly at: number; readonly bytes: number },
   key: string,
 ): number {
   const parsed = CONTENT_RANGE.exec(answer.contentRange ?? '');
   if (parsed === null || answer.status !== 206)
     throw wrongRange(`status ${answer.status}, Content-Range ${answer.contentRange ?? 'none'}`, key);
   const [from, to, size] = [Number(parsed[1]), Number(parsed[2]), Number(parsed[3])];
-  if (from !== asked.at) throw wrongRange(`bytes from ${from}, not ${asked.at}`, key);
+  if (from !== requested.at) throw wrongRange(`bytes from ${from}, not ${requested.at}`, key);
   const bytes = to - from + 1;
-  if (bytes < asked.bytes)
-    throw truncated(`the object ends at ${size}, asked for ${asked.at} to ${asked.at + asked.bytes}`, key);
-  if (bytes > asked.bytes) throw wrongRange(`${bytes} bytes, not ${asked.bytes}`, key);
+  if (bytes < requested.bytes)
+    throw truncated(`the object ends at ${size}, asked for ${requested.at} to ${requested.at + requested.bytes}`, key);
+  if (bytes > requested.bytes) throw wrongRange(`${bytes} bytes, not ${requested.bytes}`, key);
   return size;
 }
 
-/** Of a suffix range. @returns the size of the object */
-export function checkTail(answer: RangeAnswer, length: number, key: string): number {
+/** Validates the response to a suffix range. @returns the size of the object */
+export function checkTail(answer: RangeResponse, length: number, key: string): number {
   const parsed = CONTENT_RANGE.exec(answer.contentRange ?? '');
-  // the whole object, where it is shorter than the tail
+  // the store returned the whole object, which is shorter than the requested tail
   if (parsed === null && answer.status === 200) return length;
   if (parsed === null) throw wrongRange(`status ${answer.status}, Content-Range ${answer.contentRange ?? 'none'}`, key);
   const [from, to, size] = [Number(parsed[1]), Number(parsed[2]), Number(parsed[3])];
@@ -38,20 +42,20 @@ export function checkTail(answer: RangeAnswer, length: number, key: string): num
   return size;
 }
 
-/** Reads a body of at most `most` bytes; what comes on top is not what was asked for. */
+/** Reads a body of at most `maxBytes` bytes. A longer body is treated as a wrong range. */
 export async function readBody(
   body: AsyncIterable<Uint8Array>,
   expected: number | undefined,
-  most: number,
+  maxBytes: number,
   key: string,
 ): Promise<Uint8Array> {
-  // of the size that is expected, so that a long body is copied once only
-  let into = Buffer.allocUnsafeSlow(Math.min(expected ?? 64 * 1024, most));
+  // allocate the expected size, so that a long body is copied only once
+  let into = Buffer.allocUnsafeSlow(Math.min(expected ?? 64 * 1024, maxBytes));
   let bytes = 0;
   for await (const chunk of body) {
-    if (bytes + chunk.length > most) throw wrongRange(`more than ${most} bytes`, key);
+    if (bytes + chunk.length > maxBytes) throw wrongRange(`more than ${maxBytes} bytes`, key);
     if (bytes + chunk.length > into.length) {
-      const larger = Buffer.allocUnsafeSlow(Math.min(most, Math.max(2 * into.length, bytes + chunk.length)));
+      const larger = Buffer.allocUnsafeSlow(Math.min(maxBytes, Math.max(2 * into.length, bytes + chunk.length)));
       larger.set(into.subarray(0, bytes));
       into = larger;
     }

@@ -4,14 +4,17 @@ import { checkSettings, type S3Settings } from '../settings.ts';
 import type { LifecycleRule } from './lifecycle.ts';
 
 export interface S3Store extends ObjectStore {
-  /** As far as its answers have told: what is deleted stays as an old version. */
+  /** Whether responses so far have shown that deleted objects remain as old versions. */
   readonly keepsVersions: boolean;
-  /** One that is ours already does as well. */
+  /** Succeeds if this account already owns the bucket. */
   createBucket(): Promise<void>;
   lifecycle(): Promise<readonly LifecycleRule[]>;
 }
 
-/** The store that the settings name, through the client that they name. Nothing is sent yet. @throws STORE_MISCONFIGURED */
+/**
+ * Creates the configured store with the configured client library, without sending a request.
+ * @throws STORE_MISCONFIGURED
+ */
 export async function openStore(settings: S3Settings, clock: Clock): Promise<S3Store> {
   checkSettings(settings);
   if (settings.client === 'minio') return await (await import('./minio-store.ts')).openMinioStore(settings, clock);

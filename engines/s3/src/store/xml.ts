@@ -1,6 +1,6 @@
-/** The little XML that a store's answers are: elements without attributes, of known names. */
+/** A minimal XML reader for the store's responses, which consist of known elements without attributes. */
 
-/** What stands in the first element of that name. */
+/** Returns the content of the first element with this name. */
 export function textOf(xml: string, name: string): string | undefined {
   const from = xml.indexOf(`<${name}>`);
   if (from < 0) return undefined;
@@ -8,7 +8,7 @@ export function textOf(xml: string, name: string): string | undefined {
   return to < 0 ? undefined : xml.slice(from + name.length + 2, to);
 }
 
-/** What stands in each element of that name. */
+/** Returns the content of every element with this name. */
 export function textsOf(xml: string, name: string): string[] {
   const found: string[] = [];
   for (let from = xml.indexOf(`<${name}>`); from >= 0; ) {

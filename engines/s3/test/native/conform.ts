@@ -7,7 +7,8 @@ const BUCKET = 'conformance';
 const QUICK = process.env.ROBUST_CONFORMANCE_QUICK;
 
 /**
- * All checks against a real server, through one of the client libraries. Short waits: what is proven is what is promised, not how patient it is.
+ * All checks against a real server, through one of the client libraries. Short waits: what is proven is what is
+ * promised, not how patient it is.
  * @param isAgain others of these files run all checks through another client, or over another server
  */
 export function conformOn(start: () => Promise<S3Server>, client: 'aws' | 'minio', isAgain = false): void {

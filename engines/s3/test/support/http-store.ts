@@ -18,7 +18,10 @@ export interface HttpStoreOptions {
   readonly interfere?: (request: WireRequest, response: ServerResponse) => boolean | Promise<boolean>;
 }
 
-/** The S3 protocol, as far as our clients speak it, in front of a {@link Bucket}: unsigned, for bodies and errors that no real server gives on demand. */
+/**
+ * The S3 protocol, as far as our clients speak it, in front of a {@link Bucket}: unsigned, for bodies and errors that
+ * no real server gives on demand.
+ */
 export class HttpStore {
   readonly requests: WireRequest[] = [];
   readonly #options: HttpStoreOptions;

@@ -1,4 +1,7 @@
-/** Single fields of a record batch (core's `batch/header.ts` has the layout), read without making an object per batch. */
+/**
+ * Reads single fields of a record batch without allocating an object per batch. Core's `batch/header.ts` has the
+ * layout.
+ */
 
 import { int32At, int64At } from '@robustmq/core/batch';
 
@@ -6,7 +9,7 @@ export function baseOffsetAt(bytes: Uint8Array, at: number): number {
   return int64At(bytes, at);
 }
 
-/** Of the whole batch. */
+/** Size of the whole batch. */
 export function batchBytesAt(bytes: Uint8Array, at: number): number {
   return int32At(bytes, at + 8) + 12;
 }
@@ -16,7 +19,7 @@ export function nextOffsetAt(bytes: Uint8Array, at: number): number {
   return int64At(bytes, at) + int32At(bytes, at + 23) + 1;
 }
 
-/** The batches of one append, which lie one behind the other, and one past the last offset of the last. */
+/** Splits the concatenated batches of one append. `next` is the last offset plus one. */
 export function splitBatches(bytes: Buffer): { readonly batches: readonly Buffer[]; readonly next: number } {
   const batches: Buffer[] = [];
   let next = 0;

@@ -1,6 +1,6 @@
 /**
- * What the engine knows about a segment, as a file: `<id>.head` while the segment is open, `<id>.footer` once it is sealed.
- * Little-endian: 128 bytes of fields, then the uid, then core's state.
+ * What the engine knows about a segment, as a file: `<id>.head` while the segment is open, `<id>.footer` once it is
+ * sealed. Little-endian: 128 bytes of fields, then the uid, then core's state.
  *
  *      0  magic "RMQS"       24  base         u64      64  maxTimestamp  f64      92  stateBytes  u32
  *      4  version      u32   32  end          u64      72  indexCount    u32      96  bodyCrc     u32  of uid and state
@@ -17,20 +17,20 @@ export const DESCRIPTOR_BYTES = 128;
 
 export interface Descriptor {
   readonly number: number;
-  /** Drawn when the segment was made: tells it from another of the same name. */
+  /** Random value chosen at creation. It distinguishes segments with the same name. */
   readonly nonce: number;
   readonly sealed: boolean;
   readonly ingested: boolean;
   readonly base: number;
   readonly end: number;
   readonly epoch: number;
-  /** The highest epoch that asked for its recovery, or its own. */
+  /** The highest epoch that has recovered the segment, or its own epoch. */
   readonly fencedEpoch: number;
   readonly bytes: number;
   readonly maxTimestamp: number;
   readonly indexCount: number;
   readonly lastIndexed: number;
-  /** CRC32C over all batch headers, of an ingested segment; 0 for others. */
+  /** CRC32C over all batch headers of an ingested segment; 0 for other segments. */
   readonly digest: number;
 }
 
@@ -61,7 +61,7 @@ export function encodeDescriptor(facts: Descriptor, uid: string, state: Uint8Arr
   return bytes;
 }
 
-/** The fields alone, or `undefined` when they are damaged. */
+/** Decodes only the fixed fields. Returns `undefined` if they are corrupt. */
 export function decodeDescriptor(bytes: Buffer): Descriptor | undefined {
   if (bytes.length < DESCRIPTOR_BYTES || bytes.readUInt32LE(0) !== DESCRIPTOR_MAGIC) return undefined;
   if (bytes.readUInt32LE(124) !== crc32c(bytes.subarray(0, 124))) return undefined;
@@ -84,7 +84,7 @@ export function decodeDescriptor(bytes: Buffer): Descriptor | undefined {
   };
 }
 
-/** Uid and state of a whole file whose fields are good, or `undefined` when they are damaged. */
+/** Decodes the uid and state from a file whose fixed fields are valid. Returns `undefined` if they are corrupt. */
 export function decodeBody(bytes: Buffer): { readonly uid: string; readonly state: Buffer } | undefined {
   const uidBytes = bytes.readUInt32LE(88);
   const stateBytes = bytes.readUInt32LE(92);

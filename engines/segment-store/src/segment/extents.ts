@@ -1,22 +1,25 @@
 import { countWhile, StorageError } from '@robustmq/core';
 import type { LogFile } from '../wal/log-reads.ts';
 
-/** What one file of the log holds of a segment. The numbers of a piece lie in two arrays: a log may hold millions of pieces. */
+/**
+ * The pieces of a segment in one WAL file. They are stored in two parallel arrays because a WAL may hold millions of
+ * pieces.
+ */
 interface Run {
   readonly file: LogFile;
-  /** In the segment's file, ascending without a gap. */
+  /** Positions in the segment file, ascending and contiguous. */
   readonly positions: number[];
-  /** In the file of the log. */
+  /** Positions in the WAL file. */
   readonly places: number[];
   end: number;
 }
 
-/** Pieces that lie no further apart are read at once, with what is in between: cheaper than a call each. */
+/** Pieces at most this far apart are fetched in one read, gap included, which is cheaper than one read each. */
 const GAP_BYTES = 16 * 1024;
-/** So much is read at once to gather pieces from it. */
+/** Maximum size of a read that covers several pieces. */
 const SPAN_BYTES = 256 * 1024;
 
-/** A part of a segment that lies in files of the write-ahead log: where each piece of it is. */
+/** Maps the part of a segment that is stored in WAL files to the location of each piece. */
 export class Extents {
   #runs: Run[] = [];
   #end: number;
@@ -29,7 +32,7 @@ export class Extents {
     return this.#end;
   }
 
-  /** The next `length` bytes of the segment lie at `place` of `file`. */
+  /** Records that the next `length` bytes of the segment are at `place` in `file`. */
   add(file: LogFile, place: number, length: number): void {
     let run = this.#runs[this.#runs.length - 1];
     if (run?.file !== file) {
@@ -43,8 +46,8 @@ export class Extents {
     run.end = this.#end;
   }
 
-  /** Nothing in front of `position` will be asked for again. */
-  passed(position: number): void {
+  /** Releases the files that hold only data before `position`. */
+  releaseBefore(position: number): void {
     for (let first = this.#runs[0]; first !== undefined && first.end <= position; first = this.#runs[0]) {
       first.file.release();
       this.#runs.shift();
@@ -52,22 +55,22 @@ export class Extents {
   }
 
   clear(): void {
-    this.passed(this.#end);
+    this.releaseBefore(this.#end);
   }
 
-  /** Copies [position, position + length), which lies in here, to `into`. */
+  /** Copies [position, position + length), which must be within these extents, to `into`. */
   async read(into: Uint8Array, intoOffset: number, position: number, length: number): Promise<void> {
     const end = position + length;
-    // those that are let go of meanwhile are read to the end all the same: it is for the caller to look again
+    // runs released during the read are still read to the end; the caller must check for that afterwards
     for (const run of this.#runs.filter((one) => one.end > position && (one.positions[0] ?? end) < end))
       await readRun(run, into, intoOffset, position, Math.min(end, run.end));
   }
 }
 
-/** Copies what the run has of [from, to), where `into` at `intoOffset` stands for `from`. */
+/** Copies the run's part of [from, to). `intoOffset` in `into` corresponds to `from`. */
 async function readRun(run: Run, into: Uint8Array, intoOffset: number, from: number, to: number): Promise<void> {
   const { file, positions, places } = run;
-  // of a piece that is none: `to`
+  // `to` for an index past the last piece
   const startOf = (piece: number): number => Math.max(from, positions[piece] ?? to);
   const endOf = (piece: number): number => Math.min(to, positions[piece + 1] ?? run.end);
   const placeOf = (piece: number): number => (places[piece] ?? 0) + startOf(piece) - (positions[piece] ?? 0);
@@ -106,7 +109,7 @@ async function readWhole(
   if ((await file.read(into, intoOffset, length, place)) === length) return;
   throw new StorageError('CORRUPT', `The file of the write-ahead log ends before byte ${place + length}`, {
     where: file.path,
-    hint: 'It was whole when the engine was opened, and was cut since. Put it back',
+    hint: 'It was intact when the engine was opened, and has been truncated since. Restore it',
   });
 }
 

@@ -11,52 +11,55 @@ export interface OpenSegmentFacts {
   readonly log: SegmentLog;
 }
 
-/** A segment about which the write-ahead log still has something to say: not sealed, or sealed and not yet with a durable footer. */
+/** A segment that still depends on the write-ahead log: it is unsealed, or sealed but without a durable footer. */
 export class OpenSegment {
   readonly id: SegmentId;
-  /** Stands for the id in the write-ahead log. */
+  /** Identifies the segment in the write-ahead log. */
   readonly number: number;
   readonly nonce: number;
   readonly base: number;
   readonly epoch: number;
   readonly log: SegmentLog;
   fencedEpoch: number;
-  /** One past the last offset that was taken. */
+  /** The last accepted offset plus one. */
   dispatched: number;
   sealed = false;
   deleted = false;
   ingested = false;
   uid = '';
   digest = 0;
-  /** Core's state while no file of its own holds it. */
+  /** Core's state, until it is written to its own file. */
   state: Uint8Array | undefined;
-  /** Core's newest checkpoint while no file of its own holds it. The log and files call it a snapshot: their checkpoint is another. */
+  /**
+   * Core's latest checkpoint, until it is written to its own file. The store calls it a snapshot to distinguish it from
+   * its own checkpoint.
+   */
   snapshot: SegmentCheckpoint | undefined;
-  /** An older one, or the newest, has a file. */
+  /** Whether a snapshot file exists. It may hold an older snapshot. */
   hasSnapshotFile = false;
-  /** What the files are known to hold, whatever happens. */
+  /** What is known to be durable in the segment's files. */
   synced: SyncedFacts;
-  /** Why its writer is no more. */
+  /** The error that ended its writer. */
   failure: StorageError | undefined;
-  /** Its footer is durable already, and only to be written again. */
+  /** It already has a durable footer, which only needs rewriting. */
   hasFooter = false;
-  /** Something is missing in the log that may have been its own; a seal at the end that was found clears it. */
+  /** Set when lost WAL data may have belonged to this segment. A seal entry that matches the replayed end clears it. */
   suspicion: string | undefined;
-  /** The log was found cut at this start: it may have had more. */
+  /** The WAL was found truncated at this startup, so the segment may have had more data. */
   mayBeShort = false;
-  /** Committed data is damaged, in these words. */
+  /** Describes the damage, if committed data is corrupt. */
   corrupt: string | undefined;
-  /** A sync has failed: what the file holds past `synced` is unknown, whatever the page cache says. */
+  /** A sync has failed, so the file's content past `synced` is unknown, regardless of the page cache. */
   mustRewrite = false;
-  /** Written to the file since it was synced. */
+  /** Bytes written to the file since its last sync. */
   unsynced = 0;
-  /** The write-back that is under way. */
+  /** The write-back in progress. */
   writing: Promise<void> | undefined;
   /** It has bytes in memory that are not in its file. */
   unwritten = false;
-  /** Its files are behind the write-ahead log. */
+  /** Its files lag behind the write-ahead log. */
   dirty = false;
-  /** The tail's memory that was counted. */
+  /** Bytes of the tail's memory that are included in the write-back total. */
   counted = 0;
 
   constructor(facts: OpenSegmentFacts) {
@@ -73,7 +76,7 @@ export class OpenSegment {
     this.synced = { end, bytes, indexCount, lastIndexed, maxTimestamp };
   }
 
-  /** Ends the writer's life; what was committed stays. */
+  /** Fails the writer. Committed data is kept. */
   fail(error: StorageError): void {
     this.failure ??= error;
     this.dispatched = this.log.end;

@@ -16,7 +16,7 @@ export class SegmentPaths {
     return join(this.dir, `${id}.${kind}`);
   }
 
-  /** While it is being made: swept when it is found at open. */
+  /** The path used while a file is being written. Such files are swept at open. */
   temporary(id: SegmentId, kind: FileKind): string {
     return join(this.dir, `${id}.${kind}.tmp`);
   }

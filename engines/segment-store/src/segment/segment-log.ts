@@ -7,10 +7,10 @@ import { decodeIndex, INDEX_ENTRY_BYTES, SparseIndex } from './sparse-index.ts';
 import { Tail } from './tail.ts';
 
 const HEADER_BYTES = 61;
-/** How much is read at once to step from header to header. */
+/** Read size when scanning batch headers. */
 const SCAN_BYTES = 64 * 1024;
 const HINTS = 4;
-/** Until somebody reads: most segments of many are never read while they are open. */
+/** Shared until the first read. With many segments, most are never read while they are open. */
 const NO_HINTS: number[] = [];
 
 export interface LogFacts {
@@ -20,7 +20,9 @@ export interface LogFacts {
   readonly index: SparseIndex;
 }
 
-/** The committed batches of one segment, in its file, in the log and in memory, and how to find one among them. */
+/**
+ * The committed batches of one segment, whether in its file, the WAL or memory, with lookup by offset and timestamp.
+ */
 export class SegmentLog {
   readonly id: SegmentId;
   readonly base: number;
@@ -29,15 +31,15 @@ export class SegmentLog {
   index: SparseIndex;
   /** How many entries of the index are in its file. */
   indexSaved: number;
-  /** One past the last committed offset, and the bytes of all batches in front of it. */
+  /** `end`: the last committed offset plus one. `bytes`: total size of the committed batches. */
   end: number;
   bytes: number;
-  /** Set when the segment was deleted: what is missing then was removed on purpose. */
+  /** Set when the segment was deleted, so that missing files are not reported as data loss. */
   deleted = false;
   readonly #paths: SegmentPaths;
   readonly #cache: FileCache;
   #loading: Promise<void> | undefined;
-  /** Where the last reads ended: most readers go on from there. */
+  /** Where the latest reads ended, since most readers continue from there. */
   #hintOffsets: number[] = NO_HINTS;
   #hintPositions: number[] = NO_HINTS;
   #hint = 0;
@@ -55,7 +57,7 @@ export class SegmentLog {
     this.#cache = cache;
   }
 
-  /** As {@link commit}, batches that lie one behind the other at `place` of a file of the log, and stay there. */
+  /** Like {@link commit}, for concatenated batches that remain at `place` in a WAL file. */
   adopt(bytes: Buffer, file: LogFile, place: number): void {
     let at = 0;
     while (at < bytes.length) {
@@ -67,7 +69,7 @@ export class SegmentLog {
     this.bytes += bytes.length;
   }
 
-  /** Takes batches that have been committed, up to offset `next`. */
+  /** Adds committed batches, which end at offset `next`. */
   commit(batches: readonly Uint8Array[], next: number): void {
     for (const batch of batches) {
       this.index.add(baseOffsetAt(batch, 0), this.bytes, maxTimestampAt(batch, 0));
@@ -86,7 +88,7 @@ export class SegmentLog {
     let read = await this.#readAt(position, Math.min(Math.max(maxBytes, HEADER_BYTES), bytes - position));
     let whole = this.#wholeBatches(read, position, bytes);
     if (whole.length === 0) {
-      // larger than was asked for: one batch is always given
+      // the first batch exceeds `maxBytes`, but at least one batch is always returned
       read = await this.#readAt(position, whole.needs);
       whole = this.#wholeBatches(read, position, bytes);
     }
@@ -108,7 +110,7 @@ export class SegmentLog {
     return found;
   }
 
-  /** Reads the index from its file; makes it again from the log when it is not whole. */
+  /** Loads the index from its file, or rebuilds it from the log if the file is incomplete or corrupt. */
   loadIndex(): Promise<void> {
     if (this.index.unloaded === 0) return DONE;
     this.#loading ??= this.#loadIndex().finally(() => {
@@ -138,17 +140,17 @@ export class SegmentLog {
         return decodeIndex(bytes.subarray(0, length), this.base, count);
       });
     } catch {
-      // unreadable is as good as missing: the log has it all
+      // treat an unreadable index as missing: it can be rebuilt from the log
       return undefined;
     }
   }
 
-  /** Of the batch that holds `offset`, or of the first behind it; `undefined` when there is none. */
+  /** Position of the batch that contains `offset`, or of the first batch after it; `undefined` if there is none. */
   async #positionOf(offset: number, bytes: number): Promise<number | undefined> {
     for (let at = 0; at < this.#hintOffsets.length; at++)
       if (this.#hintOffsets[at] === offset) {
         const position = this.#hintPositions[at] ?? 0;
-        // a hole that reaches the end
+        // an offset gap that extends to the end of the segment
         return position < bytes ? position : undefined;
       }
     if (offset === this.base) return bytes === 0 ? undefined : 0;
@@ -172,7 +174,7 @@ export class SegmentLog {
     this.#hint = (this.#hint + 1) % HINTS;
   }
 
-  /** Calls `visit` with each header from `from` on, until it says false or `to` is reached. */
+  /** Calls `visit` for each batch header, starting at `from`, until it returns false or `to` is reached. */
   async #scan(
     from: number,
     to: number,
@@ -211,13 +213,13 @@ export class SegmentLog {
     return { length, last, needs: 0 };
   }
 
-  /** A copy of [position, position + length): the part in memory is taken at once, the others when they come. */
+  /** Copies [position, position + length). The part in memory is copied synchronously, the rest asynchronously. */
   async #readAt(position: number, length: number): Promise<Buffer> {
     const into = Buffer.allocUnsafeSlow(length);
     const { tail } = this;
     const outside = Math.max(0, Math.min(length, tail.memoryStart - position));
     if (outside < length) tail.copy(into, outside, position + outside, length - outside);
-    // each turn more of it is in the file, until all is
+    // retry if write-back moved the data meanwhile; each retry finds more of it in the segment file
     for (let read = false; !read && outside > 0; ) {
       const inFile = Math.max(0, Math.min(outside, tail.start - position));
       read = inFile === outside || (await tail.copyFromLog(into, inFile, position + inFile, outside - inFile));
@@ -239,7 +241,7 @@ export class SegmentLog {
   }
 
   #damaged(position: number): StorageError {
-    return this.#error('CORRUPT', `No batch begins at byte ${position}, where one must`);
+    return this.#error('CORRUPT', `Expected a batch at byte ${position}, but found none`);
   }
 
   #error(code: StorageCode, message: string): StorageError {

@@ -35,10 +35,10 @@ export class SealedReader implements SegmentReader {
     return this.#log.offsetForTimestamp(timestamp);
   }
 
-  /** Files belong to the cache: there is nothing to let go of. */
+  /** The cache owns the files, so there is nothing to release. */
   async close(): Promise<void> {}
 }
 
 export function aborted(log: SegmentLog): StorageError {
-  return new StorageError('ABORTED', 'The read was given up', { where: `segment ${log.id}` });
+  return new StorageError('ABORTED', 'The read was aborted', { where: `segment ${log.id}` });
 }

@@ -1,11 +1,11 @@
 /**
- * A few places of a segment's log: about one per 64 KiB, each with the offset that begins there and the largest timestamp in front of
- * it. In its file, beside the log, little-endian:
+ * Sparse index of a segment's log, with about one entry per 64 KiB. Each entry has the offset that starts at a position
+ * and the largest timestamp before it. The index file is stored next to the log, little-endian:
  *
  *     header, 32 bytes: magic "RMQI", version u32, base u64, 12 bytes of zeros, crc u32 of bytes 0..27
  *     entries, 32 bytes each: offset u64, position u64, maxTimestampBefore f64, zeros u32, crc u32 of bytes 0..27
  *
- * It says nothing that the log doesn't: one that is damaged or behind is made again by reading the log.
+ * The index is derived data: if it is corrupt or incomplete, it is rebuilt from the log.
  */
 
 import { crc32c } from '@node-rs/crc32';
@@ -20,14 +20,14 @@ export const NO_TIMESTAMP: number = -(2 ** 53);
 
 export class SparseIndex {
   readonly interval: number;
-  /** Offset, position, largest timestamp before: three numbers an entry. */
+  /** Three numbers per entry: offset, position, largest earlier timestamp. */
   #entries: number[] = [];
-  /** The first entries, which are in the file only. */
+  /** Number of leading entries that are only in the file. */
   #unloaded: number;
   #lastPosition: number;
-  /** Of the last entry that is in the file only. */
+  /** Position of the last entry that is only in the file. */
   readonly unloadedPosition: number;
-  /** Of all batches so far. */
+  /** The largest timestamp of all batches so far. */
   maxTimestamp: number;
 
   constructor(
@@ -54,12 +54,12 @@ export class SparseIndex {
     return this.#lastPosition;
   }
 
-  /** Those in memory. */
+  /** The entries in memory. */
   get entries(): readonly number[] {
     return this.#entries;
   }
 
-  /** Takes note of a batch at the end of the log. */
+  /** Records a batch appended to the log. */
   add(offset: number, position: number, maxTimestamp: number): void {
     if (position - this.#lastPosition >= this.interval) {
       this.#entries.push(offset, position, this.maxTimestamp);
@@ -68,18 +68,18 @@ export class SparseIndex {
     if (maxTimestamp > this.maxTimestamp) this.maxTimestamp = maxTimestamp;
   }
 
-  /** Puts what was read from the file in front. */
+  /** Prepends the entries read from the file. */
   loaded(entries: readonly number[]): void {
     this.#entries = [...entries, ...this.#entries];
     this.#unloaded = 0;
   }
 
-  /** Where to begin to look for the batch that holds `offset`. */
+  /** Where to start scanning for the batch that contains `offset`. */
   positionOf(offset: number): number {
     return this.#lastPositionWhile((entry) => (this.#entries[entry * 3] ?? 0) <= offset);
   }
 
-  /** Where to begin to look for the first batch with a timestamp at or above. */
+  /** Where to start scanning for the first batch with a timestamp at or above `timestamp`. */
   positionOfTimestamp(timestamp: number): number {
     return this.#lastPositionWhile((entry) => (this.#entries[entry * 3 + 2] ?? 0) < timestamp);
   }
@@ -89,7 +89,7 @@ export class SparseIndex {
     return count === 0 ? 0 : (this.#entries[(count - 1) * 3 + 1] ?? 0);
   }
 
-  /** The bytes of entries from number `from` on, as they stand in the file behind its header. */
+  /** Encodes the entries from index `from` on, in the file's format. */
   encode(from: number): Buffer {
     const first = Math.max(0, from - this.#unloaded) * 3;
     const bytes = Buffer.alloc(((this.#entries.length - first) / 3) * INDEX_ENTRY_BYTES);
@@ -116,19 +116,20 @@ export function encodeIndexHeader(base: number): Buffer {
   return bytes;
 }
 
-/** `count` entries, or `undefined` when the file does not hold them whole and in order. */
+/** Decodes `count` entries. Returns `undefined` if they are incomplete, corrupt or out of order. */
 export function decodeIndex(bytes: Buffer, base: number, count: number): number[] | undefined {
   if (bytes.length < (count + 1) * INDEX_ENTRY_BYTES || bytes.readUInt32LE(0) !== INDEX_MAGIC) return undefined;
-  if (!isWhole(bytes, 0) || bytes.readUInt32LE(4) !== INDEX_VERSION || getUint64(bytes, 8) !== base) return undefined;
+  if (!hasValidCrc(bytes, 0) || bytes.readUInt32LE(4) !== INDEX_VERSION || getUint64(bytes, 8) !== base)
+    return undefined;
   const entries: number[] = [];
   for (let at = INDEX_ENTRY_BYTES; entries.length < count * 3; at += INDEX_ENTRY_BYTES) {
     const position = getUint64(bytes, at + 8);
-    if (!isWhole(bytes, at) || position <= (entries[entries.length - 2] ?? 0)) return undefined;
+    if (!hasValidCrc(bytes, at) || position <= (entries[entries.length - 2] ?? 0)) return undefined;
     entries.push(getUint64(bytes, at), position, bytes.readDoubleLE(at + 16));
   }
   return entries;
 }
 
-function isWhole(bytes: Buffer, at: number): boolean {
+function hasValidCrc(bytes: Buffer, at: number): boolean {
   return bytes.readUInt32LE(at + 28) === crc32c(bytes.subarray(at, at + 28));
 }

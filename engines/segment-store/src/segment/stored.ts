@@ -14,7 +14,7 @@ export async function readFooter(fs: FileSystem, paths: SegmentPaths, id: Segmen
   return found;
 }
 
-/** Makes sure that the log is as long as the footer says; what is in it is checked when it is read. */
+/** Checks that the log is as long as the footer says. Its content is checked when it is read. */
 export async function checkLog(fs: FileSystem, paths: SegmentPaths, id: SegmentId, bytes: number): Promise<void> {
   if (bytes === 0) return;
   const path = paths.of(id, 'log');
@@ -42,12 +42,12 @@ export async function bodyOf(
     if (body === undefined) throw damaged(id, path, 'The state of the segment is damaged');
     return body;
   }
-  throw new StorageError('SEGMENT_LOST', 'Nothing is left that holds the state of the segment', {
+  throw new StorageError('SEGMENT_LOST', 'No file with the state of the segment is left', {
     where: `segment ${id}`,
   });
 }
 
-/** The newest of core's checkpoints that is there whole; the segment can do without. */
+/** Core's latest intact checkpoint, if any. The segment is usable without one. */
 export async function snapshotOf(
   fs: FileSystem,
   paths: SegmentPaths,
@@ -68,7 +68,7 @@ async function readSnapshot(
   return facts && body && { at: facts.end, state: body.state };
 }
 
-/** Its head while it is open, its footer once it is sealed. */
+/** Encodes a segment's descriptor: its head while it is open, its footer once it is sealed. */
 export function footerOf(segment: OpenSegment, state: Uint8Array, end: number = segment.log.end): Buffer {
   const { log } = segment;
   return encodeDescriptor(
@@ -105,6 +105,6 @@ export async function exists(fs: FileSystem, path: string): Promise<boolean> {
 function damaged(id: SegmentId, path: string, message: string): StorageError {
   return new StorageError('CORRUPT', message, {
     where: `segment ${id}, ${path}`,
-    hint: 'Restore the file from a copy, or give the segment up with `topic recover --accept-loss`',
+    hint: 'Restore the file from a copy, or abandon the segment with `topic recover --accept-loss`',
   });
 }

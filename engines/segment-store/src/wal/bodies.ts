@@ -1,4 +1,4 @@
-/** The body of every entry but an append's: nonce u32, length of the id u32, the id; core's state behind it in a create. */
+/** Body of non-append entries: nonce u32, id length u32, the id, and in a create entry core's state. */
 export interface SegmentBody {
   readonly nonce: number;
   readonly id: string;

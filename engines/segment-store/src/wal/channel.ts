@@ -1,26 +1,30 @@
 /**
- * What the main thread and the WAL worker share: the ring that entries are copied into, a few counters, and the few messages beside
- * them. The counters are 32 bits wide and wrap; the ring is smaller than 2^31 bytes, so their differences are exact.
+ * State shared by the main thread and the WAL worker: the ring buffer that entries are copied into, a few counters, and
+ * the messages between them. The counters are 32 bits wide and wrap around. The ring is smaller than 2^31 bytes, so
+ * their differences are exact.
  */
 export const CONTROL = {
-  /** Bytes of entries that the main thread has made ready, ever. */
+  /** Total bytes of entries that the main thread has published. */
   published: 0,
   /** 1 while the worker sleeps on `wake`. */
   sleeping: 1,
-  /** Changed whenever the worker must look around. */
+  /** Incremented to wake the worker. */
   wake: 2,
-  /** Changed with every message to the worker. */
+  /** Incremented with every message to the worker. */
   mail: 3,
-  /** Odd while the worker changes the three below, which belong together. */
+  /** Seqlock for the next three counters: odd while the worker updates them. */
   turn: 4,
-  /** Of the published bytes, those on the disk. */
+  /** Total published bytes that are durable. */
   durable: 5,
-  /** Where the next group goes: the file, and the place in it. */
+  /** Where the next group goes: the file's sequence number and the offset in it. */
   sequence: 6,
   offset: 7,
-  /** 1 from the worker's `progress` until the main thread has seen all there was to see: one such message is under way at most. */
+  /**
+   * 1 from the worker's `progress` message until the main thread has caught up, so that at most one such message is in
+   * flight.
+   */
   told: 8,
-  /** How much of the ring's memory is in use. It grows while nothing is in it. */
+  /** Current size of the ring within its memory. It grows only while the ring is empty. */
   ringBytes: 9,
 } as const;
 
@@ -41,25 +45,31 @@ export interface WorkerStart {
 export interface FileGrant {
   readonly path: string;
   readonly sequence: number;
-  /** Bytes at the beginning that were written before: they need no new blocks. 0: the file does not exist yet. */
+  /** Length of the prefix that was written before and needs no block allocation. 0 if the file does not exist yet. */
   readonly zeroedBytes: number;
 }
 
 export type ToWorker =
   | { readonly kind: 'file'; readonly file: FileGrant }
-  /** After a failure: everything published until now is void; go on at `position` in the file that was granted last. */
+  /**
+   * Sent after a failure: discard everything published so far, and continue at `position` in the most recently granted
+   * file.
+   */
   | { readonly kind: 'resume'; readonly position: number; readonly published: number; readonly ringOffset: number }
-  /** There may be room again. */
+  /** Disk space may be available again. */
   | { readonly kind: 'retry' }
   | { readonly kind: 'stop' };
 
 export type FromWorker =
-  /** More is on the disk: the counters say how much. */
+  /** More data is durable; the counters say how much. */
   | { readonly kind: 'progress' }
-  /** The worker has left a file behind, full. */
+  /** The worker has filled a file and moved on to the next. */
   | { readonly kind: 'left'; readonly sequence: number; readonly zeroedBytes: number }
-  /** It has no room for the next group, has written nothing of it, and waits for `retry`. */
+  /** There is no disk space for the next group. The worker has written none of it and waits for `retry`. */
   | { readonly kind: 'full'; readonly detail: string }
-  /** A write failed: what was published and is not durable may or may not be there. It waits for `file` and `resume`. */
+  /**
+   * A write failed, and the outcome of published data that is not durable is unknown. The worker waits for `file` and
+   * `resume`.
+   */
   | { readonly kind: 'failed'; readonly code: string; readonly detail: string; readonly sequence: number }
   | { readonly kind: 'stopped' };

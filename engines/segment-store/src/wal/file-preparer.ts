@@ -10,15 +10,16 @@ export interface PreparerOptions {
 }
 
 /**
- * Synced one by one: a write of the log waits for what is in front of it on the same disk, a millisecond or two for so much. Smaller ones would
- * leave the kernel smaller pieces of the file in memory, and every later write of the log would take longer.
+ * Each piece is synced separately, because a WAL write waits for earlier writes on the same disk: a millisecond or two
+ * at this size. Smaller pieces would fragment the file in the page cache and slow down every later WAL write.
  */
 const PIECE_BYTES = 1024 * 1024;
 const TEMPORARY = '.new';
 
 /**
- * Makes files that the log can be written into without a new block: a write that makes a file longer waits for the file system's
- * journal, and that for everything else that is new on the disk. A file has its name only when all of it is zeroed and synced.
+ * Preallocates WAL files so that writes need no new blocks. A write that extends a file waits for the file system's
+ * journal, which in turn waits for all other new data on the disk. A file gets its final name only once it is fully
+ * zeroed and synced.
  */
 export class FilePreparer {
   readonly #options: PreparerOptions;
@@ -37,7 +38,10 @@ export class FilePreparer {
     return this.#running !== undefined;
   }
 
-  /** @returns false when there is no such file: no room, a failure, or stopped. What was begun is gone then. One at a time. */
+  /**
+   * Prepares one file at a time.
+   * @returns false, after removing any partial file, if space is short, an error occurred or the preparer was stopped
+   */
   prepare(path: string): Promise<boolean> {
     if (this.#running !== undefined) throw new Error('a file is being prepared already');
     this.#running = this.#prepare(path)
@@ -66,7 +70,7 @@ export class FilePreparer {
       await fs.syncDirectory(dir);
       return true;
     } catch {
-      // under whichever name: nobody would write it before the next start, and the next try makes another
+      // remove it under either name: it would stay unused until the next startup, and a retry creates another
       for (const name of [temporary, path]) await fs.unlink(name).catch(() => {});
       return false;
     }
@@ -92,7 +96,7 @@ export class FilePreparer {
   }
 }
 
-/** Begun before a crash, and never finished. */
+/** Whether the file is a leftover of a preparation that a crash interrupted. */
 export function isUnfinished(name: string): boolean {
   return name.endsWith(`.wal${TEMPORARY}`);
 }

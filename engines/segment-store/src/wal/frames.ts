@@ -1,6 +1,7 @@
 /**
- * What lies in a write-ahead log file: groups, each begun at a multiple of 4096 bytes so that no acknowledged sector is ever
- * rewritten, each of one group header and the entries that were committed together, padded with zeros. Little-endian.
+ * Format of a write-ahead log file: a sequence of groups. Each group starts at a multiple of 4096 bytes, so that no
+ * acknowledged sector is ever rewritten. It has a group header and the entries that were committed together, padded
+ * with zeros. Little-endian.
  *
  *     group header, 64 bytes                         entry header, 48 bytes, then the body, padded to 8 bytes
  *      0  magic         u32  "RMQW"                   0  crc         u32  of bytes 4..47
@@ -15,22 +16,23 @@
  *                                                    40  count       u32
  *                                                    44  bodyCrc     u32  see below
  *
- * A position counts the bytes of entries written since the directory was made; it never goes back, and an entry's own is under its
- * CRC together with the generation (a number for each time the directory was opened): stale bytes of a recycled file never parse.
- * `previousEnd` is the end of what was committed before: it proves that all below it was acknowledged or could have been.
- * The body CRC of an append covers the first 21 bytes of each batch only: the rest is under the CRC in there.
+ * A position counts the bytes of entries written since the directory was created, and never decreases. An entry's CRC
+ * covers its position and its generation (incremented each time the directory is opened), so stale bytes in a recycled
+ * file never parse. `previousEnd` is the end of the previously committed data: it proves that everything below it was
+ * or could have been acknowledged. The body CRC of an append covers only the first 21 bytes of each batch; the batch's
+ * own CRC covers the rest.
  */
-// the thread of the log has no need of the native one, and starts a tenth sooner without it
+// the WAL thread does not need the native CRC, and starts 10% faster without it
 import { crc32cSmall } from '@robustmq/core/crc32c';
 
 export const WAL_MAGIC = 0x57514d52;
 export const WAL_VERSION = 1;
-/** At the beginning of a file that was prepared and never written: magic "RMQP", version, CRC of the two. */
+/** Starts a file that was prepared but never written: magic "RMQP", version, and the CRC of both. */
 const PREPARED_MAGIC = 0x50514d52;
 export const GROUP_HEADER_BYTES = 64;
 export const ENTRY_HEADER_BYTES = 48;
 export const SECTOR_BYTES = 4096;
-/** The part of a batch that lies in front of what its own CRC covers. */
+/** Length of the batch prefix that the batch's own CRC does not cover. */
 export const BATCH_HEAD_BYTES = 21;
 
 export const KIND = { append: 1, create: 2, seal: 3, fence: 4, delete: 5, mark: 6, snapshot: 7 } as const;
@@ -57,17 +59,17 @@ export interface EntryHeader {
   readonly bodyCrc: number;
 }
 
-/** Of a whole group in its file. */
+/** Size of a group in its file, including header and padding. */
 export function groupFileBytes(entryBytes: number): number {
   return Math.ceil((GROUP_HEADER_BYTES + entryBytes) / SECTOR_BYTES) * SECTOR_BYTES;
 }
 
-/** Of an entry with its header and padding. */
+/** Size of an entry, including header and padding. */
 export function entryBytes(bodyBytes: number): number {
   return ENTRY_HEADER_BYTES + ((bodyBytes + 7) & ~7);
 }
 
-/** Writes numbers at fixed places of one small buffer: made once, used for every header. */
+/** Encodes headers into one small, reused buffer. */
 export class HeaderWriter {
   readonly bytes: Buffer = Buffer.alloc(GROUP_HEADER_BYTES);
   readonly #view: DataView = new DataView(this.bytes.buffer, this.bytes.byteOffset, GROUP_HEADER_BYTES);
@@ -113,7 +115,7 @@ export class HeaderWriter {
   }
 }
 
-/** The group header at `at`, or `undefined` when there is none that holds together. */
+/** The group header at `at`, or `undefined` if there is no valid one. */
 export function readGroupHeader(bytes: Buffer, at: number): GroupHeader | undefined {
   if (at + GROUP_HEADER_BYTES > bytes.length || bytes.readUInt32LE(at) !== WAL_MAGIC) return undefined;
   if (bytes.readUInt32LE(at + 60) !== crc32cSmall(bytes, at, at + GROUP_HEADER_BYTES - 4)) return undefined;
@@ -159,7 +161,7 @@ export function encodePrepared(): Buffer {
   return bytes;
 }
 
-/** True at the beginning of a file of which nothing was ever written. */
+/** Whether `bytes` is the start of a prepared file that was never written. */
 export function isPrepared(bytes: Buffer): boolean {
   return bytes.subarray(0, 12).equals(encodePrepared());
 }

@@ -2,27 +2,30 @@ import type { SyncFileSystem } from '@robustmq/core';
 import { CONTROL, type FileGrant, type WorkerStart } from './channel.ts';
 import { GROUP_HEADER_BYTES, groupFileBytes, HeaderWriter, SECTOR_BYTES } from './frames.ts';
 
-/** Zeros go ahead of the log by this much: few enough that nobody waits long, many enough that they cost little. */
+/**
+ * Size of the steps in which the file is zero-filled ahead of the log: small enough to keep stalls short, large enough
+ * to amortize the cost.
+ */
 export const ZERO_BYTES: number = 1024 * 1024;
 
 const LARGE_BYTES = 64 * 1024;
 
-/** There is no file to go on in (no detail), or no room on the disk (the reason). Nothing was written. */
-export class NoRoom extends Error {
+/** No file is available (`detail` is undefined), or the disk is full (`detail` has the reason). Nothing was written. */
+export class NoSpaceError extends Error {
   readonly detail: string | undefined;
 
   constructor(detail?: string) {
-    super('no room for the next group');
+    super('no space for the next group');
     this.detail = detail;
   }
 }
 
-export interface LeftFile {
+export interface CompletedFile {
   readonly sequence: number;
   readonly zeroedBytes: number;
 }
 
-/** Puts groups into files, one behind the other. Blocking: lives in the worker, and in tests. */
+/** Appends groups to WAL files. It blocks, so it runs only in the worker and in tests. */
 export class GroupWriter {
   readonly #fs: SyncFileSystem;
   readonly #start: WorkerStart;
@@ -33,7 +36,7 @@ export class GroupWriter {
   readonly #zeros = new Uint8Array(ZERO_BYTES);
   readonly #granted: FileGrant[] = [];
   #file: { readonly fd: number; readonly grant: FileGrant; zeroed: number } | undefined;
-  #left: LeftFile | undefined;
+  #completed: CompletedFile | undefined;
   #ringOffset = 0;
   #position: number;
   /** The end of what is durable; below #position after a failure. */
@@ -71,39 +74,39 @@ export class GroupWriter {
     this.#ringOffset = ringOffset;
   }
 
-  /** The file that was left behind since this was asked last. */
-  takeLeft(): LeftFile | undefined {
-    const left = this.#left;
-    this.#left = undefined;
+  /** The file that was completed since the last call, if any. */
+  takeCompleted(): CompletedFile | undefined {
+    const left = this.#completed;
+    this.#completed = undefined;
     return left;
   }
 
   /**
-   * Makes sure that a file is open and that the group's place in it is backed by blocks.
-   * @throws NoRoom, and what the file system throws.
+   * Ensures that a file is open and that blocks are allocated for the group.
+   * @throws NoSpaceError, or a file system error
    */
   makeRoom(bytes: number): void {
     const needed = groupFileBytes(bytes);
     if (this.#file === undefined || this.#offset + needed > this.#start.fileBytes) {
       const next = this.#granted[0];
-      if (next === undefined) throw new NoRoom();
-      const fd = this.#orNoRoom(() => this.#open(next));
+      if (next === undefined) throw new NoSpaceError();
+      const fd = this.#mapNoSpace(() => this.#open(next));
       this.#granted.shift();
       if (this.#file !== undefined) {
-        this.#left = { sequence: this.#file.grant.sequence, zeroedBytes: this.#file.zeroed };
+        this.#completed = { sequence: this.#file.grant.sequence, zeroedBytes: this.#file.zeroed };
         this.#fs.close(this.#file.fd);
       }
       this.#file = { fd, grant: next, zeroed: next.zeroedBytes };
       this.#offset = 0;
       this.#sequence = next.sequence;
     }
-    // a large group makes a new file longer by itself: zeros in front of it would cost more than the journal does
+    // a large group extends the file itself: zero-filling first would cost more than the file system's journal commit
     if (needed < LARGE_BYTES) this.#zeroAhead(this.#offset + needed);
   }
 
-  /** Writes the next `bytes` of the ring as one group; on the disk when it returns. */
+  /** Writes the next `bytes` of the ring as one group, which is durable on return. */
   write(bytes: number): void {
-    if (this.#file === undefined) throw new Error('no file: makeRoom comes first');
+    if (this.#file === undefined) throw new Error('no file is open: call ensureSpace first');
     this.#header.group({
       generation: this.#start.generation,
       fileSequence: this.#sequence,
@@ -118,9 +121,9 @@ export class GroupWriter {
     if (first < bytes) pieces.push(this.#ring.subarray(0, bytes - first));
     const padding = total - GROUP_HEADER_BYTES - bytes;
     if (padding > 0) pieces.push(this.#padding.subarray(0, padding));
-    // nothing in this place was ever acknowledged, so that a group for which there was no room may be written there again
+    // nothing at this offset was ever acknowledged, so a group that ran out of space can be rewritten here
     const { fd } = this.#file;
-    this.#orNoRoom(() => this.#fs.writev(fd, pieces, this.#offset));
+    this.#mapNoSpace(() => this.#fs.writev(fd, pieces, this.#offset));
     this.#offset += total;
     this.#file.zeroed = Math.max(this.#file.zeroed, this.#offset);
     this.#ringOffset = (this.#ringOffset + bytes) % ringBytes;
@@ -128,13 +131,13 @@ export class GroupWriter {
     this.#end = this.#position;
   }
 
-  /** Never touches the file in use again: after a failed write nobody knows what its pages hold. */
+  /** Stops using the current file for good: after a failed write, the content of its pages is unknown. */
   abandonFile(): void {
     if (this.#file === undefined) return;
     try {
       this.#fs.close(this.#file.fd);
     } catch {
-      // it has failed already
+      // the file has already failed
     }
     this.#file = undefined;
     this.#granted.length = 0;
@@ -151,7 +154,7 @@ export class GroupWriter {
     try {
       fd = this.#fs.open(grant.path, 'wx+ds');
     } catch (error) {
-      // begun before a crash, and empty
+      // created before a crash, and empty
       if ((error as { code?: string }).code !== 'EEXIST') throw error;
       fd = this.#fs.open(grant.path, 'r+ds');
     }
@@ -159,23 +162,26 @@ export class GroupWriter {
     return fd;
   }
 
-  /** A write into blocks that are there is one disk write; one that makes the file longer waits for the journal, too. */
+  /**
+   * Overwriting allocated blocks takes one disk write, whereas extending the file also waits for the file system's
+   * journal.
+   */
   #zeroAhead(end: number): void {
     const file = this.#file;
     if (file === undefined) return;
     while (file.zeroed < end) {
       const bytes = Math.min(ZERO_BYTES, Math.max(this.#start.fileBytes - file.zeroed, SECTOR_BYTES));
-      this.#orNoRoom(() => this.#fs.writev(file.fd, [this.#zeros.subarray(0, bytes)], file.zeroed));
+      this.#mapNoSpace(() => this.#fs.writev(file.fd, [this.#zeros.subarray(0, bytes)], file.zeroed));
       file.zeroed += bytes;
     }
   }
 
-  #orNoRoom<T>(run: () => T): T {
+  #mapNoSpace<T>(run: () => T): T {
     try {
       return run();
     } catch (error) {
       const { code, message } = error as { code?: string; message: string };
-      if (code === 'ENOSPC' || code === 'EDQUOT') throw new NoRoom(message);
+      if (code === 'ENOSPC' || code === 'EDQUOT') throw new NoSpaceError(message);
       throw error;
     }
   }

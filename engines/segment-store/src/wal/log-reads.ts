@@ -1,7 +1,7 @@
 import { type FileHandle, type FileSystem, StorageError } from '@robustmq/core';
 import { isMissing } from '../durable-file.ts';
 
-/** Files of the log that are open for reading: one handle each, closed when nobody holds it any longer. */
+/** WAL files that are open for reading, with one reference-counted handle each. */
 export class LogReads {
   readonly #fs: FileSystem;
   readonly #files = new Map<string, LogFile>();
@@ -15,10 +15,10 @@ export class LogReads {
     return this.#files.size;
   }
 
-  /** The file, held once for the caller; `undefined` when there is none. */
+  /** Returns the file with one reference held for the caller; `undefined` if it does not exist. */
   async file(path: string): Promise<LogFile | undefined> {
     const handle = this.#files.has(path) ? undefined : await this.#open(path);
-    // somebody may have opened it meanwhile
+    // it may have been opened concurrently
     const known = this.#files.get(path);
     if (known !== undefined) {
       known.hold();
@@ -36,7 +36,7 @@ export class LogReads {
     return file;
   }
 
-  /** Closes all, whoever holds them: reads that have begun come to their end first. */
+  /** Closes all files regardless of references, after reads in progress have finished. */
   async close(): Promise<void> {
     await Promise.all([...this.#files.values()].map((file) => file.end()));
     await Promise.all(this.#closing);
@@ -52,7 +52,7 @@ export class LogReads {
   }
 }
 
-/** One file of the log. What it holds may be overwritten as soon as a checkpoint does not need it any more. */
+/** One WAL file. Its content may be overwritten as soon as the checkpoint no longer needs it. */
 export class LogFile {
   readonly path: string;
   readonly #handle: FileHandle;
@@ -83,7 +83,7 @@ export class LogFile {
 
   /** Fewer bytes than asked for only at the end of the file. */
   async read(into: Uint8Array, intoOffset: number, length: number, position: number): Promise<number> {
-    // the number of a closed handle may be another file's by now
+    // a closed handle's descriptor may already belong to another file
     if (this.#ended) throw new StorageError('CLOSED', 'The file of the log was closed', { where: this.path });
     this.#reading++;
     try {

@@ -1,18 +1,18 @@
 import type { LogFile } from './log-reads.ts';
 
-/** Enough for most entries, little enough to stay in the processor's cache. */
+/** Large enough for most entries, small enough to stay in the CPU cache. */
 const WINDOW_BYTES = 2 * 1024 * 1024;
 
 /**
- * The bytes around one place of a file, in memory that is used again and again: memory that is touched for the first time costs more
- * than reading into it. Only for a piece that is larger it grows.
+ * A sliding window over a file. Its buffer is reused, because touching fresh memory costs more than reading into it,
+ * and grows only for a larger range.
  */
 export class LogWindow {
   #memory = Buffer.alloc(0);
   #file: LogFile | undefined;
   /** Bytes of the file that can be read. */
   #readable = 0;
-  /** From {@link LogWindow.base} of the file on; they stay until the next {@link load}. */
+  /** The file's bytes starting at {@link LogWindow.base}. Valid until the next {@link load}. */
   bytes: Buffer = this.#memory.subarray(0, 0);
   base = 0;
   size = 0;
@@ -24,7 +24,7 @@ export class LogWindow {
     this.#show(0, 0);
   }
 
-  /** Makes sure of [from, to), as far as the file goes. `undefined`: it is there already. */
+  /** Loads [from, to), limited to the file's size. Returns `undefined` if the range is already loaded. */
   load(from: number, to: number): Promise<void> | undefined {
     const end = this.base + this.bytes.length;
     const wanted = Math.min(to, this.#readable);
@@ -40,7 +40,7 @@ export class LogWindow {
     if (filled > 0) kept.copy(this.#memory);
     const length = Math.min(this.#memory.length, this.#readable - from) - filled;
     const count = await this.#file.read(this.#memory, filled, length, from + filled);
-    // what cannot be read parses as nothing
+    // treat a short read as the end of the file
     if (count < length) this.#readable = from + filled + count;
     this.#show(from, filled + count);
   }

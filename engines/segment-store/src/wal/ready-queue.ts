@@ -1,7 +1,7 @@
 import type { StorageError } from '@robustmq/core';
 import type { Ring } from './ring.ts';
 
-/** Those who wait for room in the ring, first come, first served. */
+/** FIFO queue of writers waiting for space in the ring. */
 export class ReadyQueue {
   readonly #ring: Ring;
   #waiting: { readonly bytes: number; readonly resolve: () => void; readonly reject: (error: StorageError) => void }[] =
@@ -19,13 +19,13 @@ export class ReadyQueue {
     return new Promise((resolve, reject) => this.#waiting.push({ bytes, resolve, reject }));
   }
 
-  /** Wakes as many as the room is enough for: each takes its part in its own turn, and asks again if it comes late. */
+  /** Wakes as many waiters as fit. Each claims its space when it runs, and waits again if the space is gone by then. */
   wake(): void {
     if (this.#waiting.length === 0) return;
     let bytes = 0;
     let count = 0;
     for (const one of this.#waiting) {
-      // the ring may grow for the first, not for the sum of them
+      // the ring may grow for the first waiter, but not for their total
       if (count === 0 ? !this.#ring.fits(one.bytes) : bytes + one.bytes > this.#ring.free) break;
       bytes += one.bytes;
       count++;

@@ -1,3 +1,4 @@
+import { isBodyIntact } from './body-check.ts';
 import {
   ENTRY_HEADER_BYTES,
   type EntryHeader,
@@ -11,39 +12,39 @@ import {
 } from './frames.ts';
 import type { LogFile, LogReads } from './log-reads.ts';
 import { LogWindow } from './log-window.ts';
-import { isBodyWhole } from './whole-body.ts';
 
 export interface ReplayFile {
   readonly path: string;
   readonly sequence: number;
-  /** Of every group in this file with this sequence. */
+  /** The generation of every group in this file that has this sequence. */
   readonly generation: number;
 }
 
 export interface ReplayVisitor {
-  /** In the order of the log. `body`, which lies at `place` of `file`, is to be looked at now: it is overwritten soon. */
+  /** Called in log order. `body`, which is at `place` in `file`, is valid only during the call. */
   entry(header: EntryHeader, body: Buffer, file: LogFile, place: number): void;
   /** This entry was committed, and its body is damaged. */
   damaged(header: EntryHeader): void;
-  /** Entries were committed in [from, to), and nobody can tell whose. */
+  /** Entries were committed in [from, to), but their segments cannot be determined. */
   lost(from: number, to: number): void;
-  /** The log ends where this file does, with no zeros behind it. */
+  /** The log ends exactly at the end of this file, with no zeros after it. */
   ranOut?(path: string): void;
 }
 
 export interface ReplayEnd {
-  /** One past the last entry that counts: what lies behind was never proven and is cut. */
+  /** End of the last valid entry. Anything after it is not proven to be committed and is truncated. */
   readonly end: number;
-  /** True when something that looked like a beginning of more was cut. */
+  /** True if a partly written tail was truncated. */
   readonly torn: boolean;
-  /** Set when the log goes on in a file that does not follow the one before it, and something was committed in between. */
+  /** Set if file sequence numbers are skipped and data was committed in the missing files. */
   readonly gap?: { readonly after: number; readonly before: number };
 }
 
 /**
- * Reads the log from a place on. The rule: a group's header names the end of what was committed before it. Damage below such an end is
- * damage of committed data, and is reported; damage at or above all of them is a write that did not finish, and the log ends at the
- * last whole entry before it. What a later file declares as void (above its first group's `previousEnd`) is skipped.
+ * Replays the log from a position. Each group header records the end of the data committed before it. Damage below any
+ * such end is corruption of committed data, and is reported. Damage at or above all of them is a torn write, and the
+ * log ends at the last intact entry before it. Data that a later file voids (above its first group's `previousEnd`) is
+ * skipped.
  */
 export async function replay(
   reads: LogReads,
@@ -65,7 +66,7 @@ export async function replay(
   for (const [at, file] of files.entries()) {
     const offset = file.sequence === from.sequence ? from.offset : 0;
     const source = await reads.file(file.path);
-    // one that was granted and never begun
+    // the file was granted but never created
     if (source === undefined) continue;
     try {
       await window.use(source);
@@ -84,7 +85,7 @@ export async function replay(
   return { end: position, torn, ...(gap === undefined ? {} : { gap }) };
 }
 
-/** The first group of a file, if it is whole. */
+/** The header of a file's first group, if it is intact. */
 async function firstHeader(reads: LogReads, file: ReplayFile): Promise<GroupHeader | undefined> {
   const source = await reads.file(file.path);
   if (source === undefined) return undefined;
@@ -98,17 +99,17 @@ async function firstHeader(reads: LogReads, file: ReplayFile): Promise<GroupHead
   }
 }
 
-/** One file, from a place on to its end, to the bound or to the cut. */
+/** Replays one file from an offset to its end, the bound or the truncation point. */
 class FileWalk {
   readonly #window: LogWindow;
   readonly #source: LogFile;
   readonly #file: ReplayFile;
-  /** When finite: all below is committed, all above is void. */
+  /** If finite, everything below it is committed and everything above it is void. */
   readonly #bound: number;
   readonly #maxGroupBytes: number;
   readonly #visitor: ReplayVisitor;
   torn = false;
-  /** There is nothing more in this file, and something was committed behind it. */
+  /** The file ended although more data was committed after that point. */
   endedEarly = false;
 
   constructor(
@@ -133,7 +134,8 @@ class FileWalk {
     while (position < this.#bound) {
       const header = await this.#headerAt(at, position);
       const group = header ?? (await this.#damagedGroup(at, position));
-      // what a failed write left unclaimed is void; what the next group claims and is not here is lost
+      // data of a failed write that no group claims is void; data that the next group claims but that is missing is
+      // lost
       if (group.previousEnd > position) this.#visitor.lost(position, group.previousEnd);
       const end = Math.min(group.start + group.bytes, this.#bound);
       const reached = await this.#entries(at, group.start, end, group.next);
@@ -148,22 +150,22 @@ class FileWalk {
     return position;
   }
 
-  /** A group whose header is damaged, or none at all: as much as what follows tells about it. */
+  /** Infers a corrupt or missing group header from the groups that follow. */
   async #damagedGroup(at: number, position: number): Promise<GroupHeader & { readonly next: number }> {
     const { generation, sequence: fileSequence } = this.#file;
-    const proof = await this.#proofBehind(at + SECTOR_BYTES, position);
+    const proof = await this.#proofAfter(at + SECTOR_BYTES, position);
     if (proof.end > position && proof.at === this.#window.size) this.endedEarly = true;
     const bytes = proof.end > position ? proof.end - position : Number.POSITIVE_INFINITY;
     return { generation, fileSequence, start: position, previousEnd: position, bytes, next: proof.at };
   }
 
-  /** Visits entries in [start, end) and gives back where the log must be cut, or `end`. */
+  /** Visits the entries in [start, end). Returns the position at which to truncate the log, or `end`. */
   async #entries(group: number, start: number, end: number, next: number): Promise<number> {
     const window = this.#window;
     let position = start;
     while (position < end) {
       const at = group + GROUP_HEADER_BYTES + (position - start);
-      // nothing is awaited for most: a promise each would cost more than the entry
+      // avoid awaiting in the common case: a promise would cost more than processing the entry
       const head = window.load(at, at + ENTRY_HEADER_BYTES);
       if (head !== undefined) await head;
       const header = readEntryHeader(window.bytes, at - window.base, position, this.#file.generation);
@@ -171,7 +173,7 @@ class FileWalk {
       if (header !== undefined && position + size <= end) {
         const whole = window.load(at, at + size);
         if (whole !== undefined) await whole;
-        if (isBodyWhole(window.bytes, at - window.base, header)) {
+        if (isBodyIntact(window.bytes, at - window.base, header)) {
           const body = at + ENTRY_HEADER_BYTES;
           const from = body - window.base;
           this.#visitor.entry(header, window.bytes.subarray(from, from + header.bodyBytes), this.#source, body);
@@ -179,7 +181,7 @@ class FileWalk {
           continue;
         }
       }
-      const proven = end === Number.POSITIVE_INFINITY ? position : (await this.#proofBehind(next, position)).end;
+      const proven = end === Number.POSITIVE_INFINITY ? position : (await this.#proofAfter(next, position)).end;
       if (proven <= position) return position;
       if (header === undefined || position + size > end) {
         this.#visitor.lost(position, end);
@@ -197,8 +199,11 @@ class FileWalk {
     return { ...header, next: at + groupFileBytes(header.bytes) };
   }
 
-  /** How far the log is proven by what comes at or behind `from`, and where that is. */
-  async #proofBehind(from: number, position: number): Promise<{ readonly end: number; readonly at: number }> {
+  /**
+   * Finds a group at or after `from` that proves how far the log was committed. Returns that end and the group's
+   * offset.
+   */
+  async #proofAfter(from: number, position: number): Promise<{ readonly end: number; readonly at: number }> {
     const to = from + groupFileBytes(this.#maxGroupBytes);
     for (let at = from; at <= to && at < this.#window.size; at += SECTOR_BYTES) {
       const header = await this.#groupAt(at);

@@ -1,37 +1,37 @@
 import { CONTROL, CONTROL_INTS } from './channel.ts';
 
-/** While the main thread fills the ring, the worker may as well begin to write. */
+/** Publish early at this many bytes, so that the worker writes while the main thread is still filling the ring. */
 const EARLY_BYTES = 24 * 1024;
-/** From here on {@link Ring} copies what is not aligned as its place in two steps. */
+/** From this size on, {@link Ring} copies misaligned data in two steps. */
 const TWO_STEPS_BYTES = 1024;
 const STEP_BYTES = 64 * 1024;
 
-/** How far the worker has come. */
+/** A snapshot of the worker's progress. */
 export interface Progress {
   turn: number;
-  /** Bytes of what was written into the ring that are not on the disk. */
+  /** Bytes written to the ring that are not yet durable. */
   behind: number;
   sequence: number;
   offset: number;
 }
 
-/** The main thread's end of the ring: bytes go in here and leave when the worker has put them on the disk. */
+/** The main thread's end of the ring buffer. Bytes are freed once the worker has made them durable. */
 export class Ring {
   readonly memory: SharedArrayBuffer;
   readonly control: SharedArrayBuffer;
   readonly #bytes: Uint8Array;
   readonly #ints: Int32Array;
   readonly #aligned: Uint8Array = new Uint8Array(STEP_BYTES + 8);
-  /** What is in use of the memory: the system backs no page of it that was never written. */
+  /** The part of the memory in use. The OS does not back pages that were never written. */
   #size: number;
   #at = 0;
   #free: number;
   #written = 0;
   #published = 0;
 
-  /** Of `bytes`, until something needs more at once; then of `mostBytes`. */
-  constructor(bytes: number, mostBytes: number = bytes) {
-    this.memory = new SharedArrayBuffer(mostBytes);
+  /** The ring starts at `bytes` and grows to `maxBytes` when a single write needs more. */
+  constructor(bytes: number, maxBytes: number = bytes) {
+    this.memory = new SharedArrayBuffer(maxBytes);
     this.control = new SharedArrayBuffer(4 * CONTROL_INTS);
     this.#bytes = new Uint8Array(this.memory);
     this.#ints = new Int32Array(this.control);
@@ -44,11 +44,11 @@ export class Ring {
     return this.#free;
   }
 
-  /** True when so many bytes may be written now. For more than it usually holds the ring has to be empty. */
+  /** Whether `bytes` can be written now. The ring can grow only while it is empty. */
   fits(bytes: number): boolean {
     if (bytes <= this.#free) return true;
     if (this.#free < this.#size || bytes > this.#bytes.length) return false;
-    // the worker has read all that there was, and looks at this before it reads on
+    // the worker has consumed everything, and reloads the size before it reads again
     this.#size = this.#bytes.length;
     this.#free = this.#size;
     Atomics.store(this.#ints, CONTROL.ringBytes, this.#size);
@@ -66,7 +66,10 @@ export class Ring {
     this.skip(from.length);
   }
 
-  /** V8 copies into shared memory byte by byte, unless both sides are aligned alike: so larger pieces go by way of memory that is not shared, and is. */
+  /**
+   * V8 copies into shared memory byte by byte unless source and target have the same alignment, so larger pieces go
+   * through an unshared buffer with matching alignment.
+   */
   #copy(from: Uint8Array, at: number): void {
     const shift = at & 7;
     if (from.length < TWO_STEPS_BYTES || (from.byteOffset & 7) === shift) {
@@ -87,12 +90,12 @@ export class Ring {
     this.#written += bytes;
   }
 
-  /** True when the worker has nothing to do, and there is enough here to be worth its while. */
+  /** True if the worker is idle and enough is unpublished to be worth a write. */
   get isWaitedFor(): boolean {
     return this.#written - this.#published >= EARLY_BYTES && Atomics.load(this.#ints, CONTROL.sleeping) === 1;
   }
 
-  /** Lets the worker see all that was written. */
+  /** Makes everything written so far visible to the worker. */
   publish(): void {
     if (this.#published === this.#written) return;
     this.#published = this.#written;
@@ -110,14 +113,14 @@ export class Ring {
     this.wake();
   }
 
-  /** All but the last `left` bytes are out. */
+  /** Frees all but the last `left` bytes. */
   consumed(left: number): void {
     this.#free = this.#size - left;
   }
 
   /**
-   * What is on the disk, in `into`, where it is new.
-   * @returns false when nothing is new, or when the worker is just about to change it: it will say so
+   * Copies the worker's progress to `into` if it has changed.
+   * @returns false if it is unchanged, or if the worker is updating it, in which case a notification follows
    */
   look(into: Progress): boolean {
     const ints = this.#ints;
@@ -134,7 +137,7 @@ export class Ring {
     return true;
   }
 
-  /** From here on the worker tells when there is more. Whoever calls this looks once more. */
+  /** Re-enables progress notifications. The caller must poll once more afterwards. */
   listenAgain(): void {
     Atomics.store(this.#ints, CONTROL.told, 0);
   }

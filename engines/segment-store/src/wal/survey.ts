@@ -8,13 +8,16 @@ import { isWalFileName, type WalFile } from './wal-files.ts';
 
 export interface Survey {
   readonly files: readonly WalFile[];
-  /** Those that hold anything at or behind the sequence that was asked for, in order. */
+  /** The files with data at or after the requested sequence, in order. */
   readonly replay: readonly ReplayFile[];
   readonly highestSequence: number;
   readonly highestGeneration: number;
 }
 
-/** Looks at each file of the log: which turn it was written in, by its first group, or by the newest one behind damage. */
+/**
+ * Determines each WAL file's sequence number from its first group or, if that is damaged, from the newest group in the
+ * file.
+ */
 export async function surveyWal(fs: FileSystem, dir: string, fromSequence: number): Promise<Survey> {
   const files: WalFile[] = [];
   const replay: ReplayFile[] = [];
@@ -26,7 +29,7 @@ export async function surveyWal(fs: FileSystem, dir: string, fromSequence: numbe
   });
   for (const name of names.filter(isWalFileName).sort()) {
     const path = join(dir, name);
-    const { size, header } = await lookInto(fs, path);
+    const { size, header } = await inspectFile(fs, path);
     const sequence = header?.fileSequence ?? 0;
     const needed = header !== undefined && sequence >= fromSequence;
     files.push({
@@ -46,12 +49,12 @@ export async function surveyWal(fs: FileSystem, dir: string, fromSequence: numbe
   return { files, replay, highestSequence, highestGeneration };
 }
 
-/** Of files that a crash has left half prepared. */
+/** Removes files that a crash left partly prepared. */
 export async function sweepUnfinished(fs: FileSystem, dir: string): Promise<void> {
   for (const name of (await fs.readdir(dir)).filter(isUnfinished)) await fs.unlink(join(dir, name));
 }
 
-async function lookInto(
+async function inspectFile(
   fs: FileSystem,
   path: string,
 ): Promise<{ readonly size: number; readonly header: GroupHeader | undefined }> {
@@ -62,7 +65,8 @@ async function lookInto(
     await file.read(first, 0, first.length, 0);
     const header = readGroupHeader(first, 0);
     if (header !== undefined || size === 0 || isPrepared(first)) return { size, header };
-    // a damaged beginning, or one that was never finished: the groups behind it, if they are newer than the file's last turn, say
+    // the first group is corrupt or incomplete: use the highest sequence among later groups, since lower ones are from
+    // an earlier use of the file
     let newest: GroupHeader | undefined;
     const piece = Buffer.alloc(1024 * 1024);
     for (let from = 0; from < size; from += piece.length) {

@@ -3,22 +3,22 @@ import type { FileSystem } from '@robustmq/core';
 import type { FileGrant } from './channel.ts';
 import type { FilePreparer } from './file-preparer.ts';
 
-/** Each of them may be as large as a file of the log; with none but failing writes nothing becomes free. */
+/** Limits disk usage: each retired file may be full size, and none is freed while all writes fail. */
 const MAX_RETIRED = 24;
 
 export interface WalFile {
   readonly path: string;
-  /** Of its present content; 0 while it has none. */
+  /** Sequence number of its current content; 0 while it has none. */
   sequence: number;
-  /** In which it was written; 0 before. */
+  /** The generation in which it was written; 0 if it has not been. */
   generation: number;
   zeroedBytes: number;
-  /** It is in the directory for certain, and stays there through a crash. */
+  /** Its directory entry is durable. */
   present: boolean;
   state: 'preparing' | 'free' | 'granted' | 'used' | 'retired';
 }
 
-/** Which files the log is made of: some hold what is not yet safe elsewhere, the others wait to be written again. */
+/** The files of the WAL. Some hold data that is not yet durable elsewhere; the others wait to be reused. */
 export class WalFiles {
   readonly #fs: FileSystem;
   readonly #dir: string;
@@ -27,10 +27,10 @@ export class WalFiles {
   readonly #files: WalFile[] = [];
   #nextName = 0;
   nextSequence: number;
-  /** How many have come to be in the directory. */
+  /** Number of files that have become durably present in the directory. */
   made = 0;
 
-  /** `found`: what a directory holds at open, all of it still needed. */
+  /** `found`: the files in the directory at open, all of them still needed. */
   constructor(
     fs: FileSystem,
     dir: string,
@@ -49,25 +49,25 @@ export class WalFiles {
     }
   }
 
-  /** The next file to write, of those that are there; `undefined` when all are needed. */
+  /** Grants an existing free file; `undefined` if all are in use. */
   grant(): FileGrant | undefined {
     const file = this.#files.find((one) => one.state === 'free');
     return file === undefined ? undefined : this.#grant(file);
   }
 
-  /** A new one, empty; `undefined` when there are enough. */
+  /** Grants a new, empty file; `undefined` if the file limit is reached. */
   grantEmpty(): FileGrant | undefined {
     return this.#mayGrow ? this.#grant(this.#add('free')) : undefined;
   }
 
-  /** Has a new one prepared, unless there are enough. @returns false when there is none */
+  /** Prepares a new file unless the file limit is reached. @returns false if none was prepared */
   async prepare(preparer: FilePreparer): Promise<boolean> {
     if (!this.#mayGrow) return false;
     const file = this.#add('preparing');
     const done = await preparer.prepare(file.path);
     if (done) {
       file.zeroedBytes = preparer.fileBytes;
-      this.#isThere(file);
+      this.#markPresent(file);
       file.state = 'free';
     } else this.#files.splice(this.#files.indexOf(file), 1);
     return done;
@@ -77,7 +77,7 @@ export class WalFiles {
     return this.#files.some((file) => file.state === 'free');
   }
 
-  /** One that has failed does not count: its place is taken by another. */
+  /** Retired files do not count towards the limit, since they are replaced. */
   get #mayGrow(): boolean {
     return this.#files.filter((one) => one.state !== 'retired').length < this.#limit;
   }
@@ -96,13 +96,13 @@ export class WalFiles {
     return { path: file.path, sequence: file.sequence, zeroedBytes: file.zeroedBytes };
   }
 
-  /** The worker writes into this one now, and has written into those in front of it. */
+  /** Records that the worker now writes to this file and is done with earlier ones. */
   entered(sequence: number): void {
     for (const file of this.#files) {
       if (file.state !== 'granted' || file.sequence > sequence) continue;
       file.state = 'used';
-      // one that was jumped over may not have been made
-      if (file.sequence === sequence) this.#isThere(file);
+      // a skipped file may never have been created
+      if (file.sequence === sequence) this.#markPresent(file);
     }
   }
 
@@ -112,15 +112,15 @@ export class WalFiles {
   }
 
   /**
-   * A write to one of these has failed: they keep what they hold and are never written again.
-   * @returns false when so many have failed that there is no point in going on
+   * Retires the current and granted files after a failed write. They keep their data and are never written again.
+   * @returns false if too many files have failed to continue
    */
   retire(sequence: number): boolean {
     for (const file of this.#files) if (file.sequence === sequence || file.state === 'granted') file.state = 'retired';
     return this.#files.filter((file) => file.state === 'retired').length <= MAX_RETIRED;
   }
 
-  /** Nothing in front of file `sequence` is needed any longer. */
+  /** Releases all files before `sequence`. */
   async release(sequence: number): Promise<void> {
     for (const file of [...this.#files]) {
       if (file.sequence >= sequence || file.sequence === 0) continue;
@@ -132,16 +132,19 @@ export class WalFiles {
     }
   }
 
-  /** Makes what is granted and not there yet: nobody can tell a file that is gone from one that never was. */
+  /**
+   * Creates granted files that do not exist yet. Otherwise a lost file could not be told from one that was never
+   * created.
+   */
   async makeGranted(): Promise<void> {
     const missing = this.#files.filter((file) => file.state === 'granted' && !file.present);
     for (const file of missing) await (await this.#fs.open(file.path, 'w+')).close();
-    // whoever made those that are there may have been killed before it had synced their names
+    // the process that created the existing files may have been killed before it synced the directory
     await this.#fs.syncDirectory(this.#dir);
-    for (const file of missing) this.#isThere(file);
+    for (const file of missing) this.#markPresent(file);
   }
 
-  /** Names of those that must be there at the next start, when reading begins at file `sequence`. */
+  /** Names of the files that must exist at the next startup, if replay begins at file `sequence`. */
   namesFrom(sequence: number): string[] {
     return this.#files
       .filter((file) => file.present && (file.state !== 'retired' || file.sequence >= sequence))
@@ -159,14 +162,14 @@ export class WalFiles {
     return first;
   }
 
-  /** Paths of what may hold entries at or behind file `sequence`, in order. */
+  /** The files that may hold entries at or after file `sequence`, in order. */
   from(sequence: number): WalFile[] {
     return this.#files
       .filter((file) => file.sequence >= sequence && (file.state === 'used' || file.state === 'retired'))
       .sort((a, b) => a.sequence - b.sequence);
   }
 
-  #isThere(file: WalFile): void {
+  #markPresent(file: WalFile): void {
     if (!file.present) this.made++;
     file.present = true;
   }

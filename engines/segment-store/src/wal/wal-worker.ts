@@ -2,7 +2,7 @@ import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import type { FromWorker, ToWorker, WorkerStart } from './channel.ts';
 import type { Ring } from './ring.ts';
 
-/** The worker thread as the main thread sees it. */
+/** The main thread's handle to the WAL worker thread. */
 export class WalWorker {
   readonly #worker: Worker;
   readonly #port: MessagePort;
@@ -23,12 +23,12 @@ export class WalWorker {
         name: 'robustmq-wal',
         workerData: { ...start, ring: ring.memory, control: ring.control, port: port2 },
         transferList: [port2],
-        // flags of the main thread (a test runner's, a debugger's) are not for it
+        // do not inherit the main thread's flags, such as those of a test runner or debugger
         execArgv: [],
       },
     );
     this.#exited = new Promise((resolve) => this.#worker.once('exit', () => resolve()));
-    this.#port.on('message', (message: FromWorker) => this.#hear(message));
+    this.#port.on('message', (message: FromWorker) => this.#onMessage(message));
     this.#worker.on('error', (error: Error) => this.#died(error));
     this.#worker.once('exit', () => this.#died(new Error('the thread ended')));
   }
@@ -37,7 +37,7 @@ export class WalWorker {
     this.#listener = listener;
   }
 
-  /** Files that were granted and are not yet in use, with the one in use. */
+  /** Number of granted files, including the one in use. */
   get grantsOut(): number {
     return this.#granted.length;
   }
@@ -48,7 +48,7 @@ export class WalWorker {
     this.#ring.mailSent();
   }
 
-  /** It writes into this file now. */
+  /** Records that the worker now writes to this file. */
   entered(sequence: number): void {
     this.#entered = sequence;
     this.#granted = this.#granted.filter((granted) => granted >= sequence);
@@ -63,13 +63,13 @@ export class WalWorker {
     this.#port.close();
   }
 
-  #hear(message: FromWorker): void {
+  #onMessage(message: FromWorker): void {
     if (message.kind === 'left') this.#granted = this.#granted.filter((sequence) => sequence > message.sequence);
     else if (message.kind === 'failed') this.#granted = [];
     this.#listener(message);
   }
 
-  /** A fault of this program: nothing will be written any more, and whoever waits must hear of it. */
+  /** The worker died, which is a bug. Nothing more will be written, so waiters must be failed. */
   #died(error: Error): void {
     if (this.#stopping) return;
     this.#stopping = true;

@@ -9,9 +9,9 @@ import type { Progress, Ring } from './ring.ts';
 import type { WalFiles } from './wal-files.ts';
 import type { WalWorker } from './wal-worker.ts';
 
-/** What waits for its entry to be on the disk. Settled in the order of the entries. */
+/** A waiter for an entry to become durable. Waiters settle in log order. */
 export interface Pending {
-  /** Of its entry in the log. */
+  /** End position of its entry in the log. */
   end: number;
   durable(): void;
   failed(error: StorageError): void;
@@ -33,22 +33,25 @@ export interface WalOptions {
   readonly generation: number;
   readonly position: number;
   readonly markIdleMs: number;
-  /** Nothing that is not durable yet will ever settle well: called before the pending ones fail, gives the error they fail with. */
+  /** Called when a write has failed, before all pending entries are rejected. Returns the error to reject them with. */
   onFailure(code: string, detail: string): StorageError;
   onFull(detail: string): void;
-  /** There is no point in trying again. */
+  /** Called when the log has failed permanently. */
   onDead(error: StorageError): void;
   /** Called after each group. */
   onProgress(): void;
 }
 
-/** So many have their turn before the event loop has its own. */
-const SETTLED_AT_ONCE = 1024;
+/** Maximum number of entries settled before yielding to the event loop. */
+const MAX_SETTLED_PER_TICK = 1024;
 
-/** The next file is prepared when this share of the present one is written: a node that does little writes no zeros. */
+/** The next file is prepared once 1/N of the current one is written, so a nearly idle node writes no zeros. */
 const PREPARE_SHARE = 16;
 
-/** The main thread's end of the log: copies entries into the ring, and settles them as the worker reports them on the disk. */
+/**
+ * The main thread's end of the WAL. Copies entries into the ring, and settles them when the worker reports them
+ * durable.
+ */
 export class Wal {
   readonly #options: WalOptions;
   readonly #ring: Ring;
@@ -58,10 +61,10 @@ export class Wal {
   #head = 0;
   #position: number;
   #durable: WalPlace;
-  /** What the worker has been seen to have done; everything below #durable has been settled, too. */
+  /** The worker's last observed progress. Entries below #durable have also been settled. */
   readonly #seen: Progress = { turn: 0, behind: 0, sequence: 0, offset: 0 };
   #seenEnd: number;
-  #turning = false;
+  #isSettling = false;
   #publishing = false;
   #markTimer: Timer | undefined;
   /** The end of the last entry that was not a mark. */
@@ -69,13 +72,13 @@ export class Wal {
   #idle: (() => void)[] = [];
   #closed = false;
   #dead: StorageError | undefined;
-  /** The worker waits for room on the disk. */
-  #stuck = false;
-  #noWaiting: StorageError | undefined;
-  /** The log is in its second file, or further. */
+  /** The worker is waiting for disk space. */
+  #isDiskFull = false;
+  #shutdownError: StorageError | undefined;
+  /** The log has moved past its first file. */
   #moved = false;
-  /** Preparing a file has failed: it is not tried again at once. */
-  #unprepared = false;
+  /** Preparing a file has failed, so it is not retried immediately. */
+  #prepareFailed = false;
 
   constructor(options: WalOptions) {
     this.#options = options;
@@ -84,16 +87,16 @@ export class Wal {
     this.#durable = { position: options.position, sequence: 0, offset: 0 };
     this.#seenEnd = options.position;
     this.#ready = new ReadyQueue(options.ring);
-    options.worker.listen((message) => this.#hear(message));
+    options.worker.listen((message) => this.#onMessage(message));
     this.#grant();
   }
 
-  /** One past the last entry. */
+  /** End position of the last entry. */
   get position(): number {
     return this.#position;
   }
 
-  /** Everything in front of it is on the disk, and has been settled. */
+  /** Everything before this position is durable and settled. */
   get durable(): WalPlace {
     return this.#durable;
   }
@@ -107,13 +110,16 @@ export class Wal {
     return this.#ring.fits(entryBytes(bodyBytes));
   }
 
-  /** `undefined` when an entry of this size fits now, else when it may. Rejects when the log fails meanwhile. */
+  /**
+   * Returns `undefined` if an entry of this size fits now, otherwise a promise that resolves when it may fit. Rejects
+   * if the log fails meanwhile.
+   */
   room(bodyBytes: number): Promise<void> | undefined {
-    // nobody overtakes those who wait
+    // do not overtake earlier waiters
     return this.#ready.empty && this.hasRoom(bodyBytes) ? undefined : this.#ready.wait(entryBytes(bodyBytes));
   }
 
-  /** Puts one append into the ring, which has room for it. `pending` settles later. */
+  /** Writes one append to the ring, which must have space for it. `pending` settles later. */
   append(
     number: number,
     epoch: number,
@@ -130,7 +136,7 @@ export class Wal {
     this.#finish(bytes, pending);
   }
 
-  /** Any other entry; waits for room if it must. Resolves when it is on the disk. */
+  /** Writes any other kind of entry, waiting for space if necessary. Resolves when it is durable. */
   async write(
     kind: Exclude<keyof typeof KIND, 'append'>,
     fields: { readonly number: number; readonly epoch: number; readonly offset: number },
@@ -140,21 +146,21 @@ export class Wal {
     let wait = this.room(body.length);
     while (wait !== undefined) {
       await wait;
-      // whoever was woken may have been overtaken all the same
+      // another writer may have taken the space since the wake-up
       wait = this.hasRoom(body.length) ? undefined : this.room(body.length);
     }
     await this.writeNow(kind, fields, body, onDurable);
   }
 
-  /** As {@link write}, into a ring that has room. `onDurable` runs in the order of the log. */
+  /** Like {@link write}, when the ring is known to have space. `onDurable` runs in log order. */
   writeNow(
     kind: Exclude<keyof typeof KIND, 'append'>,
     fields: { readonly number: number; readonly epoch: number; readonly offset: number },
     body: Uint8Array = NOTHING,
     onDurable: () => void = () => {},
   ): Promise<void> {
-    // what had begun before the close may come when the worker has ended, or will never go on: nobody would settle it
-    const refusal = this.#dead ?? (this.#closed || this.#stuck ? this.#noWaiting : undefined);
+    // an operation started before close may get here after the worker has stopped or stalled, and would never settle
+    const refusal = this.#dead ?? (this.#closed || this.#isDiskFull ? this.#shutdownError : undefined);
     if (refusal !== undefined) return Promise.reject(refusal);
     return new Promise((resolve, reject) => {
       this.#writeHeader(KIND[kind], 0, fields.number, fields.epoch, fields.offset, 0, body.length, crc32c(body));
@@ -171,12 +177,12 @@ export class Wal {
   }
 
   /**
-   * From now on whatever finds no room on the disk, or comes after {@link close}, fails with `error` instead of waiting. Resolves when
-   * nothing is on its way.
+   * From now on, writes that find the disk full or come after {@link close} fail with `error` instead of waiting.
+   * Resolves when nothing is in flight.
    */
   stopWaiting(error: StorageError): Promise<void> {
-    this.#noWaiting = error;
-    if (this.#stuck) this.#failAll(error);
+    this.#shutdownError = error;
+    if (this.#isDiskFull) this.#failAll(error);
     return this.#settled();
   }
 
@@ -185,7 +191,7 @@ export class Wal {
     return new Promise((resolve) => this.#idle.push(resolve));
   }
 
-  /** Resolves when all that is on its way now has settled, well or not. */
+  /** Resolves when all entries currently in flight have succeeded or failed. */
   settledSoFar(): Promise<void> {
     if (this.#head === this.#pending.length) return Promise.resolve();
     return new Promise((resolve) => {
@@ -195,7 +201,7 @@ export class Wal {
 
   /** Gives the worker files again after some have become free. */
   filesReleased(): void {
-    this.#unprepared = false;
+    this.#prepareFailed = false;
     this.#grant();
   }
 
@@ -203,7 +209,7 @@ export class Wal {
     this.#options.worker.send({ kind: 'retry' });
   }
 
-  /** Wakes those who wait for room: their writers may have failed. */
+  /** Rejects all waiters for space, since their writers may have failed. */
   failWaiting(error: StorageError): void {
     this.#ready.fail(error);
   }
@@ -241,7 +247,7 @@ export class Wal {
     this.#dataEnd = this.#position;
     if (this.#ring.isWaitedFor) this.#ring.publish();
     if (this.#publishing) return;
-    // behind the promises that are settled already: what they append goes into the same group
+    // publish after the microtasks already queued, so that their appends join the same group
     this.#publishing = true;
     queueMicrotask(this.#publish);
   }
@@ -251,45 +257,45 @@ export class Wal {
     this.#ring.publish();
   };
 
-  #hear(message: FromWorker): void {
+  #onMessage(message: FromWorker): void {
     const { files } = this.#options;
     if (message.kind === 'progress') {
-      if (this.#turning) return;
-      // not here: while messages come in one by one, nothing else has its turn
-      this.#turning = true;
-      setImmediate(this.#turn);
+      if (this.#isSettling) return;
+      // defer: a steady stream of messages would otherwise starve the event loop
+      this.#isSettling = true;
+      setImmediate(this.#settleTick);
       return;
     }
     if (message.kind === 'left') {
       files.left(message.sequence, message.zeroedBytes);
       this.#moved = true;
-      this.#unprepared = false;
+      this.#prepareFailed = false;
       this.#grant();
     } else if (message.kind === 'full') {
-      this.#stuck = true;
+      this.#isDiskFull = true;
       this.#options.onFull(message.detail);
-      if (this.#noWaiting !== undefined) this.#failAll(this.#noWaiting);
+      if (this.#shutdownError !== undefined) this.#failAll(this.#shutdownError);
     } else if (message.kind === 'failed') this.#fail(message);
   }
 
-  /** Once in a round of the event loop while there is anything to settle. */
-  readonly #turn = (): void => {
-    const more = this.#advance(SETTLED_AT_ONCE);
+  /** Runs once per event loop iteration while there are entries to settle. */
+  readonly #settleTick = (): void => {
+    const more = this.#advance(MAX_SETTLED_PER_TICK);
     if (!more) {
       this.#ring.listenAgain();
-      if (!this.#look()) {
-        this.#turning = false;
+      if (!this.#poll()) {
+        this.#isSettling = false;
         return;
       }
     }
-    setImmediate(this.#turn);
+    setImmediate(this.#settleTick);
   };
 
-  /** Settles what is on the disk, `most` of it. @returns true when there is more. */
-  #advance(most: number): boolean {
-    // what was seen is finished first: else the place would never come to rest under load
-    if (this.#seenEnd === this.#durable.position && !this.#look()) return false;
-    const settled = this.#settle(this.#seenEnd, most);
+  /** Settles up to `limit` durable entries. @returns true if there are more */
+  #advance(limit: number): boolean {
+    // finish the observed progress before polling again, or the durable position would never advance under load
+    if (this.#seenEnd === this.#durable.position && !this.#poll()) return false;
+    const settled = this.#settle(this.#seenEnd, limit);
     const done = settled === this.#seenEnd;
     if (done) {
       const { sequence, offset } = this.#seen;
@@ -299,7 +305,7 @@ export class Wal {
       }
       this.#durable = { position: settled, sequence, offset };
     }
-    this.#stuck = false;
+    this.#isDiskFull = false;
     this.#ring.consumed(this.#position - settled);
     this.#compact();
     this.#ready.wake();
@@ -309,27 +315,29 @@ export class Wal {
     return !done;
   }
 
-  /** Settles all that is on the disk while the worker does nothing. */
+  /** Settles all durable entries. The worker must be idle. */
   #catchUp(): void {
-    while (this.#advance(Number.POSITIVE_INFINITY) || this.#look());
+    while (this.#advance(Number.POSITIVE_INFINITY) || this.#poll());
   }
 
-  /** @returns true when more has been written to the disk since the last time */
-  #look(): boolean {
+  /** @returns true if more data has become durable since the last poll */
+  #poll(): boolean {
     if (!this.#ring.look(this.#seen)) return false;
     this.#seenEnd = this.#position - this.#seen.behind;
     return true;
   }
 
-  /** @returns the position up to which all has settled: `end`, or less when there were more than `most` */
-  #settle(end: number, most: number): number {
+  /**
+   * @returns the position up to which everything has settled: `end`, or less if there were more than `limit` entries
+   */
+  #settle(end: number, limit: number): number {
     let count = 0;
     for (
       let next = this.#pending[this.#head];
       next !== undefined && next.end <= end;
       next = this.#pending[this.#head]
     ) {
-      if (count++ === most) return this.#pending[this.#head - 1]?.end ?? end;
+      if (count++ === limit) return this.#pending[this.#head - 1]?.end ?? end;
       this.#head++;
       next.durable();
     }
@@ -349,7 +357,7 @@ export class Wal {
     }
   }
 
-  /** All that is in flight is void, what was durable stays so. The log goes on in a file that was never written before. */
+  /** Fails everything in flight; durable entries are unaffected. The log continues in a fresh file. */
   #fail(message: Extract<FromWorker, { kind: 'failed' }>): void {
     this.#catchUp();
     const { files, worker } = this.#options;
@@ -385,11 +393,11 @@ export class Wal {
     return taken;
   }
 
-  /** The worker has one file that it writes and one to go on with. */
+  /** Keeps the worker supplied with two files: the current one and the next. */
   #grant(): void {
     const { files, worker } = this.#options;
     while (worker.grantsOut < 2) {
-      // nobody waits for a file to be prepared before the first append, or after a failure
+      // do not wait for a prepared file before the first append or after a failure
       const file = files.grant() ?? (worker.grantsOut === 0 ? files.grantEmpty() : undefined);
       if (file === undefined) break;
       worker.send({ kind: 'file', file });
@@ -397,24 +405,24 @@ export class Wal {
     this.#prepare();
   }
 
-  /** Sees to it that the next file is ready in time, once it looks as if it were going to be needed. */
+  /** Prepares the next file ahead of time, once it is likely to be needed. */
   #prepare(): void {
     const { files, preparer, worker } = this.#options;
     const { offset } = this.#durable;
-    if (preparer.busy || this.#unprepared || this.#closed || this.#dead !== undefined || files.hasFree) return;
+    if (preparer.busy || this.#prepareFailed || this.#closed || this.#dead !== undefined || files.hasFree) return;
     if (worker.grantsOut < 2 ? offset < preparer.fileBytes / PREPARE_SHARE : !this.#moved) return;
     void files.prepare(preparer).then((done) => {
-      this.#unprepared = !done;
+      this.#prepareFailed = !done;
       if (this.#dead !== undefined) return;
       this.#grant();
       if (done || worker.grantsOut >= 2) return;
-      // the worker makes it longer as it goes, and says what it lacks
+      // the worker extends an empty file as it writes, and reports if space runs out
       const file = files.grantEmpty();
       if (file !== undefined) worker.send({ kind: 'file', file });
     });
   }
 
-  /** The last group's end is proven by nothing until another follows: after a moment of quiet a mark does. */
+  /** Only a later group proves that the last one was committed, so write a mark entry after a short idle time. */
   #armMark(): void {
     if (this.#markTimer !== undefined || this.#closed || this.#dataEnd !== this.#durable.position) return;
     this.#markTimer = this.#options.clock.timer(this.#options.markIdleMs, () => {

@@ -1,8 +1,11 @@
-/** The thread that owns the WAL's disk: it sleeps until entries are published, writes all of them as one group, says so. */
+/**
+ * The thread that writes the WAL. It sleeps until entries are published, writes them all as one group and reports
+ * progress.
+ */
 import { type MessagePort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import type { SyncFileSystem } from '@robustmq/core';
 import { CONTROL, type FromWorker, type ToWorker, type WorkerStart } from './channel.ts';
-import { GroupWriter, NoRoom } from './group-writer.ts';
+import { GroupWriter, NoSpaceError } from './group-writer.ts';
 
 const start: WorkerStart & { readonly port: MessagePort } = workerData;
 const control = new Int32Array(start.control);
@@ -13,21 +16,21 @@ const module: { createSyncFileSystem(options: unknown): SyncFileSystem | Promise
 const writer = new GroupWriter(await module.createSyncFileSystem(start.fs.options), start);
 let published = 0;
 let mail = 0;
-/** While true, only a message can change anything. */
-let waitsForMail = false;
+/** While true, the worker cannot proceed until it receives a message. */
+let waitsForMessage = false;
 /** While true, the file in use has failed, and what is published is void until `resume`. */
 let failed = false;
 let running = true;
 
 while (running) {
   const wake = Atomics.load(control, CONTROL.wake);
-  readMail();
+  readMessages();
   const ready = Atomics.load(control, CONTROL.published);
-  if (running && ready !== published && !waitsForMail && !failed) commit(ready);
+  if (running && ready !== published && !waitsForMessage && !failed) commit(ready);
   else if (running) sleep(wake);
 }
 writer.close();
-say({ kind: 'stopped' });
+post({ kind: 'stopped' });
 start.port.close();
 
 function commit(ready: number): void {
@@ -36,30 +39,30 @@ function commit(ready: number): void {
     try {
       writer.makeRoom(bytes);
     } finally {
-      const left = writer.takeLeft();
-      if (left !== undefined) say({ kind: 'left', ...left });
+      const left = writer.takeCompleted();
+      if (left !== undefined) post({ kind: 'left', ...left });
     }
     writer.write(bytes);
     published = ready;
     progress();
   } catch (error) {
-    if (error instanceof NoRoom) {
-      waitsForMail = true;
-      if (error.detail !== undefined) say({ kind: 'full', detail: error.detail });
+    if (error instanceof NoSpaceError) {
+      waitsForMessage = true;
+      if (error.detail !== undefined) post({ kind: 'full', detail: error.detail });
       return;
     }
     failed = true;
     const { code, message } = error as { code?: string; message: string };
-    say({ kind: 'failed', code: code ?? 'EIO', detail: message, sequence: writer.sequence });
+    post({ kind: 'failed', code: code ?? 'EIO', detail: message, sequence: writer.sequence });
     writer.abandonFile();
   }
 }
 
-function readMail(): void {
+function readMessages(): void {
   const count = Atomics.load(control, CONTROL.mail);
   if (count === mail) return;
   mail = count;
-  waitsForMail = false;
+  waitsForMessage = false;
   for (let got = receiveMessageOnPort(start.port); got !== undefined; got = receiveMessageOnPort(start.port)) {
     const message: ToWorker = got.message;
     if (message.kind === 'file') writer.grant(message.file);
@@ -72,24 +75,27 @@ function readMail(): void {
   }
 }
 
-/** The flag goes up before the last look, and the main thread looks at the flag after it has published: no wake-up is lost. */
+/**
+ * The worker sets the flag before its last check, and the main thread reads the flag after publishing, so no wake-up is
+ * lost.
+ */
 function sleep(wake: number): void {
   Atomics.store(control, CONTROL.sleeping, 1);
-  const idle = waitsForMail || failed || Atomics.load(control, CONTROL.published) === published;
+  const idle = waitsForMessage || failed || Atomics.load(control, CONTROL.published) === published;
   if (idle && Atomics.load(control, CONTROL.mail) === mail) Atomics.wait(control, CONTROL.wake, wake);
   Atomics.store(control, CONTROL.sleeping, 0);
 }
 
-/** The main thread clears the flag before its last look: what it has not seen, it is told. */
+/** The main thread clears the flag before its last poll, so it is notified of any progress that it has not seen. */
 function progress(): void {
   Atomics.add(control, CONTROL.turn, 1);
   Atomics.store(control, CONTROL.durable, published);
   Atomics.store(control, CONTROL.sequence, writer.sequence);
   Atomics.store(control, CONTROL.offset, writer.offset);
   Atomics.add(control, CONTROL.turn, 1);
-  if (Atomics.exchange(control, CONTROL.told, 1) === 0) say({ kind: 'progress' });
+  if (Atomics.exchange(control, CONTROL.told, 1) === 0) post({ kind: 'progress' });
 }
 
-function say(message: FromWorker): void {
+function post(message: FromWorker): void {
   start.port.postMessage(message);
 }

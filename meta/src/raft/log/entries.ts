@@ -1,23 +1,23 @@
 import { countWhile } from '@robustmq/core';
 import { type Frame, readFrame } from '@robustmq/raft-core';
-import type { Place } from './record.ts';
+import type { LogPosition } from './record.ts';
 
-/** Where entries that follow one another lie. */
+/** The location of a range of consecutive entries. */
 export interface Run<Where> {
   readonly where: Where;
   readonly first: number;
   readonly last: number;
 }
 
-/** Which entries a log has, and where: one run for each append, and the terms as they change. */
+/** Index of a log's entries: one run per append, and the positions at which the term changes. */
 export class EntryIndex<Where> {
-  #before: Place = { index: 0, term: 0 };
+  #before: LogPosition = { index: 0, term: 0 };
   #runs: Run<Where>[] = [];
   /** `index` is the first of its term. */
-  #terms: Place[] = [];
+  #terms: LogPosition[] = [];
 
   /** The entry before the first one. */
-  get before(): Place {
+  get before(): LogPosition {
     return this.#before;
   }
 
@@ -36,8 +36,8 @@ export class EntryIndex<Where> {
     return this.#terms.findLast((place) => place.index <= index)?.term ?? this.#before.term;
   }
 
-  /** The log ends with this entry; one that lacks it begins anew behind it. */
-  follow(place: Place): void {
+  /** Truncates the log after this entry. If the log does not contain it, the log is reset to start after it. */
+  follow(place: LogPosition): void {
     if (this.term(place.index) !== place.term) {
       this.#before = place;
       this.#runs = [];
@@ -71,7 +71,7 @@ export class EntryIndex<Where> {
     while (this.#terms[0] !== undefined && this.#terms[0].index <= last) this.#terms.shift();
   }
 
-  /** The place in `runs` of the one with this entry. */
+  /** The index in `runs` of the run that contains this entry. */
   find(index: number): number {
     return countWhile(this.#runs.length, (i) => (this.#runs[i]?.last ?? 0) < index);
   }

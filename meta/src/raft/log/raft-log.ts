@@ -2,30 +2,32 @@ import { join } from 'node:path';
 import { type FileSystem, isDiskFull, StorageError, type SyncFileSystem } from '@robustmq/core';
 import { type Frame, type HardState, type LogView, readFrame, splitFrames } from '@robustmq/raft-core';
 import { EntryIndex } from './entries.ts';
-import { bodyOf, encodeRecord, isTornOff, type Place, readRecord, SECTOR_BYTES } from './record.ts';
+import { bodyOf, encodeRecord, isTornWrite, type LogPosition, readRecord, SECTOR_BYTES } from './record.ts';
 
 export interface RaftLogOptions {
   readonly dir: string;
   readonly fs: FileSystem;
-  /** A file that has this much gets no more records. */
+  /** A new file is started once the current one reaches this size. */
   readonly fileBytes?: number;
-  /** Stays for members that lag, also when nobody here needs it. */
+  /** Bytes retained for lagging members, even if this member no longer needs them. */
   readonly keepBytes?: number;
-  /** Of the newest entries, in memory. */
+  /** Size of the in-memory cache of the latest entries. */
   readonly cacheBytes?: number;
 }
 
 interface LogFile {
   readonly path: string;
-  /** Up to the end of its last record. */
+  /** Offset of the end of its last record. */
   bytes: number;
-  /** Up to here it is zero behind that: a write that does not make the file longer is half as much work for the disk. */
+  /**
+   * The file is zero-filled up to this offset. A write that does not extend the file is half as much work for the disk.
+   */
   zeroedBytes: number;
   fd: number | undefined;
 }
 
-/** A record in its file; with its entries, as long as these are in memory. */
-interface Stored {
+/** A record's location in its file, and its entries while they are cached. */
+interface StoredRecord {
   readonly file: LogFile;
   readonly at: number;
   readonly bytes: number;
@@ -36,12 +38,12 @@ interface Stored {
 const MIB = 1024 * 1024;
 const NAME = /^\d{16}\.log$/;
 const ZEROS = Buffer.alloc(MIB / 4);
-export const REPLACE =
-  'Remove this member from the cluster, and let it join again with an empty data directory: it gets a new id. It must never go on with a log that has lost what others count on';
+export const REPLACE_MEMBER_HINT =
+  'Remove this member from the cluster, and let it join again with an empty data directory: it gets a new id. It must never continue with a log that has lost entries that others rely on';
 
 /**
- * The Raft log of one member: entries and hard state, on the disk when a call returns. Calls block: the thread has nothing better to do.
- * One that throws leaves a log that must be closed and opened again.
+ * One member's Raft log: entries and hard state, durable when a call returns. Calls block, since the thread has no
+ * other work. After a call throws, the log must be closed and reopened.
  */
 export class RaftLog implements Omit<LogView, 'snapshot'> {
   readonly #dir: string;
@@ -49,9 +51,9 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
   readonly #limits: { readonly fileBytes: number; readonly keepBytes: number; readonly cacheBytes: number };
   /** Oldest first; the last one is written to. */
   readonly #files: LogFile[] = [];
-  readonly #entries = new EntryIndex<Stored>();
-  /** Those with entries in memory, oldest first. */
-  readonly #cached: Stored[] = [];
+  readonly #entries = new EntryIndex<StoredRecord>();
+  /** Records whose entries are cached, oldest first. */
+  readonly #cached: StoredRecord[] = [];
   #cachedBytes = 0;
   #hardState: HardState | undefined;
   #nextNumber = 1;
@@ -65,8 +67,8 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
   }
 
   /**
-   * Reads all that is there. What was never synced is cut off.
-   * @throws CORRUPT: what was synced is damaged or gone, and this member must be replaced; FORMAT_TOO_NEW
+   * Reads the whole log and truncates any unsynced tail.
+   * @throws CORRUPT if synced data is damaged or missing, in which case this member must be replaced; FORMAT_TOO_NEW
    */
   static async open(options: RaftLogOptions): Promise<RaftLog> {
     const { dir, fs } = options;
@@ -117,7 +119,10 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
     return found;
   }
 
-  /** From the first one's index on they replace what is there. What need not be synced is written with what follows. */
+  /**
+   * The frames replace the log's entries from the first one's index on. Hard state that needs no sync is written with
+   * the next record.
+   */
   append(frames: readonly Frame[], hardState: HardState | undefined, mustSync: boolean): void {
     this.#check();
     this.#hardState = hardState ?? this.#hardState;
@@ -129,14 +134,17 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
     this.#write({ index, term }, frames);
   }
 
-  /** Begins anew behind this entry, which came with a copy of the state. */
+  /** Resets the log to start after this entry, which is the position of a received snapshot. */
   restart(index: number, term: number, hardState: HardState): void {
     this.#check();
     this.#hardState = hardState;
     this.#write({ index, term }, []);
   }
 
-  /** This member needs nothing any more up to this entry: old files go, but for what others may still need. */
+  /**
+   * Called when this member no longer needs entries up to `index`. Deletes old files, except those retained for other
+   * members.
+   */
   release(index: number): void {
     this.#check();
     let bytes = this.#files.reduce((sum, file) => sum + file.bytes, 0);
@@ -150,7 +158,7 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
         if ((runs[count - 1]?.last ?? 0) > index) return;
       }
       const { path } = oldest;
-      this.#do(() => this.#disk.unlink(path));
+      this.#io(() => this.#disk.unlink(path));
       this.#closeFile(oldest);
       this.#files.shift();
       this.#entries.drop(count);
@@ -164,7 +172,7 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
 
   // ---- writing
 
-  #write(follows: Place, frames: readonly Frame[]): void {
+  #write(follows: LogPosition, frames: readonly Frame[]): void {
     const number = this.#nextNumber;
     const hardState = this.#hardState ?? { term: 0, vote: 0, commit: 0 };
     const record = encodeRecord({ number, hardState, follows }, frames);
@@ -178,7 +186,7 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
     const end = at + record.length;
     const isLonger = end > file.zeroedBytes;
     const ahead = ZEROS.subarray(0, Math.ceil(this.#limits.fileBytes / SECTOR_BYTES) * SECTOR_BYTES);
-    this.#do(() => {
+    this.#io(() => {
       if (isNew) file.fd = this.#disk.open(path, 'wx+ds');
       this.#disk.writev(this.#open(file), isLonger ? [record, ahead] : [record], at);
       if (isNew) this.#disk.syncDirectory(this.#dir);
@@ -188,10 +196,10 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
     this.#add(file, at, record.length, follows, splitFrames(bodyOf(record)));
   }
 
-  #add(file: LogFile, at: number, bytes: number, follows: Place, frames: readonly Frame[]): void {
+  #add(file: LogFile, at: number, bytes: number, follows: LogPosition, frames: readonly Frame[]): void {
     file.bytes = at + bytes;
     this.#entries.follow(follows);
-    const stored: Stored = { file, at, bytes, first: follows.index + 1, frames: undefined };
+    const stored: StoredRecord = { file, at, bytes, first: follows.index + 1, frames: undefined };
     this.#entries.add(frames, stored);
     if (frames.length > 0) this.#cache(stored, frames);
   }
@@ -200,7 +208,7 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
-  #do<T>(work: () => T): T {
+  #io<T>(work: () => T): T {
     try {
       return work();
     } catch (cause) {
@@ -221,17 +229,17 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
 
   // ---- reading
 
-  #framesOf(stored: Stored): readonly Frame[] {
+  #framesOf(stored: StoredRecord): readonly Frame[] {
     if (stored.frames !== undefined) return stored.frames;
     const { file, at, bytes } = stored;
     const buffer = Buffer.allocUnsafe(bytes);
-    this.#do(() => this.#disk.read(this.#open(file), buffer, at));
+    this.#io(() => this.#disk.read(this.#open(file), buffer, at));
     const record = readRecord(buffer, 0);
     if (record === undefined) throw damagedLog(file.path, `the record at byte ${at}`);
     return this.#cache(stored, splitFrames(record.body));
   }
 
-  #cache(stored: Stored, frames: readonly Frame[]): readonly Frame[] {
+  #cache(stored: StoredRecord, frames: readonly Frame[]): readonly Frame[] {
     stored.frames = frames;
     this.#cached.push(stored);
     this.#cachedBytes += stored.bytes;
@@ -279,8 +287,9 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
         this.#add(file, at, end - at, follows, splitFrames(body));
       }
       if (!isLast) return;
-      if (!isTornOff(buffer, file.bytes)) throw damagedLog(path, `what follows byte ${file.bytes}`);
-      // a sync may have failed, and the system shows what the disk does not have: it is written again before anybody counts on it
+      if (!isTornWrite(buffer, file.bytes)) throw damagedLog(path, `what follows byte ${file.bytes}`);
+      // an earlier sync may have failed, leaving data only in the page cache, so rewrite the last record before relying
+      // on it
       await handle.write(last, file.bytes - last.length);
       await handle.truncate(file.bytes);
       await handle.datasync();
@@ -291,5 +300,8 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
 }
 
 export function damagedLog(path: string, what: string): StorageError {
-  return new StorageError('CORRUPT', `the log of this member is damaged: ${what}`, { where: path, hint: REPLACE });
+  return new StorageError('CORRUPT', `the log of this member is damaged: ${what}`, {
+    where: path,
+    hint: REPLACE_MEMBER_HINT,
+  });
 }

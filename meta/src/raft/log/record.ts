@@ -1,16 +1,16 @@
 /**
- * What lies in a file of a member's log: records, one for each append, each begun at a multiple of 4096 bytes: nothing that was synced is ever written
- * again. Little endian; numbers are f64 where nothing else stands.
+ * Format of a member's log file: one record per append. Each starts at a multiple of 4096 bytes, so synced data is
+ * never overwritten. Little-endian; numbers are f64 unless noted.
  *
  *      0  crc        u32  of bytes 4..63
  *      4  magic      u32  "RMR", and the version
  *      8  bodyBytes  u32
  *     12  bodyCrc    u32
- *     16  number          counts records; a file has the name of its first one
- *     24  term, vote, commit   the hard state from now on
- *     48  index, term     the entry that the body follows: what the log has behind it is void, and if the log lacks it, all that came before
- *     64  body            entries, as Raft's core has them
- *         0xff            the end is never a zero; then zeros up to the next record
+ *     16  number          record counter; a file is named after its first record
+ *     24  term, vote, commit   the new hard state
+ *     48  index, term     the entry that the body follows; later entries are discarded, or all if the log lacks it
+ *     64  body            entries, in the Raft core's encoding
+ *         0xff            non-zero end marker, then zeros up to the next record
  */
 
 import { crc32c } from '@node-rs/crc32';
@@ -23,11 +23,11 @@ const VERSION = 1;
 const HEAD_BYTES = 64;
 const END_MARK = 0xff;
 const PAGE_BYTES = 4096;
-/** What a disk writes whole or not at all. */
+/** The unit that a disk writes atomically. */
 export const SECTOR_BYTES = 512;
 
-/** An entry without its data. */
-export interface Place {
+/** The index and term of an entry. */
+export interface LogPosition {
   readonly index: number;
   readonly term: number;
 }
@@ -35,13 +35,13 @@ export interface Place {
 export interface RecordHead {
   readonly number: number;
   readonly hardState: HardState;
-  readonly follows: Place;
+  readonly follows: LogPosition;
 }
 
 export interface FoundRecord extends RecordHead {
-  /** In its file. */
+  /** Offset in its file. */
   readonly at: number;
-  /** As far as the next record. */
+  /** Offset of the next record. */
   readonly end: number;
   readonly body: Buffer;
 }
@@ -65,12 +65,12 @@ export function encodeRecord({ number, hardState, follows }: RecordHead, frames:
   return record;
 }
 
-/** The entries of a record as it was written. */
+/** The entry bytes of an encoded record. */
 export function bodyOf(record: Buffer): Buffer {
   return record.subarray(HEAD_BYTES, HEAD_BYTES + record.readUInt32LE(8));
 }
 
-/** The record at `at`, or undefined where there is no whole one. @throws FORMAT_TOO_NEW */
+/** The record at `at`, or undefined if there is no intact one. @throws FORMAT_TOO_NEW */
 export function readRecord(file: Buffer, at: number): FoundRecord | undefined {
   const head = readHead(file, at);
   if (head === undefined) return undefined;
@@ -81,11 +81,12 @@ export function readRecord(file: Buffer, at: number): FoundRecord | undefined {
 }
 
 /**
- * Whether a write that was never synced explains what lies at `at`, where the last whole record of the last file ends. A sector that did not arrive is zero,
- * since the file was, and no record is written before the one in front of it is synced. Anything else is damage to what was acknowledged.
+ * Whether the bytes at `at`, after the last intact record of the last file, can be explained by a torn write. A sector
+ * that was not written is zero, because the file was zero-filled, and no record is written before the previous one is
+ * synced. Anything else is corruption of acknowledged data.
  */
-export function isTornOff(file: Buffer, at: number): boolean {
-  // files grow by whole sectors: this one was cut, and nobody knows what followed
+export function isTornWrite(file: Buffer, at: number): boolean {
+  // files grow by whole sectors, so this one was truncated and its tail is unknown
   if (file.length % SECTOR_BYTES !== 0) return false;
   for (let later = at + PAGE_BYTES; later < file.length; later += PAGE_BYTES)
     if (readHead(file, later) !== undefined) return false;

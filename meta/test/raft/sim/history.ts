@@ -1,4 +1,7 @@
-/** Whether reads and writes of single rows could have happened one after the other, each at some moment between its begin and its end. */
+/**
+ * Whether reads and writes of single rows could have happened one after the other, each at some moment between its
+ * begin and its end.
+ */
 export class History {
   readonly violations = [];
   /** By key: the newest revision that somebody was told of. */

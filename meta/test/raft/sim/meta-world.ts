@@ -14,7 +14,10 @@ const CHAOS_MS = 20_000;
 const CALM_MS = 20_000;
 const LIMIT_MS = 120_000;
 
-/** Clients of Meta on three to five members, with made-up clocks, disks and connections: the same seed gives the same run. */
+/**
+ * Clients of Meta on three to five members, with made-up clocks, disks and connections: the same seed gives the same
+ * run.
+ */
 export class MetaWorld {
   readonly clock = new VirtualClock();
   readonly random;

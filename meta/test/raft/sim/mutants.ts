@@ -67,7 +67,7 @@ export const META_MUTANTS = [
   },
   {
     name: 'a node that has founded a second cluster ignores the first',
-    changes: [{ file: 'raft/member.ts', from: ' || this.#refusesStranger(from)', to: '' }],
+    changes: [{ file: 'raft/member.ts', from: ' || this.#rejectsUnknownSender(from)', to: '' }],
   },
   {
     name: 'a leader keeps leading whatever its disk does',

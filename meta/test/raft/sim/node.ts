@@ -233,7 +233,7 @@ export class Node {
       },
       copy: (to, part) => {
         const copy = Uint8Array.from(part);
-        return this.#call(process, this.#dial(to), ({ member }) => member.takeCopy(id, copy), 5000);
+        return this.#call(process, this.#dial(to), ({ member }) => member.receiveCopy(id, copy), 5000);
       },
       transfer: (leader, to) => this.#call(process, this.#dial(leader), ({ member }) => member.resign(to)),
       report: (to) => this.#call(process, this.#dial(to), ({ member }) => member.report()),

@@ -1,4 +1,7 @@
-/** Failures that random faults rarely combine into. Each starts on a healthy cluster, while the world's clients keep checking that nothing is lost. */
+/**
+ * Failures that random faults rarely combine into. Each starts on a healthy cluster, while the world's clients keep
+ * checking that nothing is lost.
+ */
 import { admit } from '../../../src/raft/join.ts';
 import { KILLED, Node } from './node.ts';
 

@@ -13,7 +13,10 @@ const CALM_STEPS = 300;
 const TICK_MS = 100;
 const KILLED = { names: (count) => count, sector: () => true, resized: () => true };
 
-/** Members of Meta over a bad network and disks that lose power, in one thread, step by step: the same seed gives the same run. */
+/**
+ * Members of Meta over a bad network and disks that lose power, in one thread, step by step: the same seed gives the
+ * same run.
+ */
 export class World {
   readonly random;
   readonly judge = new Judge();
@@ -222,7 +225,8 @@ export class World {
     const { progress, commit } = leader.status;
     const change = (kind, id) => {
       this.#say(`${kind} ${id}`);
-      // as a real member: a leader that removed itself could be left with the longest log, and without the right to lead
+      // as a real member: a leader that removed itself could be left with the longest log, and without the right to
+      // lead
       if (kind === 'remove' && id === leader.machine.id) core.transfer(voters.find((other) => other !== id));
       else this.#try(() => core.change(kind, id));
     };

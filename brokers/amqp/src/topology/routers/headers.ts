@@ -8,13 +8,13 @@ export const MATCH_MODES: readonly string[] = ['all', 'any', 'all-with-x', 'any-
 
 interface Pattern {
   readonly destination: string;
-  /** Terms of which a message needs one to be looked at, */
+  /** The pattern is considered only if the message has one of these terms. */
   readonly filedUnder: readonly string[];
-  /** and those of which it then needs all. */
+  /** It then matches if the message has all of these terms. */
   readonly needs: readonly string[];
 }
 
-/** Every message has it. */
+/** A term that every message has. */
 const ALWAYS = '';
 
 /** A term is a header's name with its value, or the name alone where a binding gives no value. */

@@ -8,16 +8,19 @@ export interface Route {
   readonly arguments: FieldTable;
 }
 
-/** The bindings of one exchange, indexed so that a message costs what it matches rather than what there is. */
+/**
+ * The bindings of one exchange, indexed so that routing cost depends on the matching bindings rather than on all
+ * bindings.
+ */
 export interface Router {
   add(route: Route): void;
-  /** The same object that was added. */
+  /** `route` must be the object that was added. */
   remove(route: Route): void;
   /** Adds the matching destinations to `found`. */
   match(keys: readonly string[], headers: FieldTable, found: Set<string>): Steps;
 }
 
-/** Sets by key, without empty ones. */
+/** A map of sets that removes empty sets. */
 export class SetMap<Value> {
   readonly #sets = new Map<string, Set<Value>>();
 

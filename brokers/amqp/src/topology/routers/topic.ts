@@ -4,15 +4,15 @@ import type { FieldTable } from '../../model/message.ts';
 import type { Route, Router } from './router.ts';
 
 interface Branch {
-  /** Reached by `#`: it takes any further word, too. */
+  /** Reached through `#`, so it also matches any further word. */
   readonly repeats: boolean;
   children?: Map<string, Branch>;
   routes?: Set<Route>;
 }
 
 /**
- * A trie of words, where `*` is one word and `#` any number of them, at any place (MQTT's trie has it at the end only). All branches that fit advance
- * together, word by word: `#.a.#.a.#` costs no backtracking.
+ * A trie of words, where `*` matches one word and `#` any number of words, at any position (MQTT's trie allows it only
+ * at the end). All matching branches advance together, word by word, so `#.a.#.a.#` needs no backtracking.
  */
 export class TopicRouter implements Router {
   readonly #root: Branch = { repeats: false };
@@ -62,13 +62,13 @@ function wordsOf(key: string): string[] {
   return key === '' ? [] : key.split('.');
 }
 
-/** With each `#` that follows, as it may stand for no word. */
+/** Adds the branch and each `#` that follows it, since `#` may match zero words. */
 function enter(first: Branch | undefined, reached: Set<Branch>): void {
   for (let branch = first; branch !== undefined && !reached.has(branch); branch = branch.children?.get('#'))
     reached.add(branch);
 }
 
-/** @returns whether nothing is left of the branch */
+/** @returns whether the branch is now empty */
 function prune(branch: Branch, [word, ...rest]: readonly string[], route: Route): boolean {
   if (word === undefined) branch.routes?.delete(route);
   else {

@@ -2,7 +2,7 @@ import { AmqpError } from '../../errors.ts';
 import type { Message } from '../../model/message.ts';
 import { consumerTimeoutIn } from '../../queue/rules.ts';
 import type { Channel, Outcome } from '../channel.ts';
-import { notForServers } from '../closing.ts';
+import { unexpectedMethod } from '../closing.ts';
 import type { Method, MethodOf } from '../codec/method.ts';
 import { ChannelConsumer } from '../consumer.ts';
 import { queueName } from './names.ts';
@@ -43,7 +43,7 @@ export function onBasic(channel: Channel, method: MethodOf<'basic'>): Promise<vo
       if (method.name === 'basic.recover') channel.send({ name: 'basic.recover-ok' });
       return channel.settle(channel.unacked.take(0, true), 'requeue');
     default:
-      throw notForServers(method);
+      throw unexpectedMethod(method);
   }
 }
 
@@ -53,7 +53,7 @@ function settle(channel: Channel, tag: number, multiple: boolean, outcome: Outco
 
 function qos(channel: Channel, { prefetchSize, prefetchCount, global }: Method<'basic.qos'>): undefined {
   if (prefetchSize !== 0) throw new AmqpError('NOT_IMPLEMENTED', `prefetch_size!=0 (${prefetchSize})`);
-  // as in RabbitMQ, a limit for each consumer replaces the channel's
+  // as in RabbitMQ, a per-consumer limit replaces the channel's
   channel.prefetch = global ? prefetchCount : 0;
   if (!global) channel.consumerPrefetch = prefetchCount;
   channel.send({ name: 'basic.qos-ok' });
@@ -75,7 +75,7 @@ async function consume(channel: Channel, method: Method<'basic.consume'>): Promi
   channel.consumers.set(tag, consumer);
   port.used.consumers++;
   consumer.subscription = subscription;
-  // the permission may have been revoked while the queue was being reached
+  // the permission may have been revoked while we waited for the queue
   port.host.checkRead(name);
   if (!method.noWait) channel.send({ name: 'basic.consume-ok', consumerTag: tag });
   consumer.start(subscription);

@@ -1,4 +1,4 @@
-/** The opening of a connection: start, start-ok, tune, tune-ok, open, open-ok. */
+/** The connection handshake: start, start-ok, tune, tune-ok, open, open-ok. */
 import { ANONYMOUS, type Peer } from '@robustmq/broker-common';
 import type { Principal } from '@robustmq/core';
 import { AmqpError } from '../../errors.ts';
@@ -10,15 +10,15 @@ import { MIN_FRAME_BYTES } from '../codec/frame.ts';
 import type { Method } from '../codec/method.ts';
 import { type Credentials, credentialsIn, mechanismsFor } from '../sasl.ts';
 
-/** What a client has said of itself, and who it is. */
+/** A client's self-reported properties and its authenticated identity. */
 export interface Client {
   /** Its `connection_name`, or else its address. */
   readonly id: string;
-  /** What `user_id` of its messages may be. */
+  /** The only value allowed in `user_id` of its messages. */
   readonly user: string;
   readonly properties: FieldTable;
   readonly capabilities: ReadonlySet<string>;
-  /** As the last login returned it. */
+  /** The principal from the latest login. */
   principal: Principal;
 }
 
@@ -49,7 +49,8 @@ export function start(clusterId: string, peer: Peer): Method {
       ['capabilities', { type: 'F', value: capabilities }],
       ['cluster_name', text(clusterId)],
       ['platform', text(`RobustMQ ${VERSION} on Node.js`)],
-      // Clients choose their dialect by these two. Celery sets `global` in basic.qos only for RabbitMQ 3.3 or later, and its ETA tasks depend on that.
+      // Clients choose their dialect by these two. Celery sets `global` in basic.qos only for RabbitMQ 3.3 or later,
+      // and its ETA tasks depend on that.
       ['product', text('RabbitMQ')],
       ['version', text(RABBITMQ_VERSION)],
     ]),
@@ -80,7 +81,7 @@ export async function logIn(services: Identifying, peer: Peer, method: Method<'c
   };
 }
 
-/** A new token, or password, of the same user. @throws NOT_ALLOWED */
+/** Accepts a new token or password for the same user. @throws NOT_ALLOWED */
 export async function updateSecret(
   services: Identifying,
   peer: Peer,
@@ -97,15 +98,13 @@ export function offer({ maxChannels, maxFrameBytes, heartbeatMs }: AmqpSettings)
   return { channelMax: maxChannels, frameMax: maxFrameBytes, heartbeat: Math.ceil(heartbeatMs / 1000) };
 }
 
-/** A client that wants no limit has ours. @throws NOT_ALLOWED */
-export function agree(offered: Tuning, { channelMax, frameMax, heartbeat }: Tuning): Tuning {
-  const within = (name: string, value: number, least: number, most: number): number => {
-    if (value === 0) return most;
-    if (value >= least && value <= most) return value;
+/** A client that asks for no limit gets the broker's limit. @throws NOT_ALLOWED */
+export function negotiate(offered: Tuning, { channelMax, frameMax, heartbeat }: Tuning): Tuning {
+  const within = (name: string, value: number, min: number, max: number): number => {
+    if (value === 0) return max;
+    if (value >= min && value <= max) return value;
     const bound =
-      value < least
-        ? `lower than the minimum allowed value (${least})`
-        : `higher than the maximum allowed value (${most})`;
+      value < min ? `lower than the minimum allowed value (${min})` : `higher than the maximum allowed value (${max})`;
     throw new AmqpError('NOT_ALLOWED', `negotiated ${name} = ${value} is ${bound}`);
   };
   return {

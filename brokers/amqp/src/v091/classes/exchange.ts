@@ -1,5 +1,5 @@
 import type { Channel } from '../channel.ts';
-import { notForServers } from '../closing.ts';
+import { unexpectedMethod } from '../closing.ts';
 import type { MethodOf } from '../codec/method.ts';
 import { plainName } from './names.ts';
 
@@ -27,7 +27,7 @@ export async function onExchange(channel: Channel, method: MethodOf<'exchange'>)
       });
       break;
     default:
-      throw notForServers(method);
+      throw unexpectedMethod(method);
   }
   if (!method.noWait) channel.send({ name: `${method.name}-ok` });
 }

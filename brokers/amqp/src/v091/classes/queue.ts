@@ -1,6 +1,6 @@
 import type { Binding } from '../../model/port.ts';
 import type { Channel } from '../channel.ts';
-import { notForServers } from '../closing.ts';
+import { unexpectedMethod } from '../closing.ts';
 import type { Method, MethodOf } from '../codec/method.ts';
 import { plainName, queueName } from './names.ts';
 
@@ -30,7 +30,7 @@ async function answerTo(channel: Channel, method: MethodOf<'queue'>): Promise<Me
       return { name: 'queue.delete-ok', messageCount };
     }
     default:
-      throw notForServers(method);
+      throw unexpectedMethod(method);
   }
 }
 

@@ -1,17 +1,20 @@
-/** Transactions as RabbitMQ has them: nothing happens before the commit, but a crash within one may leave a part of it done. */
+/**
+ * Transactions with RabbitMQ's semantics: nothing happens before the commit, but a crash during a commit may leave it
+ * partly applied.
+ */
 import { AmqpError } from '../../errors.ts';
 import type { Message } from '../../model/message.ts';
 import type { Channel, Outcome } from '../channel.ts';
-import { notForServers } from '../closing.ts';
+import { unexpectedMethod } from '../closing.ts';
 import type { MethodOf } from '../codec/method.ts';
-import type { Held } from '../unacked.ts';
+import type { UnackedEntry } from '../unacked.ts';
 
 export async function onTx(channel: Channel, method: MethodOf<'tx'>): Promise<void> {
   if (method.name === 'tx.select') {
     if (channel.publishes.areConfirmed)
       throw new AmqpError('PRECONDITION_FAILED', 'cannot switch from confirm to tx mode');
     channel.transaction ??= new Transaction(channel);
-  } else if (method.name !== 'tx.commit' && method.name !== 'tx.rollback') throw notForServers(method);
+  } else if (method.name !== 'tx.commit' && method.name !== 'tx.rollback') throw unexpectedMethod(method);
   else if (channel.transaction === undefined)
     throw new AmqpError('PRECONDITION_FAILED', 'channel is not transactional');
   else if (method.name === 'tx.commit') await channel.transaction.commit();
@@ -22,7 +25,7 @@ export async function onTx(channel: Channel, method: MethodOf<'tx'>): Promise<vo
 export class Transaction {
   readonly #channel: Channel;
   #messages: { readonly message: Message; readonly mandatory: boolean }[] = [];
-  #settlements: { readonly settled: readonly Held[]; readonly outcome: Outcome }[] = [];
+  #settlements: { readonly settled: readonly UnackedEntry[]; readonly outcome: Outcome }[] = [];
   #bytes = 0;
 
   constructor(channel: Channel) {
@@ -43,15 +46,18 @@ export class Transaction {
       );
     used.transactionBytes += bytes;
     this.#bytes += bytes;
-    // a copy, or it would keep all that was received with it
+    // copy the body, or it would pin the whole receive buffer
     this.#messages.push({ message: { ...message, body: Buffer.from(message.body) }, mandatory });
   }
 
-  settle(settled: readonly Held[], outcome: Outcome): undefined {
+  settle(settled: readonly UnackedEntry[], outcome: Outcome): undefined {
     if (settled.length > 0) this.#settlements.push({ settled, outcome });
   }
 
-  /** Messages first: whoever acknowledges one for another that it publishes loses neither. */
+  /**
+   * Publishes before it settles, so a client that acknowledges one message and publishes another in its place loses
+   * neither.
+   */
   async commit(): Promise<void> {
     const channel = this.#channel;
     const { publishes, port } = channel;
@@ -71,12 +77,12 @@ export class Transaction {
     }
   }
 
-  /** What it would have settled is unacknowledged again. */
+  /** Deliveries that the transaction would have settled become unacknowledged again. */
   rollBack(): void {
     for (const { settled } of this.#end()) for (const held of settled) this.#channel.unacked.add(held);
   }
 
-  #end(): readonly { readonly settled: readonly Held[]; readonly outcome: Outcome }[] {
+  #end(): readonly { readonly settled: readonly UnackedEntry[]; readonly outcome: Outcome }[] {
     this.#channel.port.used.transactionBytes -= this.#bytes;
     this.#channel.port.uncommitted.give(this.#bytes);
     this.#bytes = 0;

@@ -1,5 +1,5 @@
 /**
- * Field tables, with RabbitMQ's letters for the types, which all clients use in place of the specification's.
+ * Field tables, with RabbitMQ's type letters, which all clients use instead of the specification's.
  *
  *     table = long-size *(shortstr value)      array = long-size *value      value = letter bytes
  */
@@ -9,17 +9,20 @@ import { type FieldTable, type FieldValue, NO_FIELDS } from '../../model/message
 import { Reader } from './reader.ts';
 import { Writer } from './writer.ts';
 
-/** Tables and arrays within each other. */
+/** Maximum nesting depth of tables and arrays. */
 export const MAX_DEPTH = 64;
 
-/** With its size in front. */
+/** The result includes the size prefix. */
 export function encodeTable(table: FieldTable): Buffer {
   const writer = new Writer();
   writeTable(writer, table);
   return writer.written;
 }
 
-/** Strings and bytes in it are views of `bytes`. Its values are taken off `budget`. @throws FRAME_ERROR */
+/**
+ * Strings and byte arrays in the result are views of `bytes`. The number of values is deducted from `budget`.
+ * @throws FRAME_ERROR
+ */
 export function decodeTable(
   bytes: Uint8Array,
   budget: { valuesLeft: number } = { valuesLeft: MAX_VALUES },
@@ -42,7 +45,7 @@ export function readTable(reader: Reader, depth = 0): FieldTable {
   return table;
 }
 
-/** Up to the reader's end. Of two fields with one name the first counts, as in RabbitMQ. */
+/** Reads to the reader's end. If a name occurs twice, the first field wins, as in RabbitMQ. */
 export function readFields(reader: Reader, depth = 0): FieldTable {
   const table = new Map<string, FieldValue>();
   while (reader.at < reader.end) {
@@ -102,7 +105,7 @@ export function readValue(reader: Reader, depth = 0): FieldValue {
   }
 }
 
-/** Narrows the reader to the table or array that begins here. @returns its end before */
+/** Narrows the reader to the table or array that starts here. @returns the reader's previous end */
 function enter(reader: Reader, depth: number): number {
   if (depth >= MAX_DEPTH)
     throw new AmqpError('FRAME_ERROR', `tables and arrays are nested more than ${MAX_DEPTH} deep`);

@@ -4,19 +4,22 @@ import { type Method, writeMethod } from './method.ts';
 import { writeProperties } from './properties.ts';
 import { Writer } from './writer.ts';
 
-/** As `CorkedWriter` has it. */
+/** The subset of `CorkedWriter` used here. */
 export interface Output {
   readonly page: Buffer;
   claim(bytes: number): number;
   write(chunk: Uint8Array): void;
 }
 
-/** Larger parts of a body go out as they are, without a copy. */
+/** Larger bodies are written without being copied. */
 const COPY_BYTES = 4096;
-/** Frames are put together here, for any connection, and leave before the call returns. */
+/** Shared by all connections: frames are assembled here and flushed before the call returns. */
 const scratch = new Writer(16_384);
 
-/** `content = header-frame *body-frame`, `header = class-id weight body-size properties`. @returns the bytes that were written */
+/**
+ * `content = header-frame *body-frame`, `header = class-id weight body-size properties`.
+ * @returns the bytes that were written
+ */
 export function writeFrames(
   output: Output,
   maxFrameBytes: number,
@@ -53,7 +56,7 @@ export function writeFrames(
 
 export const HEARTBEAT: Uint8Array = Uint8Array.of(FRAME.heartbeat, 0, 0, 0, 0, 0, 0, FRAME_END);
 
-/** @returns where the size belongs */
+/** @returns the position of the size field */
 function begin(type: number, channel: number): number {
   scratch.octet(type);
   scratch.short(channel);

@@ -4,31 +4,34 @@ import { Reader } from './reader.ts';
 
 const EMPTY: Buffer = Buffer.alloc(0);
 
-/** Cuts received bytes into frames. Only a frame that lies across chunks is copied. */
+/** Splits received bytes into frames. Only a frame that spans chunks is copied. */
 export class Framer {
   maxFrameBytes: number;
-  /** Of the frame that {@link next} gave last. */
+  /** Type and channel of the frame that {@link next} returned last. */
   type = 0;
   channel = 0;
   #bytes = EMPTY;
   #at = 0;
-  #later: Buffer[] = [];
-  #laterBytes = 0;
+  #queued: Buffer[] = [];
+  #queuedBytes = 0;
 
   constructor(maxFrameBytes: number) {
     this.maxFrameBytes = maxFrameBytes;
   }
 
   push(chunk: Buffer): void {
-    this.#later.push(chunk);
-    this.#laterBytes += chunk.length;
+    this.#queued.push(chunk);
+    this.#queuedBytes += chunk.length;
   }
 
-  /** @returns the payload of the next frame, if it is whole. @throws FRAME_ERROR, after which no frame can be found any more */
+  /**
+   * @returns the payload of the next frame, if it is complete.
+   * @throws FRAME_ERROR, after which frame boundaries are lost
+   */
   next(): Reader | undefined {
     if (!this.#gather(FRAME_HEAD_BYTES)) return undefined;
     const size = this.#bytes.readUInt32BE(this.#at + 3);
-    // as RabbitMQ, for clients that take the limit for that of the payload
+    // compare only the payload size, as RabbitMQ does, because some clients apply the limit to the payload
     if (size > this.maxFrameBytes)
       throw new AmqpError('FRAME_ERROR', `a frame of ${size} bytes is larger than frame_max (${this.maxFrameBytes})`);
     if (!this.#gather(size + FRAME_OVERHEAD)) return undefined;
@@ -46,27 +49,27 @@ export class Framer {
     return new Reader(bytes, from, from + size);
   }
 
-  /** Brings so many bytes into one piece, if they are there. */
+  /** Makes `length` bytes contiguous, if that many have arrived. */
   #gather(length: number): boolean {
     let missing = length - (this.#bytes.length - this.#at);
     if (missing <= 0) return true;
-    if (missing > this.#laterBytes) return false;
-    if (missing === length && (this.#later[0]?.length ?? 0) >= length) {
-      this.#bytes = this.#later.shift() ?? EMPTY;
-      this.#laterBytes -= this.#bytes.length;
+    if (missing > this.#queuedBytes) return false;
+    if (missing === length && (this.#queued[0]?.length ?? 0) >= length) {
+      this.#bytes = this.#queued.shift() ?? EMPTY;
+      this.#queuedBytes -= this.#bytes.length;
       return true;
     }
-    this.#laterBytes -= missing;
+    this.#queuedBytes -= missing;
     const parts = [this.#bytes.subarray(this.#at)];
     let used = 0;
-    for (const chunk of this.#later) {
+    for (const chunk of this.#queued) {
       parts.push(chunk);
-      if (chunk.length > missing) this.#later[used] = chunk.subarray(missing);
+      if (chunk.length > missing) this.#queued[used] = chunk.subarray(missing);
       else used++;
       missing -= chunk.length;
       if (missing <= 0) break;
     }
-    this.#later.splice(0, used);
+    this.#queued.splice(0, used);
     this.#bytes = Buffer.concat(parts, length);
     this.#at = 0;
     return true;

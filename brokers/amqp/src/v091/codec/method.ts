@@ -1,4 +1,7 @@
-/** `method = class-id method-id *field`, by the table. Bits that follow each other share an octet, from its lowest up. */
+/**
+ * `method = class-id method-id *field`, driven by the `METHODS` table. Consecutive bits share an octet, starting at its
+ * lowest bit.
+ */
 import { AmqpError } from '../../errors.ts';
 import { type FieldTable, NO_FIELDS } from '../../model/message.ts';
 import { decodeTable, writeTable } from './field-table.ts';
@@ -64,10 +67,10 @@ export function readMethod(reader: Reader): Method {
     }
   }
   reader.finish();
-  return method as Method; // by the table from which the type is made
+  return method as Method; // built from the same table as the type
 }
 
-/** From a copy: arguments are kept for long, and would keep all that was received with them. */
+/** Decodes from a copy, because arguments are long-lived and would pin the whole receive buffer. */
 function readOwnTable(reader: Reader): FieldTable {
   const from = reader.at;
   if (reader.longstr().length === 0) return NO_FIELDS;
@@ -80,7 +83,7 @@ export function writeMethod(writer: Writer, method: Method): void {
   writer.long(id);
   let bit = 0;
   for (const { field, type } of fields) {
-    const value = values[field]; // of the type that the table says; undefined where it is reserved
+    const value = values[field]; // has the type given in the table; undefined for reserved fields
     if (type === 'bit') {
       if (bit === 0) writer.octet(0);
       if (value) writer.bytes[writer.at - 1] = (writer.bytes[writer.at - 1] ?? 0) | (1 << bit);

@@ -1,5 +1,6 @@
 /**
- * The methods of AMQP 0-9-1 with RabbitMQ's extensions: class id, method id, and the fields in their order. A test holds this against the specification's XML.
+ * The methods of AMQP 0-9-1 with RabbitMQ's extensions: class id, method id, and the fields in order. A test checks
+ * this against the specification's XML.
  */
 // biome-ignore format: one line a method
 export const METHODS = {

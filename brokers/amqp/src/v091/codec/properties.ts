@@ -1,4 +1,7 @@
-/** The properties of the class `basic`: a short with a bit for each, from the highest down, then those that are there. */
+/**
+ * The properties of class `basic`: a short with one presence bit for each, from the highest bit down, then the
+ * properties that are present.
+ */
 import { AmqpError } from '../../errors.ts';
 import type { Properties } from '../../model/message.ts';
 import { readTable, writeBigInt, writeTable } from './field-table.ts';

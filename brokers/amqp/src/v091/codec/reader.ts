@@ -2,7 +2,7 @@ import { AmqpError } from '../../errors.ts';
 import { MAX_VALUES } from '../../limits.ts';
 import { textOf } from './text.ts';
 
-/** Reads the basic types of AMQP 0-9-1, all big-endian. What is too short ends in FRAME_ERROR. */
+/** Reads the basic types of AMQP 0-9-1, all big-endian. Truncated input throws FRAME_ERROR. */
 export class Reader {
   readonly bytes: Buffer;
   at: number;
@@ -16,10 +16,11 @@ export class Reader {
     this.end = to;
   }
 
-  /** @returns where they begin */
+  /** @returns the position of the skipped bytes */
   skip(length: number): number {
     const { at } = this;
-    if (length > this.end - at) throw new AmqpError('FRAME_ERROR', 'a field is longer than what holds it');
+    if (length > this.end - at)
+      throw new AmqpError('FRAME_ERROR', 'a field is longer than its enclosing frame or table');
     this.at = at + length;
     return at;
   }

@@ -1,11 +1,11 @@
 /**
- * Short strings are bytes, and some clients put binary ids into them. Where they are no UTF-8, each byte from 0x80 becomes a lone surrogate (as in Python's
- * `surrogateescape`), so that they leave as they came.
+ * Short strings are bytes, and some clients put binary ids in them. If they are not valid UTF-8, each byte from 0x80 up
+ * becomes a lone surrogate (as in Python's `surrogateescape`), so that they round-trip unchanged.
  */
 import { utf8Text } from '@robustmq/broker-common';
 
 const ESCAPE = 0xdc00;
-/** With `u`, halves of a pair do not match. */
+/** With the `u` flag, halves of a surrogate pair do not match. */
 const ESCAPED = /[\udc80-\udcff]/u;
 
 export function textOf(bytes: Buffer, from = 0, to: number = bytes.length): string {

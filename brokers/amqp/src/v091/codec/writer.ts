@@ -16,7 +16,7 @@ export class Writer {
     return this.bytes.subarray(0, this.at);
   }
 
-  /** @returns where so many bytes belong. `bytes` may be another buffer afterwards */
+  /** Reserves `length` bytes. `bytes` may be a different buffer afterwards. @returns their position */
   claim(length: number): number {
     const { at } = this;
     if (at + length > this.bytes.length) {
@@ -53,7 +53,7 @@ export class Writer {
     this.bytes.set(bytes, at);
   }
 
-  /** What is longer than 255 bytes is cut, between characters: other protocols have longer keys and names. */
+  /** Truncates to 255 bytes at a character boundary, because other protocols have longer keys and names. */
   shortstr(text: string): void {
     if (text.length <= MAX_SHORT_STRING && this.#ascii(text)) return;
     const bytes = bytesOf(text);
@@ -68,7 +68,7 @@ export class Writer {
     this.raw(bytes);
   }
 
-  /** Puts the length of all that follows into the four bytes that were claimed at `at`. */
+  /** Writes the length of everything that follows into the four bytes that were claimed at `at`. */
   lengthAt(at: number): void {
     this.bytes.writeUInt32BE(this.at - at - 4, at);
   }

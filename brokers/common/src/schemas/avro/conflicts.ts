@@ -1,7 +1,7 @@
 /** The rules of "Schema Resolution" in Avro's specification. */
 import type { AvroType, Named } from './types.ts';
 
-/** What else a reader may have for a writer's primitive. */
+/** The types to which a writer's primitive can be promoted. */
 const PROMOTED: Readonly<Record<string, readonly string[]>> = {
   int: ['long', 'float', 'double'],
   long: ['float', 'double'],

@@ -9,7 +9,7 @@ export const format: Format<{ readonly text: string; readonly type: AvroType }> 
 
   forms({ text, type }) {
     const { exact, normal } = jsonForms(parseJson(text));
-    // clients spell a primitive in both ways
+    // clients write a primitive in either form
     const short = `"${type.kind}"`;
     return exact === `{"type":${short}}` ? { exact: short, normal: short } : { exact, normal };
   },

@@ -1,23 +1,29 @@
-/** Avro's binary encoding, walked and not decoded: a decoder makes room for whatever length a payload declares. */
+/**
+ * Validates Avro's binary encoding without decoding it, because a decoder would allocate whatever length a payload
+ * declares.
+ */
 import { Bytes } from '../bytes.ts';
-import { Unfit } from '../format.ts';
+import { PayloadMismatch } from '../format.ts';
 import { SCHEMA_LIMITS } from '../schema.ts';
 import type { AvroType } from './types.ts';
 
-/** Nulls and empty records take no bytes, so a few bytes can declare any number of them; readers would have to make them all. */
+/**
+ * Nulls and empty records take no bytes, so a few bytes can declare any number of them, and readers would have to
+ * create them all.
+ */
 const FREE_VALUES = 100_000;
-const VALUES_A_BYTE = 16;
+const VALUES_PER_BYTE = 16;
 
-/** @throws Unfit */
+/** @throws PayloadMismatch */
 export function checkAvro(root: AvroType, payload: Uint8Array): void {
   const bytes = new Bytes(payload);
-  let values = FREE_VALUES + VALUES_A_BYTE * payload.length;
+  let values = FREE_VALUES + VALUES_PER_BYTE * payload.length;
   walk(root, 0);
-  if (bytes.left > 0) throw new Unfit(`${bytes.left} bytes behind the value`);
+  if (bytes.left > 0) throw new PayloadMismatch(`${bytes.left} bytes after the value`);
 
   function walk(type: AvroType, depth: number): unknown {
-    if (depth > SCHEMA_LIMITS.depth) throw new Unfit(`nested deeper than ${SCHEMA_LIMITS.depth} levels`);
-    if (--values < 0) throw new Unfit(`too many values for ${payload.length} bytes`);
+    if (depth > SCHEMA_LIMITS.depth) throw new PayloadMismatch(`nested deeper than ${SCHEMA_LIMITS.depth} levels`);
+    if (--values < 0) throw new PayloadMismatch(`too many values for ${payload.length} bytes`);
     switch (type.kind) {
       case 'null':
         return undefined;
@@ -42,7 +48,7 @@ export function checkAvro(root: AvroType, payload: Uint8Array): void {
       case 'union': {
         const index = bytes.zigzag();
         const branch = type.branches[index];
-        if (branch === undefined) throw new Unfit(`the union has no branch ${index}`);
+        if (branch === undefined) throw new PayloadMismatch(`the union has no branch ${index}`);
         return walk(branch, depth);
       }
       case 'array':
@@ -53,7 +59,7 @@ export function checkAvro(root: AvroType, payload: Uint8Array): void {
           try {
             walk(field.type, depth + 1);
           } catch (thrown) {
-            throw Unfit.within(field.name, thrown);
+            throw PayloadMismatch.within(field.name, thrown);
           }
         return undefined;
     }
@@ -64,16 +70,17 @@ export function checkAvro(root: AvroType, payload: Uint8Array): void {
     for (let count = bytes.zigzag(); count !== 0; count = bytes.zigzag()) {
       const size = count < 0 ? bytes.zigzag() : undefined;
       const before = bytes.left;
-      if (Math.abs(count) > values) throw new Unfit(`${Math.abs(count)} items in ${before} bytes`);
+      if (Math.abs(count) > values) throw new PayloadMismatch(`${Math.abs(count)} items in ${before} bytes`);
       for (let left = Math.abs(count); left > 0; left--) {
         if (hasKeys) bytes.text(bytes.zigzag());
         walk(item, depth);
       }
-      if (size !== undefined && size !== before - bytes.left) throw new Unfit('a block is not as long as it says');
+      if (size !== undefined && size !== before - bytes.left)
+        throw new PayloadMismatch('a block does not have its declared size');
     }
   }
 }
 
 function within(value: number, from: number, below: number, what: string): void {
-  if (value < from || value >= below) throw new Unfit(`${value} can't be ${what}`);
+  if (value < from || value >= below) throw new PayloadMismatch(`${value} can't be ${what}`);
 }

@@ -1,4 +1,4 @@
-/** Avro schemas, read by avsc, as plain data. */
+/** Avro schemas, parsed by avsc and converted to plain data. */
 import avsc from 'avsc';
 import type { Source } from '../format.ts';
 import { isObject, type JsonObject, parseJson } from '../json-text.ts';
@@ -21,7 +21,7 @@ export interface AvroField extends Named {
   readonly hasDefault: boolean;
 }
 
-/** What avsc's types have, by their kind; its declarations leave some of it out. */
+/** The fields of avsc's types, depending on their kind. Its declarations omit some of them. */
 interface Parsed extends Named {
   readonly typeName: string;
   readonly itemsType: Parsed;
@@ -40,13 +40,14 @@ const KINDS: ReadonlySet<string> = new Set([
   ...['array', 'map', 'fixed', 'enum', 'record', 'error'],
 ]);
 
-/** @throws what is wrong with the schema */
+/** @throws if the schema is invalid */
 export function avroTypeOf({ schema, imports }: Source): AvroType {
   const defaults = new Map<object, unknown>();
   const bare = new WeakSet<object>();
-  // avsc holds a union's default to its first branch, as Avro did before 1.12, and refuses large longs: defaults are checked here instead
+  // avsc requires a union's default to match its first branch, as Avro did before 1.12, and rejects large longs, so
+  // defaults are checked here instead
   const typeHook = (given: unknown, options: Options): avsc.Type | undefined => {
-    // avsc knows a named type only by its bare name
+    // avsc resolves a named type only from its bare name
     if (isObject(given) && typeof given.type === 'string' && !KINDS.has(given.type))
       return avsc.Type.forSchema(given.type, options);
     if (!isObject(given) || !Array.isArray(given.fields) || bare.has(given)) return undefined;
@@ -56,14 +57,14 @@ export function avroTypeOf({ schema, imports }: Source): AvroType {
     const record = parse(stripped, options);
     for (const [index, field] of (record.fields ?? []).entries())
       if (fields[index]?.default !== undefined) defaults.set(field, fields[index].default);
-    return record as unknown as avsc.Type; // it is one
+    return record as unknown as avsc.Type; // it is an avsc.Type at run time
   };
   const options: Options = { registry: Object.create(null), wrapUnions: true, noAnonymousTypes: true, typeHook };
   for (const text of new Set(imports.map((one) => one.schema))) parse(parseJson(text), options);
   const converted = new Map<Parsed, AvroType>();
   const root = convert(parse(parseJson(schema), options));
   for (const [field, value] of defaults) {
-    const { name, type } = field as Parsed['fields'][number]; // put there above
+    const { name, type } = field as Parsed['fields'][number]; // added by typeHook
     if (!isDefaultOf(convert(type), value))
       throw new Error(`the default of the field ${name}, ${JSON.stringify(value)}, is not of its type`);
   }
@@ -78,7 +79,7 @@ export function avroTypeOf({ schema, imports }: Source): AvroType {
     if (kind.startsWith('union')) return { kind: 'union', branches: type.types.map(convert) };
     if (kind === 'fixed') return { kind, name, aliases, size: type.size };
     if (kind === 'enum') return { kind, name, aliases, symbols: type.symbols, hasDefault: type.default !== undefined };
-    if (kind !== 'record' && kind !== 'error') return { kind } as AvroType; // what is left is primitive
+    if (kind !== 'record' && kind !== 'error') return { kind } as AvroType; // the remaining kinds are primitive
     const fields: AvroField[] = [];
     const record: AvroType = { kind: 'record', name, aliases, fields };
     converted.set(type, record);
@@ -91,9 +92,10 @@ export function avroTypeOf({ schema, imports }: Source): AvroType {
   }
 }
 
-/** Not `avsc.parse`, which takes a string for the name of a file. */
+/** Not `avsc.parse`, which treats a string as a file name. */
 function parse(json: unknown, options: Options): Parsed {
-  return avsc.Type.forSchema(json as avsc.Schema, options) as unknown as Parsed; // avsc checks the one, and makes the other
+  // avsc validates the input and creates the output
+  return avsc.Type.forSchema(json as avsc.Schema, options) as unknown as Parsed;
 }
 
 function isDefaultOf(type: AvroType, value: unknown): boolean {

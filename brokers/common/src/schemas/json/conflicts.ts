@@ -1,18 +1,19 @@
 /**
- * Whether a reader's JSON Schema takes every document that a writer's takes. That can't be decided for all schemas: what is not proved counts as a conflict. The one
- * exception is the reader's `oneOf`, read as `anyOf`, so that a union may get another branch.
+ * Checks whether a reader's JSON Schema accepts every document that a writer's accepts. That cannot be decided for all
+ * schemas, so anything unproven counts as a conflict. The one exception is the reader's `oneOf`, which is treated as
+ * `anyOf` so that a union may gain a branch.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { type Kind, kindsOf, limitConflict } from './limits.ts';
 import { patternOf, type SchemaNode } from './node.ts';
 
-/** What holds of the writer's documents: all of these schemas. None says nothing of them. */
+/** The writer's documents satisfy all of these schemas. An empty list allows any document. */
 type Writer = readonly SchemaNode[];
 type Conflict = string | undefined;
 
 const UNIONS = ['anyOf', 'oneOf'];
 
-/** Not looked into: the writer must say the same, together with the keywords that give it its meaning. */
+/** Keywords that are not analysed: the writer must have the same value, and the same related keywords. */
 const OPAQUE: readonly (readonly [string, ...string[]])[] = [
   ['not'],
   ['if', 'then', 'else'],
@@ -33,21 +34,24 @@ export function jsonConflicts(reader: SchemaNode, writer: SchemaNode): string[] 
 }
 
 class Comparison {
-  /** Pairs that fit, or are taken to while they are looked at: so recursive schemas come to an end. */
-  readonly #fitting = new Set<string>();
+  /** Pairs that are compatible, or assumed to be while they are being compared, so that recursive schemas terminate. */
+  readonly #compatible = new Set<string>();
   readonly #order: string[] = [];
   #reversed: Comparison | undefined;
 
-  /** `split`: the writer's unions of which one branch is looked at. `only`: of the writer's documents, those of this kind. */
+  /**
+   * `split`: the writer's unions that are narrowed to one branch. `only`: consider only the writer's documents of this
+   * kind.
+   */
   of(given: Writer, reader: SchemaNode, path: string, split: readonly string[] = [], only?: Kind): Conflict {
     const writer = flat(given);
     const pair = JSON.stringify([writer.map(({ at }) => at), split, only, reader.at]);
-    if (this.#fitting.has(pair)) return undefined;
+    if (this.#compatible.has(pair)) return undefined;
     const before = this.#order.push(pair) - 1;
-    this.#fitting.add(pair);
+    this.#compatible.add(pair);
     const conflict = this.#compare(writer, reader, path, split, only);
-    // what was found since may rest on this pair
-    if (conflict !== undefined) for (const assumed of this.#order.splice(before)) this.#fitting.delete(assumed);
+    // later results may depend on the assumption about this pair
+    if (conflict !== undefined) for (const assumed of this.#order.splice(before)) this.#compatible.delete(assumed);
     return conflict;
   }
 
@@ -57,7 +61,7 @@ class Comparison {
     if (values !== undefined) {
       const written = values.filter((value) => writer.every((part) => part.takes(value) !== false));
       const at = written.findIndex((value) => reader.takes(value) !== true);
-      return at < 0 ? undefined : `${path}: the reader does not take ${JSON.stringify(written[at])}`;
+      return at < 0 ? undefined : `${path}: the reader does not accept ${JSON.stringify(written[at])}`;
     }
     for (const part of writer)
       for (const union of UNIONS) {
@@ -75,11 +79,11 @@ class Comparison {
     if (reader.schema === false) return `${path}: the writer may send it, and the reader does not allow it`;
     if (!kindsOf([reader]).includes(kind))
       return writer.some(({ keywords }) => keywords.type !== undefined)
-        ? `${path}: the writer may send the type ${kind}, which the reader does not take`
+        ? `${path}: the writer may send the type ${kind}, which the reader does not accept`
         : `${path}: the writer may send anything here, and the reader only ${reader.keywords.type}; a property can be added only where additionalProperties was false`;
     if (valuesOf(reader) !== undefined) {
       const all = kind === 'null' ? [null] : kind === 'boolean' ? [true, false] : undefined;
-      if (all?.every((value) => reader.takes(value)) !== true) return `${path}: the reader takes only listed values`;
+      if (all?.every((value) => reader.takes(value)) !== true) return `${path}: the reader accepts only listed values`;
     }
     const limit = limitConflict(writer, reader, kind);
     if (limit !== undefined) return `${path}: ${limit}`;
@@ -88,10 +92,10 @@ class Comparison {
         if (reader.keywords[union] === undefined) return undefined;
         const branches = [...reader.members(union).values()];
         if (branches.some((branch) => this.of(writer, branch, path, split, kind) === undefined)) return undefined;
-        return `${path}: no branch of the reader's ${union} takes each ${kind} that the writer may send`;
+        return `${path}: no branch of the reader's ${union} accepts every ${kind} that the writer may send`;
       }) ??
       first(OPAQUE, (group) =>
-        reader.keywords[group[0]] === undefined || writer.some((part) => this.#saysTheSame(part, reader, group))
+        reader.keywords[group[0]] === undefined || writer.some((part) => this.#hasSameKeywords(part, reader, group))
           ? undefined
           : `${path}: the reader's ${group[0]} is new or has changed`,
       ) ??
@@ -109,7 +113,7 @@ class Comparison {
     if (named !== undefined) return named;
     const patterns = reader.members('patternProperties');
     const others = (read: SchemaNode, pattern?: string): Conflict => {
-      // it is enough that one part of the writer keeps them within what the reader takes
+      // it is enough that one part of the writer restricts them to what the reader accepts
       const conflicts = writer.map((part) => {
         const own = part.members('patternProperties');
         const same = pattern === undefined ? undefined : own.get(pattern);
@@ -127,7 +131,7 @@ class Comparison {
   #items(writer: Writer, reader: SchemaNode, path: string): Conflict {
     const listed = Math.max(...[reader, ...writer].map((part) => tupleOf(part).size));
     const most = Math.min(...writer.map(({ keywords }) => Number(keywords.maxItems ?? Number.POSITIVE_INFINITY)));
-    // the one behind those that are listed stands for all the rest
+    // the index after the listed items represents all the rest
     return first(Array(Math.min(listed + 1, most)).keys(), (index) => {
       const read = schemaOfItem(reader, index);
       const written = writer.flatMap((part) => schemaOfItem(part, index) ?? []);
@@ -135,10 +139,10 @@ class Comparison {
     });
   }
 
-  #saysTheSame(writer: SchemaNode, reader: SchemaNode, keywords: readonly string[]): boolean {
+  #hasSameKeywords(writer: SchemaNode, reader: SchemaNode, keywords: readonly string[]): boolean {
     const said = ({ keywords: all }: SchemaNode): unknown[] => keywords.map((keyword) => all[keyword]);
     if (!isDeepStrictEqual(said(writer), said(reader))) return false;
-    // the same words may lead to schemas that differ
+    // identical references may resolve to different schemas
     const references = referencesIn([keywords.includes('$ref') && { $ref: reader.keywords.$ref }, said(reader)]);
     if (this.#reversed === undefined) {
       this.#reversed = new Comparison();
@@ -152,7 +156,7 @@ class Comparison {
   }
 }
 
-/** With all that `$ref` and `allOf` bring in. */
+/** Adds all schemas that `$ref` and `allOf` bring in. */
 function flat(nodes: readonly SchemaNode[]): SchemaNode[] {
   const all = new Map(nodes.map((node) => [node.at, node]));
   for (const node of all.values()) {

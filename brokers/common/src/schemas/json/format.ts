@@ -14,16 +14,16 @@ interface JsonSchema {
   readonly validate: ValidateFunction;
 }
 
-/** The address of a schema that gives itself none. */
+/** The URI of a schema without its own `$id`. */
 const ROOT = 'robust-root-schema';
 
 const OPTIONS: Options = {
-  // keywords of others, such as connect.type, are annotations; so is `format`
+  // third-party keywords, such as connect.type, are annotations; so is `format`
   strict: false,
   validateFormats: false,
   logger: false,
   ownProperties: true,
-  // the code stays as large as the schema
+  // keeps the generated code proportional to the schema
   inlineRefs: false,
   loopRequired: 20,
   loopEnum: 20,
@@ -32,14 +32,14 @@ const OPTIONS: Options = {
 
 const DRAFTS: Readonly<Record<string, () => new (options: Options) => Ajv>> = {
   'draft-04': () => createRequire(import.meta.url)('ajv-draft-04'),
-  // 7 only adds to it
+  // draft 7 is a superset of draft 6
   'draft-06': () => Ajv,
   'draft-07': () => Ajv,
   '2019-09': () => Ajv2019,
   '2020-12': () => Ajv2020,
 };
 
-/** By draft, for its meta-schema, which takes longer to compile than most schemas. */
+/** Cached by draft, because a meta-schema takes longer to compile than most schemas. */
 const checkers = new Map<string, Ajv>();
 
 export const format: Format<JsonSchema> = {
@@ -49,15 +49,15 @@ export const format: Format<JsonSchema> = {
     ajv.addSchema(json, ROOT);
     const root = SchemaNode.root(ajv, json, ROOT);
     for (const { name, schema: text } of imports) {
-      // it is read by the draft of the schema that refers to it
+      // an import is interpreted with the draft of the schema that refers to it
       const imported = documentOf(text);
       for (const key of new Set([name, root.resolve(name)]))
         if (ajv.refs[key] === undefined && ajv.schemas[key] === undefined) ajv.addSchema(imported, key);
     }
     const validate = ajv.getSchema(ROOT);
-    // such a one answers with a promise, which would pass for a yes
-    if (validate === undefined || '$async' in validate) throw new Error('$async is no keyword of JSON Schema');
-    // V8 compiles it at its first call, which is not to count against a payload; a $ref to itself shows here, too
+    // an async validator returns a promise, which would count as success
+    if (validate === undefined || '$async' in validate) throw new Error('$async is not a JSON Schema keyword');
+    // V8 compiles on the first call, which must not count against a payload's time; this also detects a $ref to itself
     validate(null);
     return { root, validate };
   },
@@ -83,7 +83,10 @@ function documentOf(text: string): AnySchema {
   throw new Error('a JSON Schema is an object, true or false');
 }
 
-/** One for each schema: the `$id`s of one user must not be found by another. @throws when it is no schema of its draft */
+/**
+ * A new instance for each schema, so that one user's `$id`s are not visible to another.
+ * @throws if the schema is invalid for its draft
+ */
 function ajvFor(json: unknown): Ajv {
   const uri = isObject(json) && typeof json.$schema === 'string' ? json.$schema : 'draft-07/schema';
   const draft = /(draft-0[467]|2019-09|2020-12)\/schema#?$/.exec(uri)?.[1] ?? '';

@@ -1,8 +1,11 @@
-/** Keywords in which ajv refuses documents that fit: its `multipleOf` fails on 600000.19 for 0.01, and its comparison on a property named `valueOf` or `toString`. */
+/**
+ * Replaces keywords for which ajv rejects valid documents: its `multipleOf` fails on 600000.19 for 0.01, and its
+ * comparison fails on a property named `valueOf` or `toString`.
+ */
 import { type FuncKeywordDefinition, str } from 'ajv';
 import { normalJson } from '../json-text.ts';
 
-/** Of a quotient: producers compute with doubles, and send 0.30000000000000004. */
+/** Tolerance for the quotient: producers compute with doubles, and send 0.30000000000000004. */
 const TOLERANCE = 1e-9;
 
 export const KEYWORDS: readonly (FuncKeywordDefinition & { readonly keyword: string })[] = [

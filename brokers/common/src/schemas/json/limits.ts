@@ -2,13 +2,13 @@
 import type { JsonObject } from '../json-text.ts';
 import type { SchemaNode } from './node.ts';
 
-/** They do not overlap: a `number` is one with a fraction. */
+/** The kinds are disjoint: a `number` has a fractional part. */
 export type Kind = 'null' | 'boolean' | 'integer' | 'number' | 'string' | 'array' | 'object';
 const KINDS: readonly Kind[] = ['object', 'array', 'string', 'integer', 'number', 'boolean', 'null'];
 
 const SIZES: { readonly [K in Kind]?: string } = { string: 'Length', array: 'Items', object: 'Properties' };
 
-/** Those that all of the schemas allow. */
+/** The kinds that all of the schemas allow. */
 export function kindsOf(nodes: readonly SchemaNode[]): Kind[] {
   return KINDS.filter((kind) =>
     nodes.every(({ keywords: { type, nullable } }) => {
@@ -19,14 +19,14 @@ export function kindsOf(nodes: readonly SchemaNode[]): Kind[] {
   );
 }
 
-/** Which limit of the reader's is kept by no part of the writer. */
+/** Describes a reader's constraint that no part of the writer guarantees. */
 export function limitConflict(parts: readonly SchemaNode[], reader: SchemaNode, kind: Kind): string | undefined {
   const read = reader.keywords;
   const writer = parts.map(({ keywords }) => keywords);
   const unkept = (keyword: string, keeps: (written: unknown) => boolean): string | undefined =>
     read[keyword] === undefined || writer.some((part) => keeps(part[keyword]))
       ? undefined
-      : `the reader's ${keyword} of ${read[keyword]} is not kept by the writer`;
+      : `the reader's ${keyword} of ${read[keyword]} is not guaranteed by the writer`;
   if (kind === 'integer' || kind === 'number') {
     const divides = (written: unknown): boolean =>
       Number.isInteger(Number(written ?? (kind === 'integer' ? 1 : Number.NaN)) / Number(read.multipleOf));
@@ -58,7 +58,7 @@ function boundConflict(
   sign: number,
 ): string | undefined {
   const boundsOf = ({ [inclusive]: closed, [exclusive]: open }: JsonObject): { at: number; isOpen: boolean }[] => [
-    // in draft 4 the exclusive keyword is a flag of the other
+    // in draft 4 the exclusive keyword is a flag on the inclusive one
     ...(typeof closed === 'number' ? [{ at: closed * sign, isOpen: open === true }] : []),
     ...(typeof open === 'number' ? [{ at: open * sign, isOpen: true }] : []),
   ];
@@ -66,5 +66,5 @@ function boundConflict(
   const unkept = boundsOf(reader).find(
     (read) => !written.some(({ at, isOpen }) => at > read.at || (at === read.at && (isOpen || !read.isOpen))),
   );
-  return unkept && `the reader's ${inclusive} of ${unkept.at * sign} is not kept by the writer`;
+  return unkept && `the reader's ${inclusive} of ${unkept.at * sign} is not guaranteed by the writer`;
 }

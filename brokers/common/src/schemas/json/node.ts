@@ -1,7 +1,7 @@
 import type { Ajv } from 'ajv';
 import { isObject, type JsonObject } from '../json-text.ts';
 
-/** A schema or a part of one, that knows its place: so its `$ref`s can be followed, and values be held against it. */
+/** A schema or subschema with its location, so that its `$ref`s can be followed and values validated against it. */
 export class SchemaNode {
   readonly schema: unknown;
   /** Its URI. */
@@ -20,7 +20,7 @@ export class SchemaNode {
     return new SchemaNode(ajv, schema, `${key}#`, baseOf(ajv, schema, key));
   }
 
-  /** Those of `true` and `false` are none. */
+  /** Empty for the schemas `true` and `false`. */
   get keywords(): JsonObject {
     return isObject(this.schema) ? this.schema : {};
   }
@@ -51,12 +51,12 @@ export class SchemaNode {
   follow(reference: string): SchemaNode {
     const uri = this.resolve(reference).replace(/#\/?$/, '');
     const found = this.#ajv.getSchema(uri);
-    if (found === undefined) throw new Error(`$ref ${reference} leads nowhere`);
+    if (found === undefined) throw new Error(`$ref ${reference} cannot be resolved`);
     const base = found.schemaEnv.baseId === '' ? this.#base : found.schemaEnv.baseId;
     return new SchemaNode(this.#ajv, found.schema, uri.includes('#') ? uri : `${uri}#`, base);
   }
 
-  /** Undefined where it has no address to be asked by: below an anchor. */
+  /** Whether the schema accepts the value. Undefined below an anchor, where the node has no URI to look it up by. */
   takes(value: unknown): boolean | undefined {
     if (typeof this.schema === 'boolean') return this.schema;
     const validate = this.#ajv.getSchema(this.at);
@@ -64,7 +64,7 @@ export class SchemaNode {
   }
 }
 
-/** Many patterns in use, such as `\_`, are wrong by the rules of the flag `u`. */
+/** Many patterns in use, such as `\_`, are invalid with the `u` flag. */
 export function patternOf(pattern: string): RegExp {
   try {
     return new RegExp(pattern, 'u');

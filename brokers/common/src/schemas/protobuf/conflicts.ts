@@ -1,4 +1,7 @@
-/** What a reader loses or misreads of a writer's messages. Fields go by their numbers; their names may change. */
+/**
+ * Finds what a reader would lose or misread in a writer's messages. Fields are matched by number, so their names may
+ * change.
+ */
 import { type FieldDescriptor, type FileDescriptor, LABEL, oneofOf, TYPES, typeOf } from './descriptor.ts';
 import { type LinkedMessage, type Messages, scopeOf } from './link.ts';
 
@@ -7,8 +10,8 @@ export interface LinkedFile {
   readonly messages: Messages;
 }
 
-/** Types that are read as each other. */
-const ALIKE: readonly (readonly string[])[] = [
+/** Groups of wire-compatible types. */
+const WIRE_COMPATIBLE: readonly (readonly string[])[] = [
   ['int32', 'uint32', 'int64', 'uint64', 'bool', 'enum'],
   ['sint32', 'sint64'],
   ['fixed32', 'sfixed32'],
@@ -20,7 +23,7 @@ export function protobufConflicts(reader: LinkedFile, writer: LinkedFile): strin
   const [from, to] = [scopeOf(writer.file), scopeOf(reader.file)];
   if (from !== to) return [`the writer's package is "${from.slice(1)}", the reader's "${to.slice(1)}"`];
   const conflicts: string[] = [];
-  // grows by all that these hold or use, also in other files
+  // grows to include all nested and referenced messages, also in other files
   const pairs = new Map<string, readonly [string, string]>();
   const add = (written: string, read = written): unknown => pairs.set(`${written} ${read}`, [written, read]);
   for (const { name } of writer.file.messageType) add(`${from}.${name}`);
@@ -53,9 +56,9 @@ function fieldConflict(read: FieldDescriptor, written: FieldDescriptor): string 
   const isAlike =
     from === 'message' || to === 'message'
       ? typeOf(read) === typeOf(written)
-      : from === to || ALIKE.some((types) => types.includes(from) && types.includes(to));
+      : from === to || WIRE_COMPATIBLE.some((types) => types.includes(from) && types.includes(to));
   if (!isAlike) return `is written as ${typeOf(written)} and read as ${typeOf(read)}`;
-  // lists of numbers are packed, which a single number is not
+  // repeated numbers are packed, and a single number is not
   const isRepeatedOnce = (read.label === LABEL.repeated) !== (written.label === LABEL.repeated);
   return isRepeatedOnce && !['string', 'bytes', 'message'].includes(from) ? 'is repeated on one side only' : undefined;
 }
@@ -76,7 +79,7 @@ function oneofConflicts(read: LinkedMessage, written: LinkedMessage): string[] {
   const successors = new Map(
     read.descriptor.field.map((field) => oneofOf(read.descriptor, field)).map((name) => [name, name]),
   );
-  /** By the reader's oneof: where its fields are with the writer. */
+  /** For each of the reader's oneofs, the writer's oneofs or standalone fields that its fields come from. */
   const origins = new Map<string, Set<string | number>>();
   for (const [number, field] of written.fields) {
     const other = read.fields.get(number);

@@ -1,4 +1,7 @@
-/** A .proto file as Protobuf's own FileDescriptorProto: some clients send the text and others this, and each may ask for either. */
+/**
+ * A .proto file as Protobuf's FileDescriptorProto. Some clients send the text and others the descriptor, and each may
+ * ask for either.
+ */
 import { createRequire } from 'node:module';
 import protobuf from 'protobufjs';
 
@@ -18,7 +21,7 @@ export interface MessageDescriptor {
   readonly nestedType: readonly MessageDescriptor[];
   readonly enumType: readonly EnumDescriptor[];
   readonly oneofDecl: readonly { readonly name: string }[];
-  /** `end` is not in it. */
+  /** `end` is exclusive. */
   readonly extensionRange: readonly { readonly start: number; readonly end: number }[];
   readonly options?: { readonly mapEntry?: boolean };
 }
@@ -27,7 +30,7 @@ export interface FieldDescriptor {
   readonly name: string;
   readonly number: number;
   readonly label: number;
-  /** An index of {@link TYPES}. It and the full `typeName` are filled in when the file is linked. */
+  /** An index into {@link TYPES}. It and the full `typeName` are filled in when the file is linked. */
   type?: number;
   typeName?: string;
   readonly defaultValue?: string;
@@ -53,7 +56,8 @@ const FILE = protobuf.Root.fromJSON(
 ).lookupType('google.protobuf.FileDescriptorProto');
 
 export function decodeDescriptor(base64: string): FileDescriptor {
-  return FILE.toObject(FILE.decode(Buffer.from(base64, 'base64')), { arrays: true }) as FileDescriptor; // by descriptor.proto
+  // the shape is defined by descriptor.proto
+  return FILE.toObject(FILE.decode(Buffer.from(base64, 'base64')), { arrays: true }) as FileDescriptor;
 }
 
 export function encodeDescriptor(file: FileDescriptor): string {
@@ -65,7 +69,7 @@ export function typeOf({ type = 0, typeName }: FieldDescriptor): string {
   return typeName ?? TYPES[type] ?? '';
 }
 
-/** The oneof that its author has put it in: `optional` of proto3 makes one, too. */
+/** The field's explicit oneof, ignoring the synthetic one that proto3's `optional` creates. */
 export function oneofOf(
   message: MessageDescriptor,
   { oneofIndex, proto3Optional }: FieldDescriptor,

@@ -32,7 +32,7 @@ export const format: Format<LinkedFile & { readonly given: string }> = {
 function fileOf(schema: string): FileDescriptor {
   if (!isSerialized(schema)) return parseProto(schema);
   const file = decodeDescriptor(schema);
-  // a word of base64's letters may decode to nothing at all
+  // an arbitrary word of base64 characters may decode to an empty descriptor
   if (file.name === undefined && file.messageType.length + file.enumType.length === 0)
     throw new Error('neither a .proto file nor its descriptor in base64');
   return file;

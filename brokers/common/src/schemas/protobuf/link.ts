@@ -1,4 +1,4 @@
-/** Finds the type that each field names, in its file and those that it imports. */
+/** Resolves each field's type name, in its file and that file's imports. */
 import { type FieldDescriptor, type FileDescriptor, type MessageDescriptor, TYPES } from './descriptor.ts';
 
 export interface LinkedMessage {
@@ -10,7 +10,7 @@ export interface LinkedMessage {
 /** By full name, with the leading dot. */
 export type Messages = ReadonlyMap<string, LinkedMessage>;
 
-/** Clients bring these files themselves, and register none of them. Their messages are taken as they come. */
+/** Clients bundle these files and do not register them. Their messages are accepted without validation. */
 const BUILT_IN_FILE = /^(google\/protobuf|google\/type|confluent)\//;
 const BUILT_IN_TYPE = /^\.?(google\.protobuf|google\.type|confluent)\./;
 const BUILT_IN_ENUM = /\.(NullValue|Syntax|DayOfWeek|Month|CalendarPeriod)$/;
@@ -18,7 +18,7 @@ const BUILT_IN_ENUM = /\.(NullValue|Syntax|DayOfWeek|Month|CalendarPeriod)$/;
 const NAME = /^[A-Za-z_]\w*$/;
 const MAX_FIELD_NUMBER = 2 ** 29 - 1;
 
-/** Fills in `type` and the full `typeName` of all fields. @throws what is missing or wrong */
+/** Fills in `type` and the full `typeName` of all fields. @throws if a definition is missing or invalid */
 export function link(root: FileDescriptor, imports: ReadonlyMap<string, FileDescriptor>): Messages {
   const messages = new Map<string, LinkedMessage>();
   const enums = new Set<string>();
@@ -29,7 +29,7 @@ export function link(root: FileDescriptor, imports: ReadonlyMap<string, FileDesc
     if (file.syntax === 'editions') throw new Error('editions are not supported: use proto2 or proto3');
     const declare = (scope: string, { name }: { readonly name: string }): string => {
       const full = `${scope}.${name}`;
-      if (!NAME.test(name ?? '')) throw new Error(`${full} is no name of a type`);
+      if (!NAME.test(name ?? '')) throw new Error(`${full} is not a valid type name`);
       if (messages.has(full) || enums.has(full)) throw new Error(`${full} is defined twice`);
       return full;
     };

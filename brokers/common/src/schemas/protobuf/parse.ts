@@ -1,4 +1,7 @@
-/** From the text of a .proto file to its descriptor. Options, services and extensions are left out: they change no payload's shape. */
+/**
+ * Parses the text of a .proto file into its descriptor. Options, services and extensions are omitted, because they do
+ * not affect a payload's shape.
+ */
 import protobuf from 'protobufjs';
 import {
   type EnumDescriptor,
@@ -9,14 +12,14 @@ import {
   TYPES,
 } from './descriptor.ts';
 
-/** `protobuf.parse` only notes imports; it is `load` that would read files. @throws what is wrong with the text */
+/** `protobuf.parse` only records imports; unlike `load`, it reads no files. @throws if the text is invalid */
 export function parseProto(text: string): FileDescriptor {
   const tokens = tokensOf(text);
   if (tokens[0] === 'edition') throw new Error('editions are not supported: use proto2 or proto3');
   const parsed = protobuf.parse(text, new protobuf.Root(), { keepCase: true });
   const scope = parsed.package === undefined ? parsed.root : parsed.root.define(parsed.package);
   const dependency = [...(parsed.imports ?? []), ...(parsed.weakImports ?? [])];
-  // the parser does not say which are public: import | public | " | name
+  // the parser does not report which imports are public; the tokens are: import | public | " | name
   const published = tokens.filter((_, at) => tokens[at - 3] === 'import' && tokens[at - 2] === 'public');
   return {
     name: 'default',
@@ -54,7 +57,7 @@ function enumsIn({ nestedArray }: protobuf.NamespaceBase): EnumDescriptor[] {
 function messageOf(type: protobuf.Type): MessageDescriptor {
   if (Reflect.get(type, 'group') === true) throw new Error(`groups are not supported: make ${type.name} a message`);
   const isOptional = ({ options }: protobuf.Field): boolean => options?.proto3_optional === true;
-  // a descriptor has those of `optional` last
+  // a descriptor lists the synthetic oneofs of `optional` last
   const oneofs = type.oneofsArray.toSorted(
     (a, b) => Number(a.fieldsArray.some(isOptional)) - Number(b.fieldsArray.some(isOptional)),
   );

@@ -1,6 +1,9 @@
-/** Protobuf's encoding, walked and not decoded: decoders skip what they do not know, and so take almost any bytes. */
+/**
+ * Validates Protobuf's encoding without decoding it, because decoders skip unknown fields and so accept almost any
+ * bytes.
+ */
 import { Bytes } from '../bytes.ts';
-import { Unfit } from '../format.ts';
+import { PayloadMismatch } from '../format.ts';
 import { SCHEMA_LIMITS } from '../schema.ts';
 import { type FieldDescriptor, type FileDescriptor, LABEL, type MessageDescriptor, TYPES } from './descriptor.ts';
 import { type Messages, scopeOf } from './link.ts';
@@ -13,16 +16,20 @@ const WIRE_OF_TYPE: readonly number[] = TYPES.map((type) => {
   return ['float', 'fixed32', 'sfixed32'].includes(type) ? WIRE.four : WIRE.varint;
 });
 
-/** A plain payload is of the file's first message. @throws Unfit */
+/** A plain payload is checked against the file's first message. @throws PayloadMismatch */
 export function checkProtobuf(file: FileDescriptor, messages: Messages, payload: Uint8Array, isFramed: boolean): void {
   const bytes = new Bytes(payload);
   walk(messages, messageAt(file, isFramed ? indexesIn(bytes) : [0]), bytes, 0);
 }
 
-/** Which message of the file it is:  count | index*, as zigzag varints. No index stands for the first. */
+/**
+ * Reads the indexes that select the file's message: count | index*, as zigzag varints. A count of 0 means the first
+ * message.
+ */
 function indexesIn(bytes: Bytes): number[] {
   const count = bytes.zigzag();
-  if (count < 0 || count > SCHEMA_LIMITS.depth) throw new Unfit(`${count} message indexes behind the schema id`);
+  if (count < 0 || count > SCHEMA_LIMITS.depth)
+    throw new PayloadMismatch(`${count} message indexes after the schema id`);
   return count === 0 ? [0] : Array.from({ length: count }, () => bytes.zigzag());
 }
 
@@ -31,7 +38,7 @@ function messageAt(file: FileDescriptor, indexes: readonly number[]): string {
   let choice: readonly MessageDescriptor[] = file.messageType;
   for (const index of indexes) {
     const message = choice[index];
-    if (message === undefined) throw new Unfit(`the schema has no message at index ${indexes.join('.')}`);
+    if (message === undefined) throw new PayloadMismatch(`the schema has no message at index ${indexes.join('.')}`);
     name += `.${message.name}`;
     choice = message.nestedType;
   }
@@ -40,8 +47,8 @@ function messageAt(file: FileDescriptor, indexes: readonly number[]): string {
 
 /** { number << 3 | wire type, as a varint | value }* */
 function walk(messages: Messages, name: string, bytes: Bytes, depth: number): void {
-  if (depth > SCHEMA_LIMITS.depth) throw new Unfit(`nested deeper than ${SCHEMA_LIMITS.depth} levels`);
-  // none for a built-in type
+  if (depth > SCHEMA_LIMITS.depth) throw new PayloadMismatch(`nested deeper than ${SCHEMA_LIMITS.depth} levels`);
+  // undefined for a built-in type
   const message = messages.get(name);
   const seen = message?.isProto3 === false ? new Set<number>() : undefined;
   while (bytes.left > 0) {
@@ -50,7 +57,7 @@ function walk(messages: Messages, name: string, bytes: Bytes, depth: number): vo
     const field = message?.fields.get(number);
     if (field === undefined) {
       const isOpen = message?.descriptor.extensionRange.some(({ start, end }) => number >= start && number < end);
-      if (isOpen === false || number === 0) throw new Unfit(`${name.slice(1)} has no field ${number}`);
+      if (isOpen === false || number === 0) throw new PayloadMismatch(`${name.slice(1)} has no field ${number}`);
       skip(bytes, wire);
       continue;
     }
@@ -58,12 +65,12 @@ function walk(messages: Messages, name: string, bytes: Bytes, depth: number): vo
     try {
       value(messages, field, wire, bytes, depth);
     } catch (thrown) {
-      throw Unfit.within(field.name, thrown);
+      throw PayloadMismatch.within(field.name, thrown);
     }
   }
   const missing =
     seen && message?.descriptor.field.find((one) => one.label === LABEL.required && !seen.has(one.number));
-  if (missing !== undefined) throw new Unfit(`the required field ${missing.name} is missing`);
+  if (missing !== undefined) throw new PayloadMismatch(`the required field ${missing.name} is missing`);
 }
 
 function value(messages: Messages, field: FieldDescriptor, wire: number, bytes: Bytes, depth: number): void {
@@ -71,7 +78,7 @@ function value(messages: Messages, field: FieldDescriptor, wire: number, bytes: 
   const expected = WIRE_OF_TYPE[type] ?? WIRE.varint;
   if (wire === WIRE.sized && expected !== WIRE.sized && label === LABEL.repeated)
     for (const packed = new Bytes(bytes.take(bytes.varint())); packed.left > 0; ) skip(packed, expected);
-  else if (wire !== expected) throw new Unfit(`wire type ${wire} is not that of ${TYPES[type]}`);
+  else if (wire !== expected) throw new PayloadMismatch(`wire type ${wire} does not match ${TYPES[type]}`);
   else if (TYPES[type] === 'message') walk(messages, typeName, new Bytes(bytes.take(bytes.varint())), depth + 1);
   else if (TYPES[type] === 'string') bytes.text(bytes.varint());
   else skip(bytes, wire);
@@ -81,5 +88,5 @@ function skip(bytes: Bytes, wire: number): void {
   if (wire === WIRE.varint) bytes.varint();
   else if (wire === WIRE.sized) bytes.skip(bytes.varint());
   else if (wire === WIRE.eight || wire === WIRE.four) bytes.skip(wire === WIRE.eight ? 8 : 4);
-  else throw new Unfit(`wire type ${wire}`);
+  else throw new PayloadMismatch(`wire type ${wire}`);
 }

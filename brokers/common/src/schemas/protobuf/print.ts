@@ -1,4 +1,6 @@
-/** From a linked descriptor to the text of a .proto file. It is also the normal form: a text and its descriptor print alike. */
+/**
+ * Prints a linked descriptor as a .proto file. This is also the normal form: a text and its descriptor print the same.
+ */
 import {
   type EnumDescriptor,
   type FieldDescriptor,

@@ -7,14 +7,14 @@ import type { Version } from './connect.ts';
 
 export interface Ack {
   readonly packetId: number;
-  /** Success where the packet leaves it out, and before MQTT 5. */
+  /** Success if the packet omits it, and before MQTT 5. */
   readonly reason: number;
 }
 
 /**
- * What PUBACK, PUBREC, PUBREL and PUBCOMP have in common:
+ * The layout shared by PUBACK, PUBREC, PUBREL and PUBCOMP:
  *
- *     packet id u16 | reason u8 (5, may be left out with all behind it) | properties (5, may be left out)
+ *     packet id u16 | reason u8 (5, may be omitted with all that follows) | properties (5, may be omitted)
  */
 export function decodeAck(body: Uint8Array, version: Version, packet: string, reasons: ReadonlySet<number>): Ack {
   const reader = new ByteReader(body);
@@ -31,7 +31,7 @@ export function decodeAck(body: Uint8Array, version: Version, packet: string, re
   return { packetId, reason };
 }
 
-/** The short form where it says the same [section 3.4.2.1]. @returns the size of the packet */
+/** Uses the short form where it is equivalent [section 3.4.2.1]. @returns the size of the packet */
 export function writeAck(out: PacketOutput, firstByte: number, { packetId, reason }: Ack, version: Version): number {
   const bytes = version === 5 && reason !== REASON.success ? 5 : 4;
   const at = out.claim(bytes);
@@ -44,7 +44,7 @@ export function writeAck(out: PacketOutput, firstByte: number, { packetId, reaso
   return bytes;
 }
 
-/** The flags of the first byte must be as the spec fixes them. */
+/** Checks that the flags of the first byte have the value that the spec requires. */
 export function checkFlags(firstByte: number, flags: number, packet: string): void {
   if ((firstByte & 0x0f) !== flags) throw malformed(`flags of a ${packet} that are not ${flags} [MQTT-2.1.3-1]`);
 }

@@ -5,7 +5,7 @@ import type { Version } from './connect.ts';
 export interface Connack {
   readonly type: 'connack';
   readonly sessionPresent: boolean;
-  /** A reason code of MQTT 5, a return code of MQTT 3. */
+  /** An MQTT 5 reason code, or an MQTT 3 return code. */
   readonly code: number;
   readonly properties: Properties;
 }

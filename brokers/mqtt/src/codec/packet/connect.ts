@@ -10,7 +10,7 @@ export interface Connect {
   readonly type: 'connect';
   /** Protocol level: 3 is MQTT 3.1, 4 is 3.1.1. */
   readonly version: Version;
-  /** Another broker: it must not get back what it sends. */
+  /** The client is another broker, which must not receive its own messages. */
   readonly isBridge?: true;
   readonly cleanStart: boolean;
   /** Seconds; 0: none. */
@@ -31,10 +31,10 @@ export interface Will {
 }
 
 /**
- *     protocol name string | protocol level u8 | connect flags u8 | keep alive u16 | properties (5)
+ * protocol name string | protocol level u8 | connect flags u8 | keep alive u16 | properties (5)
  *       | client id string | will properties (5), will topic string, will payload binary | user name string | password binary
  *
- * @throws ConnectRefused when there is something to answer, MqttError when the connection just ends.
+ * @throws ConnectRefused if a CONNACK should be sent, MqttError if the connection is just closed.
  */
 export function decodeConnect(firstByte: number, body: Uint8Array): Connect {
   const reader = new ByteReader(body);
@@ -44,7 +44,7 @@ export function decodeConnect(firstByte: number, body: Uint8Array): Connect {
 }
 
 function decodeRest(firstByte: number, reader: ByteReader, version: Version): Connect {
-  // MQTT 3.1 gives DUP, QoS and RETAIN of a CONNECT no meaning, and clients of its time set them
+  // MQTT 3.1 gives DUP, QoS and RETAIN of a CONNECT no meaning, and old clients set them
   if (version > 3 && (firstByte & 0x0f) !== 0) throw malformed('flags of a CONNECT that are not 0 [MQTT-2.1.3-1]');
   const flags = reader.u8();
   if (version > 3 && (flags & 0x01) !== 0) throw malformed('the reserved connect flag is set [MQTT-3.1.2-3]');
@@ -68,7 +68,7 @@ function decodeRest(firstByte: number, reader: ByteReader, version: Version): Co
       2,
       'an empty client id without a clean session [MQTT-3.1.3-8]',
     );
-  // in this order on the wire, so in this order here
+  // the fields are evaluated in wire order
   const will: Will | undefined = hasWill
     ? {
         // willQos was checked above
@@ -85,7 +85,7 @@ function decodeRest(firstByte: number, reader: ByteReader, version: Version): Co
   return { type: 'connect', version, cleanStart, keepAlive, clientId, will, username, password, properties };
 }
 
-/** Mosquitto's bridges set the top bit of the level, and others have learnt it from them. */
+/** Mosquitto's bridges set the top bit of the protocol level, and other brokers do the same. */
 const BRIDGE = 0x80;
 
 function readVersion(reader: ByteReader): { version: Version; isBridge: boolean } {
@@ -108,12 +108,12 @@ function readClientId(reader: ByteReader, version: Version): string {
     return reader.name();
   } catch (error) {
     const length = ((reader.bytes[at] ?? 0) << 8) + (reader.bytes[at + 1] ?? 0);
-    if (reader.end - at < 2 + length) throw error; // cut off, not unfit
-    throw new ConnectRefused(5, REASON.clientIdInvalid, 2, 'a client id that is not fit to be one [MQTT-3.1.3-4]');
+    if (reader.end - at < 2 + length) throw error; // truncated rather than invalid
+    throw new ConnectRefused(5, REASON.clientIdInvalid, 2, 'an invalid client id [MQTT-3.1.3-4]');
   }
 }
 
-/** MQTT 5 lets a server say what was wrong before it closes. [MQTT-3.1.4-1] */
+/** MQTT 5 lets a server report the error in a CONNACK before it closes. [MQTT-3.1.4-1] */
 function withConnack(decode: () => Connect): Connect {
   try {
     return decode();

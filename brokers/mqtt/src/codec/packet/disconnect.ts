@@ -21,7 +21,7 @@ export function decodeDisconnect(firstByte: number, body: Uint8Array, version: V
   return { type: 'disconnect', reason, properties };
 }
 
-/** Sent to MQTT 5 clients only: before, a server had no DISCONNECT. */
+/** Sent to MQTT 5 clients only. In earlier versions a server cannot send DISCONNECT. */
 export function encodeDisconnect(reason: number): Buffer {
   return Buffer.of(0xe0, 1, reason);
 }
@@ -29,6 +29,6 @@ export function encodeDisconnect(reason: number): Buffer {
 const DISCONNECT_RULES = {
   packet: 'DISCONNECT',
   otherwise: REASON.protocolError,
-  // Mosquitto's suite has clients send a server reference, and takes it
+  // Mosquitto's test suite has clients send a server reference, and expects it to be accepted
   allowed: new Set<PropertyName>(['sessionExpiry', 'reasonString', 'user', 'serverReference']),
 };

@@ -15,7 +15,7 @@ import { decodeSubscribe, type Subscribe } from './subscribe.ts';
 import { encodeUnsuback, type Unsuback } from './unsuback.ts';
 import { decodeUnsubscribe, type Unsubscribe } from './unsubscribe.ts';
 
-/** What clients send. */
+/** Packets that clients send. */
 export type Incoming =
   | Connect
   | Publish
@@ -28,7 +28,7 @@ export type Incoming =
   | Pingreq
   | Disconnect;
 
-/** What this server sends, a PUBLISH aside. */
+/** Packets that this server sends, except PUBLISH. */
 export type Control =
   | Connack
   | Puback
@@ -42,7 +42,7 @@ export type Control =
 
 export type Outgoing = Control | Publish;
 
-/** `version`: as the CONNECT said; undefined before it. @throws MqttError, ConnectRefused */
+/** `version` comes from the CONNECT, and is undefined before it. @throws MqttError, ConnectRefused */
 export function decodePacket(firstByte: number, body: Uint8Array, version: Version | undefined): Incoming {
   const type = firstByte >> 4;
   if (version === undefined) {
@@ -120,7 +120,7 @@ function encodeRare(packet: Exclude<Control, Puback | Pubrec | Pubrel | Pubcomp 
   }
 }
 
-/** MQTT 3.1 sets DUP on any packet that is sent again; later versions on a PUBLISH alone. */
+/** MQTT 3.1 sets DUP on any retransmitted packet; later versions only on a PUBLISH. */
 function withoutDup(firstByte: number, version: Version): number {
   return version === 3 ? firstByte & ~0x08 : firstByte;
 }

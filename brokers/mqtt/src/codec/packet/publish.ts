@@ -12,7 +12,7 @@ export interface Publish {
   readonly qos: QoS;
   readonly dup: boolean;
   readonly retain: boolean;
-  /** Empty when a topic alias stands for it. */
+  /** Empty when a topic alias replaces it. */
   readonly topic: string;
   /** 0 for QoS 0. */
   readonly packetId: number;
@@ -28,7 +28,7 @@ export function decodePublish(firstByte: number, body: Uint8Array, version: Vers
   if (qos === 3) throw malformed('QoS 3 [MQTT-3.3.1-4]');
   if (qos === 0 && dup && version > 3) throw malformed('DUP at QoS 0 [MQTT-3.3.1-2]');
   const reader = new ByteReader(body);
-  // empty: a topic alias may stand for it
+  // the name may be empty if a topic alias replaces it
   const aliased = version === 5 && body[0] === 0 && body[1] === 0;
   const topic = aliased ? reader.string() : reader.topicName();
   const packetId = qos === 0 ? 0 : reader.u16();
@@ -48,7 +48,7 @@ export function decodePublish(firstByte: number, body: Uint8Array, version: Vers
   };
 }
 
-/** Payloads up to this size are copied behind their header, larger ones follow as they are. */
+/** Payloads up to this size are copied after their header; larger ones are written without a copy. */
 const COPY_BYTES = 1024;
 
 /** @returns the size of the packet */
@@ -82,7 +82,7 @@ export function writePublish(out: PacketOutput, packet: Publish, version: Versio
   return bytes;
 }
 
-/** A packet that was written: it lies there unchanged for as long as somebody holds the page. */
+/** A written packet. Its bytes stay unchanged as long as the page is referenced. */
 interface Written extends Pick<Publish, 'topic' | 'payload'> {
   readonly first: number;
   readonly page: Buffer;
@@ -91,7 +91,10 @@ interface Written extends Pick<Publish, 'topic' | 'payload'> {
   readonly idAt: number;
 }
 
-/** The small packet that was written last, before MQTT 5: of many subscribers each gets the same, but for the packet id. */
+/**
+ * The last small packet written for a version before MQTT 5. In a fan-out every subscriber gets the same bytes, except
+ * for the packet id.
+ */
 let last: Written = {
   first: 0,
   topic: '',

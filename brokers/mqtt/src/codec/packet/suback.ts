@@ -5,9 +5,9 @@ import type { Version } from './connect.ts';
 export interface Suback {
   readonly type: 'suback';
   readonly packetId: number;
-  /** One a filter, in order [MQTT-3.8.4-6]: the granted QoS, or why not. */
+  /** One per filter, in order [MQTT-3.8.4-6]: the granted QoS, or a failure code. */
   readonly codes: readonly number[];
-  /** For people (5). */
+  /** Human-readable reason string (MQTT 5). */
   readonly reason?: string;
 }
 

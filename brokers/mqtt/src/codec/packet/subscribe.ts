@@ -24,7 +24,10 @@ export interface SubscribeRequest {
   readonly retainHandling: 0 | 1 | 2;
 }
 
-/** `82 | packet id u16 | properties (5) | { filter string | options u8 }+`, options: QoS 3, no local 4, retain as published 8, retain handling 30 (5) */
+/**
+ * `82 | packet id u16 | properties (5) | { filter string | options u8 }+`, options: QoS 3, no local 4, retain as
+ * published 8, retain handling 30 (5)
+ */
 export function decodeSubscribe(firstByte: number, body: Uint8Array, version: Version): Subscribe {
   checkFlags(firstByte, 2, 'SUBSCRIBE'); // [MQTT-3.8.1-1]
   const reader = new ByteReader(body);

@@ -4,7 +4,7 @@ import type { Version } from './connect.ts';
 export interface Unsuback {
   readonly type: 'unsuback';
   readonly packetId: number;
-  /** One a filter; not sent before MQTT 5. */
+  /** One per filter; not sent before MQTT 5. */
   readonly codes: readonly number[];
 }
 

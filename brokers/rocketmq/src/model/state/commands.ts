@@ -1,25 +1,28 @@
-/** What the broker's machine is asked, and what it answers: plain values, which any node can send to the owner. */
+/**
+ * The commands and replies of the broker's state machine. They are plain values, so any node can send them to the
+ * owner.
+ */
 import { type Answer, answerTo, type Reply, type StateRecord, type Step, type Where } from '@robustmq/broker-common';
 
 export const STATE_TOPIC = '__robust.rocketmq';
 
-export interface Place {
+export interface ShardRef {
   readonly topicId: string;
   readonly shard: number;
 }
 
-/** Of a half message. */
-export interface About extends Place {
+/** The metadata of a half message. */
+export interface HalfMetadata extends ShardRef {
   readonly topic: string;
   readonly producerGroup?: string | undefined;
-  /** Tells a second try from another message with the same id. */
+  /** Distinguishes a retry from a different message with the same id. */
   readonly digest: string;
 }
 
-/** What the machine tells its host: a half message has waited for long enough. */
-export interface Due {
+/** The state machine's notification to its host that a half message is due. */
+export interface DueHalf {
   readonly id: string;
-  readonly about: About;
+  readonly about: HalfMetadata;
   readonly batch: Uint8Array;
   readonly checks: number;
   readonly verdict: 'ask' | 'commit' | 'rollback';
@@ -27,37 +30,40 @@ export interface Due {
 
 type OfHalf = { readonly id: string };
 type OfGroup = { readonly group: string };
-type OfLocks = OfGroup & { readonly clientId: string; readonly places: readonly Place[] };
+type OfLocks = OfGroup & { readonly clientId: string; readonly places: readonly ShardRef[] };
 type OfRequest = { readonly requestId: string };
 
 interface Commands {
   begin: [
-    OfHalf & { readonly about: About; readonly batch: Uint8Array; readonly checkAfterMs: number },
+    OfHalf & { readonly about: HalfMetadata; readonly batch: Uint8Array; readonly checkAfterMs: number },
     'stored' | 'full' | 'ending' | 'taken',
   ];
-  about: [OfHalf, About | null];
-  /** `drop`: also one that is committed, since its topic is gone. `postponed`: it is committed for good, and not in its topic yet. */
+  about: [OfHalf, HalfMetadata | null];
+  /**
+   * `drop` also deletes a committed message, because its topic is gone. `postponed` means that the commit is final but
+   * the message is not in its topic yet.
+   */
   end: [
     OfHalf & { readonly topicId: string; readonly outcome: 'commit' | 'rollback' | 'drop' },
     'ended' | 'postponed' | 'unknown',
   ];
-  /** A producer was asked. */
+  /** Records that a check was sent to a producer. */
   checked: [OfHalf, null];
-  /** The answer: false when there is no room. */
-  commit: [OfGroup & Place & { readonly offset: number }, boolean];
-  offsets: [OfGroup & { readonly topicId?: string | undefined }, readonly (Place & { readonly offset: number })[]];
-  /** The answer: for each place whether the client holds it. */
+  /** Returns false if the offset limit is reached. */
+  commit: [OfGroup & ShardRef & { readonly offset: number }, boolean];
+  offsets: [OfGroup & { readonly topicId?: string | undefined }, readonly (ShardRef & { readonly offset: number })[]];
+  /** Returns for each queue whether the client holds its lock. */
   lock: [OfLocks & OfRequest, readonly boolean[]];
-  /** The client has not waited for the answer to this `lock`. The answer: for each place whether others may take it now. */
+  /** The client did not wait for the response to this `lock`. Returns for each queue whether others may lock it now. */
   abandon: [OfLocks & OfRequest, readonly boolean[]];
   unlock: [OfLocks, null];
-  /** The answer: false when it is to be asked again. */
+  /** Returns false if the command must be repeated. */
   forget: [OfGroup, boolean];
-  /** Of a shard. */
+  /** Lists the groups in one shard. */
   groups: [object, readonly string[]];
-  /** Of a shard: the ids of those in which groups have offsets or locks. */
+  /** Lists the ids of topics that have offsets or locks in one shard. */
   topics: [object, readonly string[]];
-  /** Of a shard. The answer: as that to `forget`. */
+  /** Applies to one shard. Returns false if the command must be repeated. */
   forgetTopic: [{ readonly topicId: string }, boolean];
 }
 
@@ -65,8 +71,8 @@ type Type = keyof Commands;
 export type CommandOf<T extends Type> = Commands[T][0] & { readonly type: T; readonly to: Reply<Commands[T][1]> };
 export type Command = { [T in Type]: CommandOf<T> }[Type];
 
-/** `where`: the id of the message, or the group. */
-export type Ask = <T extends Type>(where: Where, type: T, request: Commands[T][0]) => Promise<Commands[T][1]>;
+/** `where` is the message id or the group, and selects the state shard. */
+export type StateCall = <T extends Type>(where: Where, type: T, request: Commands[T][0]) => Promise<Commands[T][1]>;
 
 export function answer<A>(
   { to }: { readonly to: Reply<A> },

@@ -1,48 +1,48 @@
 /**
- * Half messages. Pure.
+ * The pure state machine for half messages.
  *
  *     open -> rolled back: deleted
- *     open -> publishing -> deleted in one step with the append to its topic: after any crash there is both or neither
- *             publishing -> refused by the topic: committed for good, and tried again
+ *     open -> publishing -> deleted atomically with the append to its topic: a crash leaves both done or neither
+ *             publishing -> rejected by the topic: the commit is final, and the append is retried
  *
- * The first end counts. A half message lies here and not in its topic, so no reader waits for it.
+ * The first commit or rollback wins. A half message is stored here and not in its topic, so it blocks no reader.
  */
 import { type Answer, answerTo, DueTimes, type Reply, type StateRecord, type Step } from '@robustmq/broker-common';
 import { decodeRecords, type Shard } from '@robustmq/core';
-import { answer, type CommandOf, type Due, type Place } from './commands.ts';
+import { answer, type CommandOf, type DueHalf, type ShardRef } from './commands.ts';
 import { type Half, halfRecord, type Progress, progressRecord } from './records.ts';
 
-/** Of one of the 16 shards, in memory; each counts with {@link OVERHEAD_BYTES} more than it has. */
+/** The memory limit for each of the 16 shards. Every message counts as its size plus {@link OVERHEAD_BYTES}. */
 const MAX_BYTES = 16 * 1024 * 1024;
 const OVERHEAD_BYTES = 512;
-/** For so long one waits for a producer that can be asked: RocketMQ keeps its log as long. */
+/** How long a half message waits for a producer to check with. This matches RocketMQ's log retention. */
 const MAX_AGE_MS = 72 * 3_600_000;
-/** A commit is often refused only because this node has not heard of a new topic yet. */
+/** A commit often fails only because this node does not know a new topic yet. */
 const FIRST_RETRY_MS = 1000;
-const DUE_AT_A_TIME = 16;
-const UNASKED: Progress = { checks: 0, isCommitted: false };
+const MAX_DUE_PER_TICK = 16;
+const UNCHECKED: Progress = { checks: 0, isCommitted: false };
 
-export interface HalfSurroundings {
+export interface HalfOptions {
   readonly checkMs: number;
   readonly maxChecks: number;
-  /** Answers with the command `checked` or `end`. */
-  readonly host: Reply<Due>;
-  shardAt(place: Place): Shard | undefined;
-  /** The reserve that their topic may use then is for offsets and locks. */
+  /** Receives due messages and responds with a `checked` or `end` command. */
+  readonly host: Reply<DueHalf>;
+  shardAt(place: ShardRef): Shard | undefined;
+  /** When the disk is full, the internal topic's reserve is kept for offsets and locks. */
   isDiskFull(): boolean;
 }
 
 export class Halves {
   readonly due: DueTimes<string> = new DueTimes();
-  readonly #around: HalfSurroundings;
+  readonly #options: HalfOptions;
   readonly #halves = new Map<string, Half>();
   readonly #progress = new Map<string, Progress>();
-  /** With all who wait for the end. Not stored. */
+  /** Messages being published, with the commands that wait for the result. Not stored. */
   readonly #publishing = new Map<string, CommandOf<'end'>[]>();
   #bytes = 0;
 
-  constructor(around: HalfSurroundings) {
-    this.#around = around;
+  constructor(options: HalfOptions) {
+    this.#options = options;
   }
 
   applyHalf(id: string, half: Half | null): void {
@@ -61,10 +61,10 @@ export class Halves {
     else this.#progress.set(id, progress);
   }
 
-  /** A producer that was asked just before a restart gets its time to answer. */
+  /** Gives a producer that was checked just before a restart the full time to answer. */
   loaded(now: number): void {
     for (const [id, { isCommitted }] of this.#progress)
-      if (this.#halves.has(id)) this.due.set(id, isCommitted ? now : now + this.#around.checkMs);
+      if (this.#halves.has(id)) this.due.set(id, isCommitted ? now : now + this.#options.checkMs);
   }
 
   begin(command: CommandOf<'begin'>, now: number): Step<Answer> {
@@ -75,7 +75,7 @@ export class Halves {
       return answer(command, known.topicId === about.topicId && known.digest === about.digest ? 'stored' : 'taken');
     const half = { about, batch, storedAt: now, checkAt: now + checkAfterMs };
     const isTooMuch = this.#bytes > 0 && this.#bytes + bytesOf(half) > MAX_BYTES;
-    if (isTooMuch || this.#around.isDiskFull()) return answer(command, 'full');
+    if (isTooMuch || this.#options.isDiskFull()) return answer(command, 'full');
     return answer(command, 'stored', [halfRecord(id, half)]);
   }
 
@@ -86,7 +86,7 @@ export class Halves {
   checked(command: CommandOf<'checked'>, now: number): Step<Answer> {
     const { id } = command;
     if (!this.#halves.has(id) || this.#isCommitted(id)) return answer(command, null);
-    this.due.set(id, now + this.#around.checkMs);
+    this.due.set(id, now + this.#options.checkMs);
     return answer(command, null, [progressRecord(id, { checks: this.#progressOf(id).checks + 1, isCommitted: false })]);
   }
 
@@ -105,9 +105,9 @@ export class Halves {
   }
 
   tick(now: number): Step<Answer> {
-    const { checkMs, maxChecks, host } = this.#around;
+    const { checkMs, maxChecks, host } = this.#options;
     const out: Answer[] = [];
-    while (out.length < DUE_AT_A_TIME) {
+    while (out.length < MAX_DUE_PER_TICK) {
       const id = this.due.take(now);
       if (id === undefined) break;
       const half = this.#halves.get(id);
@@ -127,16 +127,16 @@ export class Halves {
     const waiting = [command];
     const finish = (result: 'ended' | 'postponed', records: readonly StateRecord[]): Step<Answer> => {
       this.#publishing.delete(id);
-      const told = ({ to, outcome }: CommandOf<'end'>): Answer =>
+      const replyFor = ({ to, outcome }: CommandOf<'end'>): Answer =>
         answerTo(to, outcome === 'commit' || result === 'postponed' ? result : 'unknown');
-      return { records, out: waiting.map(told) };
+      return { records, out: waiting.map(replyFor) };
     };
     const refused = (): Step<Answer> => {
       const progress = this.#progressOf(id);
-      if (!progress.isCommitted) this.due.set(id, now + Math.min(this.#around.checkMs, FIRST_RETRY_MS));
+      if (!progress.isCommitted) this.due.set(id, now + Math.min(this.#options.checkMs, FIRST_RETRY_MS));
       return finish('postponed', progress.isCommitted ? [] : [progressRecord(id, { ...progress, isCommitted: true })]);
     };
-    const shard = this.#around.shardAt(about);
+    const shard = this.#options.shardAt(about);
     if (shard === undefined) return refused();
     const messages = decodeRecords(batch).map(({ key, value, headers }) => ({
       shard,
@@ -155,7 +155,7 @@ export class Halves {
   }
 
   #progressOf(id: string): Progress {
-    return this.#progress.get(id) ?? UNASKED;
+    return this.#progress.get(id) ?? UNCHECKED;
   }
 
   #isCommitted(id: string): boolean {

@@ -1,7 +1,7 @@
-/** All that the broker has promised to remember beside queues, as one machine on a shard of its internal topic. */
+/** One state machine per shard of the internal topic. It holds all of the broker's durable state other than queues. */
 import type { Answer, Machine, Step } from '@robustmq/broker-common';
 import type { Command } from './commands.ts';
-import { type HalfSurroundings, Halves } from './halves.ts';
+import { type HalfOptions, Halves } from './halves.ts';
 import { Positions } from './positions.ts';
 import { readRecord } from './records.ts';
 
@@ -10,9 +10,9 @@ export interface State {
   readonly positions: Positions;
 }
 
-export function rocketMachine(around: HalfSurroundings): Machine<State, Command, Answer> {
+export function rocketMachine(options: HalfOptions): Machine<State, Command, Answer> {
   return {
-    create: () => ({ halves: new Halves(around), positions: new Positions() }),
+    create: () => ({ halves: new Halves(options), positions: new Positions() }),
     apply({ halves, positions }, stored) {
       const record = readRecord(stored);
       if (record.kind === 'half') halves.applyHalf(record.id, record.half);
@@ -27,7 +27,7 @@ export function rocketMachine(around: HalfSurroundings): Machine<State, Command,
     handle,
     due: ({ halves }) => halves.due.next,
     tick: ({ halves }, now) => halves.tick(now),
-    // who waits for a commit hears of its publication being refused
+    // commands that wait for a commit are answered when its publication is refused
     owed: () => [],
   };
 }

@@ -1,33 +1,36 @@
-/** Offsets of groups, and their locks on queues. Pure. Who holds a lock is stored; until when is not, and begins anew with a new owner. */
+/**
+ * The pure state machine for group offsets and queue locks. A lock's holder is stored, but its expiry is not and
+ * restarts under a new owner.
+ */
 import type { Answer, StateRecord, Step } from '@robustmq/broker-common';
-import { answer, type CommandOf, type Place } from './commands.ts';
+import { answer, type CommandOf, type ShardRef } from './commands.ts';
 import { lockRecord, offsetRecord, placeKey } from './records.ts';
 
-/** Offsets, and as many locks, of one of the 16 shards. */
+/** The limit on offsets, and separately on locks, in each of the 16 shards. */
 const MAX_ENTRIES = 100_000;
-/** RocketMQ's; clients renew every 20 s, and believe in a lock for 30. */
+/** RocketMQ's value. Clients renew every 20 s and consider a lock valid for 30 s. */
 const LOCK_MS = 60_000;
-const FORGOTTEN_AT_A_TIME = 1000;
+const MAX_DELETES_PER_STEP = 1000;
 
-interface Lock extends Place {
+interface Lock extends ShardRef {
   readonly clientId: string;
   until: number;
-  /** The request that took it, while no other can have told the client of it. */
+  /** The request that acquired the lock, as long as no other request can have reported it to the client. */
   onlyRequest: string | undefined;
 }
 
 export class Positions {
-  readonly #offsets = new ByGroup<Place & { readonly offset: number }>();
+  readonly #offsets = new ByGroup<ShardRef & { readonly offset: number }>();
   readonly #locks = new ByGroup<Lock>();
-  /** Of the command, or the load, whose records are applied. */
+  /** The time and request id of the command or load whose records are being applied. */
   #now = 0;
   #requestId: string | undefined;
 
-  applyOffset(group: string, place: Place, offset: number | null): void {
+  applyOffset(group: string, place: ShardRef, offset: number | null): void {
     this.#offsets.set(group, place, offset === null ? null : { ...place, offset });
   }
 
-  applyLock(group: string, place: Place, clientId: string | null): void {
+  applyLock(group: string, place: ShardRef, clientId: string | null): void {
     const terms = { until: this.#now + LOCK_MS, onlyRequest: this.#requestId };
     this.#locks.set(group, place, clientId === null ? null : { ...place, clientId, ...terms });
   }
@@ -65,7 +68,10 @@ export class Positions {
     return answer(command, held, records);
   }
 
-  /** Nobody would use or give up a lock of which its client has never heard. It stays stored, so the client's next try needs no write. */
+  /**
+   * Expires locks that the client never learned of and so would never use or release. They stay stored, so the client's
+   * retry needs no write.
+   */
   abandon(command: CommandOf<'abandon'>): Step<Answer> {
     const freed = command.places.map((place) => {
       const lock = this.#locks.get(command.group, place);
@@ -85,12 +91,12 @@ export class Positions {
 
   forget(command: CommandOf<'forget'>): Step<Answer> {
     const { group } = command;
-    const some = (all: readonly Place[]): readonly Place[] => all.slice(0, FORGOTTEN_AT_A_TIME);
+    const some = (all: readonly ShardRef[]): readonly ShardRef[] => all.slice(0, MAX_DELETES_PER_STEP);
     const records = [
       ...some(this.#offsets.of(group)).map((place) => offsetRecord(group, place, null)),
       ...some(this.#locks.of(group)).map((place) => lockRecord(group, place, null)),
     ];
-    return answer(command, records.length < FORGOTTEN_AT_A_TIME, records);
+    return answer(command, records.length < MAX_DELETES_PER_STEP, records);
   }
 
   groups(command: CommandOf<'groups'>): Step<Answer> {
@@ -110,7 +116,7 @@ export class Positions {
       [this.#locks, lockRecord],
     ] as const)
       for (const [group, place] of entries) {
-        if (records.length === FORGOTTEN_AT_A_TIME) return answer(command, false, records);
+        if (records.length === MAX_DELETES_PER_STEP) return answer(command, false, records);
         if (place.topicId === command.topicId) records.push(recordOf(group, place, null));
       }
     return answer(command, true, records);
@@ -121,11 +127,11 @@ class ByGroup<Entry> {
   size = 0;
   readonly #groups = new Map<string, Map<string, Entry>>();
 
-  get(group: string, place: Place): Entry | undefined {
+  get(group: string, place: ShardRef): Entry | undefined {
     return this.#groups.get(group)?.get(placeKey(place));
   }
 
-  set(group: string, place: Place, entry: Entry | null): void {
+  set(group: string, place: ShardRef, entry: Entry | null): void {
     const entries = this.#groups.get(group) ?? new Map<string, Entry>();
     this.size -= entries.size;
     if (entry === null) entries.delete(placeKey(place));

@@ -1,19 +1,19 @@
 /**
- * What `__robust.rocketmq` holds. Keys are a letter and the parts, joined by U+0000; values are rows as in Meta.
+ * The records of `__robust.rocketmq`. A key is a letter and its parts, joined by U+0000. Values use Meta's row format.
  *
  *     h message id               a half message: length u32 | row | a batch with its record
- *     c message id               how often producers were asked about it, and whether it is committed
+ *     c message id               the number of checks, and whether it is committed
  *     o group, topic id, shard   the offset of the next message
  *     l group, topic id, shard   the client that has locked the queue
  */
 import type { StateRecord } from '@robustmq/broker-common';
 import { type RowCodec, rowCodec, StorageError } from '@robustmq/core';
-import type { About, Place } from './commands.ts';
+import type { HalfMetadata, ShardRef } from './commands.ts';
 
 const SEPARATOR = '\u0000';
 
 export interface Half {
-  readonly about: About;
+  readonly about: HalfMetadata;
   readonly storedAt: number;
   readonly checkAt: number;
   readonly batch: Uint8Array;
@@ -27,8 +27,8 @@ export interface Progress {
 export type ReadRecord =
   | { readonly kind: 'half'; readonly id: string; readonly half: Half | null }
   | { readonly kind: 'progress'; readonly id: string; readonly progress: Progress | null }
-  | { readonly kind: 'offset'; readonly group: string; readonly place: Place; readonly offset: number | null }
-  | { readonly kind: 'lock'; readonly group: string; readonly place: Place; readonly clientId: string | null };
+  | { readonly kind: 'offset'; readonly group: string; readonly place: ShardRef; readonly offset: number | null }
+  | { readonly kind: 'lock'; readonly group: string; readonly place: ShardRef; readonly clientId: string | null };
 
 export function halfRecord(id: string, half: Half | null): StateRecord {
   if (half === null) return { key: keyOf('h', id), value: null };
@@ -43,15 +43,15 @@ export function progressRecord(id: string, progress: Progress | null): StateReco
   return { key: keyOf('c', id), value: progress && progressCodec.encode(progress) };
 }
 
-export function offsetRecord(group: string, place: Place, offset: number | null): StateRecord {
+export function offsetRecord(group: string, place: ShardRef, offset: number | null): StateRecord {
   return { key: keyOf('o', group, placeKey(place)), value: offset === null ? null : offsetCodec.encode({ offset }) };
 }
 
-export function lockRecord(group: string, place: Place, clientId: string | null): StateRecord {
+export function lockRecord(group: string, place: ShardRef, clientId: string | null): StateRecord {
   return { key: keyOf('l', group, placeKey(place)), value: clientId === null ? null : lockCodec.encode({ clientId }) };
 }
 
-export function placeKey({ topicId, shard }: Place): string {
+export function placeKey({ topicId, shard }: ShardRef): string {
   return keyOf(topicId, shard);
 }
 
@@ -87,7 +87,7 @@ function keyOf(...parts: readonly (string | number)[]): string {
 function codec<Row>(kind: string, isRow: (json: Record<string, unknown>) => boolean): RowCodec<Row> {
   return rowCodec(kind, 1, (json) => {
     if (!isRow(json)) throw new Error('a field is missing');
-    return json as Row; // what a newer build added stays
+    return json as Row; // fields added by newer builds are preserved
   });
 }
 

@@ -1,0 +1,270 @@
+/**
+ * The ready list for one shard of a queue's topic:
+ *
+ *     finished or unacked | in memory | counted | not read yet
+ *                       next        readTo   countedTo         end
+ *
+ * Offsets cannot be used to count messages, since transaction markers and aborted records have offsets too. Only one
+ * reading method may run at a time.
+ */
+import { type QueueAdvance, type QueueChange, recordsAt } from '@robustmq/broker-common';
+import type { Clock, Shard } from '@robustmq/core';
+import { copyOf } from '../record/record.ts';
+import type { QueueSpec } from './backing.ts';
+import { ItemReader } from './item-reader.ts';
+import type { Ownership } from './ownership.ts';
+import { readLog } from './read-log.ts';
+import { type Item, ReadyList } from './ready-list.ts';
+import { NEVER } from './rules.ts';
+
+const READ_BYTES = 256 * 1024;
+const COUNT_BYTES = 1024 * 1024;
+/** The read-ahead target. One read may add as much again, and a compressed batch adds at most `MAX_READ_WEIGHT`. */
+const AHEAD_WEIGHT = 1024 * 1024;
+const MAX_READ_WEIGHT = 8 * 1024 * 1024;
+/** An idle queue does not keep a larger first message in memory, unless it may have to drop it. */
+const MAX_IDLE_WEIGHT = 64 * 1024;
+
+export class LogReadyList extends ReadyList {
+  readonly shard: Shard;
+  /** The end offset of the shard, as far as it is known. */
+  end = 0;
+  /** Everything below this offset is stored as finished. */
+  floor = 0;
+  /** Messages that were taken from the list and are not finished, by offset, and their total weight. */
+  readonly unfinished: Map<number, Item> = new Map();
+  unfinishedWeight = 0;
+  /** The first message is large, and is not read again until a client asks for it. */
+  isHeadOnDisk = false;
+  readonly #spec: QueueSpec;
+  readonly #ownership: Ownership;
+  #readTo = 0;
+  #countedTo = 0;
+  readonly #counted = { count: 0, bytes: 0 };
+  #freshWeight = 0;
+  /** An earlier dispatcher may have delivered messages below this offset. */
+  #maybeDeliveredTo = 0;
+  /** Everything below this offset was in the shard while this node still served the queue. */
+  #confirmedTo = 0;
+  /**
+   * Unfinished messages below `#copiedTo` have their own copy of their bytes. Those below `#agedTo` were already
+   * unfinished at the previous `copyOld`.
+   */
+  #copiedTo = 0;
+  #agedTo = 0;
+  /** The highest `next` that the log may have. */
+  #reportedNext = 0;
+  /** Changes not yet reported to the log, by offset. */
+  #changes = new Map<number, QueueChange>();
+  /**
+   * Messages at or above `#reportedNext` that were taken from the list, oldest first. Most are finished before they
+   * need to be reported.
+   */
+  #taken: Item[] = [];
+
+  constructor(shard: Shard, spec: QueueSpec, ownership: Ownership) {
+    super();
+    this.shard = shard;
+    this.#spec = spec;
+    this.#ownership = ownership;
+  }
+
+  override get isStarved(): boolean {
+    return this.first === undefined && this.#readTo < this.end;
+  }
+
+  isCountedTo(offset: number): boolean {
+    return this.#countedTo >= Math.min(offset, this.end);
+  }
+
+  /** Where to wait for new records. */
+  get tail(): number {
+    return Math.max(this.end, this.#countedTo);
+  }
+
+  /** No message at or after this offset has ever been delivered. */
+  get untouched(): number {
+    return Math.max(this.#next, this.#maybeDeliveredTo);
+  }
+
+  get hasChanges(): boolean {
+    return this.#changes.size > 0 || this.#next > this.#reportedNext;
+  }
+
+  /**
+   * Resumes from the stored progress. `untouched` is the first offset that no earlier dispatcher can have delivered.
+   */
+  async resume(
+    stored: {
+      readonly floor: number;
+      readonly next: number;
+      readonly unfinished: readonly (readonly [number, number])[];
+    },
+    untouched: number,
+    clock: Clock,
+  ): Promise<void> {
+    const { lastStable, committed } = await this.shard.offsets();
+    this.end = lastStable;
+    this.floor = stored.floor;
+    this.#reportedNext = this.#readTo = this.#countedTo = stored.next;
+    this.#maybeDeliveredTo = Math.min(untouched, committed);
+    const reader = new ItemReader(this.shard, this.#spec);
+    this.#copiedTo = this.#agedTo = stored.next;
+    const returns = new Map(stored.unfinished);
+    const gone = (offset: number): void => void this.#changes.set(offset, [offset]);
+    for await (const records of recordsAt(this.shard, [...returns.keys()], { clock, gone }))
+      for (const record of records) {
+        const item = reader.ofRecord(record);
+        item.message = copyOf(item.message);
+        item.returns = returns.get(record.offset) ?? 0;
+        item.isRedelivered = true;
+        this.#trackUnfinished(item);
+        this.putBack(item);
+      }
+  }
+
+  /** Without consumers only the first message is needed, to see when it expires. */
+  wantsMore(isWanted: boolean): boolean {
+    if (this.isHeadOnDisk && !isWanted) return false;
+    return this.#readTo < this.end && (this.fresh.size === 0 || (isWanted && this.#freshWeight < AHEAD_WEIGHT));
+  }
+
+  /**
+   * `isBusy`: the queue is being consumed, so more than the first message is kept. `isLimited`: the queue has a maximum
+   * length.
+   */
+  async fill(isBusy: boolean, isLimited: boolean): Promise<void> {
+    const items: Item[] = [];
+    const reader = new ItemReader(this.shard, this.#spec);
+    let weight = 0;
+    const { next, end } = await readLog(this.shard, this.#readTo, isBusy ? READ_BYTES : 1, (cursor) => {
+      if (weight >= (isBusy ? MAX_READ_WEIGHT : 1)) return false;
+      const item = reader.at(cursor);
+      item.isRedelivered = item.offset < this.#maybeDeliveredTo;
+      items.push(item);
+      weight += item.weight;
+      return true;
+    });
+    this.isHeadOnDisk = !isBusy && !isLimited && weight > MAX_IDLE_WEIGHT && items[0]?.expiresAt === NEVER;
+    if (this.isHeadOnDisk) return;
+    if (this.shard.index > 0 && items.length > 0 && next > this.#confirmedTo) {
+      if (await this.#ownership.confirm()) this.#confirmedTo = Math.max(next, end ?? 0);
+      // a successor may be delivering them
+      else for (const item of items) item.isRedelivered ||= item.offset >= this.#confirmedTo;
+    }
+    for (const item of items) {
+      if (item.offset < this.#countedTo) this.#addCounted(-1, -item.message.body.length);
+      this.push(item);
+    }
+    this.#freshWeight += weight;
+    this.#reached(next, end, this.#readTo);
+    this.#readTo = next;
+    // retention or compaction may have removed some of the counted messages
+    if (next >= this.#countedTo || end === undefined) this.#resetCount();
+  }
+
+  async countMore(): Promise<void> {
+    let count = 0;
+    let bytes = 0;
+    const { next, end } = await readLog(this.shard, this.#countedTo, COUNT_BYTES, (cursor) => {
+      count++;
+      bytes += cursor.value?.length ?? 0;
+      return true;
+    });
+    this.#addCounted(count, bytes);
+    this.#reached(next, end, this.#countedTo);
+    this.#countedTo = next;
+  }
+
+  /** Discards the read-ahead. The messages stay counted. */
+  shrink(): void {
+    const { first } = this.fresh;
+    if (first === undefined || this.fresh.size === 1) return;
+    this.#readTo = first.offset;
+    this.#freshWeight = 0;
+    for (let item = this.fresh.shift(); item !== undefined; item = this.fresh.shift()) {
+      this.#counted.count++;
+      this.#counted.bytes += item.message.body.length;
+    }
+  }
+
+  /** Called periodically, so that a few long-held messages do not pin the whole buffers they were read in. */
+  copyOld(): void {
+    const old = [...this.unfinished.values()].filter(({ offset }) => offset >= this.#copiedTo && offset < this.#agedTo);
+    // while most are held, a copy saves little
+    if (4 * old.length <= this.#agedTo - this.#copiedTo) {
+      for (const item of old) item.message = copyOf(item.message);
+      this.#copiedTo = this.#agedTo;
+    }
+    this.#agedTo = this.#next;
+  }
+
+  /** Drops all ready and counted messages. @returns how many */
+  purge(): number {
+    const { count } = this;
+    for (let item = this.shift(); item !== undefined; item = this.shift()) this.finish(item);
+    this.#readTo = this.#countedTo;
+    this.isHeadOnDisk = false;
+    this.#resetCount();
+    return count;
+  }
+
+  /** Marks the message as finished. With a reason, that takes effect once the topic's dead letter for it is written. */
+  finish({ offset, weight, returns }: Item, reason?: 'rejected' | 'released'): void {
+    if (!this.unfinished.delete(offset)) return;
+    this.unfinishedWeight -= weight;
+    if (reason !== undefined) this.#changes.set(offset, [offset, returns + 1, reason]);
+    else if (offset < this.#reportedNext) this.#changes.set(offset, [offset]);
+  }
+
+  returned({ offset, returns }: Item): void {
+    if (offset < this.#reportedNext) this.#changes.set(offset, [offset, returns]);
+  }
+
+  /** Returns the changes to report to the log. They must be stored before the next call. */
+  takeChanges(): QueueAdvance {
+    const from = this.#reportedNext;
+    const changes = [...this.#changes.values()];
+    for (const { offset, returns } of this.#taken) if (this.unfinished.has(offset)) changes.push([offset, returns]);
+    this.#changes = new Map();
+    this.#taken = [];
+    this.#reportedNext = this.#next;
+    return { from, next: this.#reportedNext, changes };
+  }
+
+  protected override takeFresh(item: Item): void {
+    super.takeFresh(item);
+    this.#freshWeight -= item.weight;
+    this.#trackUnfinished(item);
+    // finished messages must not accumulate while the log accepts no writes
+    if (this.#taken.length > 2 * this.unfinished.size + 4096)
+      this.#taken = this.#taken.filter(({ offset }) => this.unfinished.has(offset));
+    this.#taken.push(item);
+  }
+
+  get #next(): number {
+    return this.fresh.first?.offset ?? this.#readTo;
+  }
+
+  #trackUnfinished(item: Item): void {
+    this.unfinished.set(item.offset, item);
+    this.unfinishedWeight += item.weight;
+  }
+
+  #reached(next: number, end: number | undefined, from: number): void {
+    // an empty read marks the end, whatever end was known before
+    this.end = next === from ? from : Math.max(this.end, next, end ?? 0);
+  }
+
+  #resetCount(): void {
+    this.#addCounted(-this.#counted.count, -this.#counted.bytes);
+    this.#countedTo = this.#readTo;
+  }
+
+  #addCounted(count: number, bytes: number): void {
+    this.#counted.count += count;
+    this.#counted.bytes += bytes;
+    this.count += count;
+    this.bytes += bytes;
+  }
+}

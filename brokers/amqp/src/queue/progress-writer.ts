@@ -1,0 +1,308 @@
+/**
+ * Stores the outcomes of a topic-backed queue's messages: its progress, its dead letters, and the trimming of its
+ * topic. Writes run one at a time and lag behind deliveries, so messages acknowledged just before a crash are delivered
+ * again.
+ */
+import {
+  type DispatchedQueue,
+  type Forwarded,
+  inTime,
+  mistakeIn,
+  type QueueAdvance,
+  type Steps,
+} from '@robustmq/broker-common';
+import { StorageError, sleep, type Timer } from '@robustmq/core';
+import type { DeadLetterTarget } from '../model/stored-queue.ts';
+import { toRecord } from '../record/record.ts';
+import type { QueueServices, QueueSpec } from './backing.ts';
+import { enqueueDeadLetter, isAccessRefused, MAX_PENDING_DEAD_LETTERS, retryDelayMs } from './dead-letters.ts';
+import { type DeadLetter, type DeathReason, deadLetterOf } from './death.ts';
+import { queueMovedError } from './dispatcher.ts';
+import { InFlight } from './in-flight.ts';
+import type { LogReadyList } from './log-ready-list.ts';
+import type { Item } from './ready-list.ts';
+import { rulesOf } from './rules.ts';
+import { TargetCapacity } from './target-capacity.ts';
+import { isMadeFor, moveHold } from './topic-claim.ts';
+import { progressOf, shardFor, topicNameOf } from './topics.ts';
+
+/** The pause between two writes of a busy queue. */
+const PAUSE_MS = 20;
+const RETRY_MS = 250;
+const STOP_TIMEOUT_MS = 5000;
+const WARN_EVERY_MS = 60_000;
+/**
+ * Byte limits for pending dead letters, and for one write of them. The last dead letter of a write may exceed the
+ * limit.
+ */
+const MAX_PENDING_DEAD_LETTER_BYTES = 16 * 1024 * 1024;
+const DEAD_LETTER_BATCH_BYTES = 1024 * 1024;
+/** Dead letters per write. A write is prepared in one event loop iteration. */
+const DEAD_LETTER_BATCH_COUNT = 500;
+/** How often the hold is advanced to the queue's position if acknowledged messages are kept forever. */
+const MOVE_HOLD_MS = 600_000;
+const MAX_SLEEP_MS = 3_600_000;
+
+interface PendingDeadLetter {
+  readonly reason: DeathReason;
+  /** Monotonic ms. */
+  notBefore: number;
+  wasRefused: boolean;
+}
+
+/**
+ * A message, its dead letter with the targets that get it after the write, and the records written atomically with
+ * finishing it.
+ */
+type DueDeadLetter = readonly [Item, DeadLetter, Forwarded['letters']];
+
+export class ProgressWriter {
+  readonly letters: InFlight = new InFlight();
+  readonly #shared: QueueServices;
+  readonly #spec: QueueSpec;
+  readonly #lines: readonly LogReadyList[];
+  readonly #changed: () => void;
+  readonly #progress: DispatchedQueue;
+  readonly #pendingDeadLetters = new Map<Item, PendingDeadLetter>();
+  #pendingWeight = 0;
+  /** Changes whose write has an unknown outcome. They are resent before any others. */
+  readonly #unconfirmed = new Map<LogReadyList, QueueAdvance>();
+  #waiting: { resolve(): void; reject(error: unknown): void }[] = [];
+  #running: Promise<void> | undefined;
+  #trimTimer: Timer | undefined;
+  #warnedAt = Number.NEGATIVE_INFINITY;
+  #isFailing = false;
+  #isStopped = false;
+
+  constructor(shared: QueueServices, spec: QueueSpec, lines: readonly LogReadyList[], changed: () => void) {
+    this.#shared = shared;
+    this.#spec = spec;
+    this.#lines = lines;
+    this.#changed = changed;
+    this.#progress = progressOf(shared, spec.identity);
+    this.#trimLater([], shared.clock.monotonic());
+  }
+
+  get hasDeadLetterBacklog(): boolean {
+    return (
+      this.#pendingDeadLetters.size >= MAX_PENDING_DEAD_LETTERS || this.#pendingWeight >= MAX_PENDING_DEAD_LETTER_BYTES
+    );
+  }
+
+  /** Schedules a write of the pending changes. */
+  soon(): void {
+    if (!this.#isStopped) this.#running ??= this.#run();
+  }
+
+  /** Resolves when the changes so far are durable. */
+  stored(): Promise<void> {
+    if (this.#isStopped) return Promise.reject(queueMovedError(this.#spec));
+    this.soon();
+    return new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }));
+  }
+
+  /** Waits for the changes and dead letters so far, except those that have already failed once. */
+  async flush(): Promise<void> {
+    if (this.#isFailing || (this.#running === undefined && !this.#hasWork())) return;
+    const dying = [...this.#pendingDeadLetters];
+    do await this.stored();
+    while (dying.some(([item, { notBefore }]) => notBefore === 0 && this.#pendingDeadLetters.has(item)));
+  }
+
+  /** The message stays unfinished until its dead letters are written. */
+  deadLetter(item: Item, reason: DeathReason): void {
+    this.#pendingDeadLetters.set(item, { reason, notBefore: 0, wasRefused: false });
+    this.#pendingWeight += item.weight;
+    this.soon();
+  }
+
+  /** `endTurn` is the final write. */
+  async stop(endTurn: () => Promise<void> | undefined): Promise<void> {
+    if (this.#isStopped) return;
+    this.#isStopped = true;
+    this.#trimTimer?.cancel();
+    const last = async (): Promise<void> => {
+      await this.#running;
+      await this.#write()
+        .then(endTurn)
+        .catch((err: unknown) => this.#shared.logger.debug({ err }, 'a queue stopped without saving its state'));
+    };
+    await inTime(this.#shared.clock, STOP_TIMEOUT_MS, last());
+    for (const { reject } of this.#waiting.splice(0)) reject(queueMovedError(this.#spec));
+  }
+
+  /** Never rejects. */
+  async #run(): Promise<void> {
+    const { clock } = this.#shared;
+    await undefined; // batch everything that the dispatcher does in this tick into one write
+    while (!this.#isStopped && this.#hasWork()) {
+      let pauseMs = PAUSE_MS;
+      try {
+        await this.#write();
+      } catch (error) {
+        this.#failed(error);
+        pauseMs = RETRY_MS;
+      }
+      this.#isFailing = pauseMs === RETRY_MS;
+      if (this.#waiting.length === 0 || this.#isFailing) await sleep({ clock }, pauseMs);
+    }
+    this.#running = undefined;
+  }
+
+  #hasWork(): boolean {
+    const waits = this.#waiting.length + this.#pendingDeadLetters.size + this.#unconfirmed.size;
+    return waits > 0 || this.#lines.some((line) => line.hasChanges);
+  }
+
+  async #write(): Promise<void> {
+    // collect these first: a message must be stored as unfinished before the log can finish it
+    const dying = this.#pendingDeadLetters.size === 0 ? [] : await this.#shared.budget.run(this.#dueDeadLetters());
+    const waiting = this.#waiting.splice(0);
+    const outcomes = await Promise.allSettled(this.#lines.map((line) => this.#advance(line)));
+    const failure = outcomes.find((outcome) => outcome.status === 'rejected');
+    if (failure !== undefined) {
+      this.#waiting.push(...waiting);
+      throw failure.reason;
+    }
+    for (const { resolve } of waiting) resolve();
+    if (dying.length === 0) return;
+    await Promise.all(this.#lines.map((line) => this.#forward(line, dying)));
+    this.#changed();
+  }
+
+  async #advance(line: LogReadyList): Promise<void> {
+    for (const isNew of [false, true]) {
+      const changes = isNew && line.hasChanges ? line.takeChanges() : this.#unconfirmed.get(line);
+      if (changes === undefined) continue;
+      this.#unconfirmed.set(line, changes);
+      line.floor = (await this.#progress.advance(line.shard, changes)) ?? line.floor;
+      this.#unconfirmed.delete(line);
+    }
+  }
+
+  /** The dead letters to write now. A message without a dead-letter target is finished. */
+  *#dueDeadLetters(): Steps<DueDeadLetter[]> {
+    const { clock, surroundings } = this.#shared;
+    const now = clock.monotonic();
+    const due: DueDeadLetter[] = [];
+    const room = new TargetCapacity();
+    let bytes = 0;
+    // skip those added meanwhile, or acknowledgements might never be written
+    let left = this.#pendingDeadLetters.size;
+    for (const [item, dying] of this.#pendingDeadLetters) {
+      if (bytes >= DEAD_LETTER_BATCH_BYTES || due.length >= DEAD_LETTER_BATCH_COUNT || left-- === 0) break;
+      if (dying.notBefore > now) continue;
+      try {
+        const letter = yield* deadLetterOf(item.message, dying.reason, this.#spec, surroundings, clock.wall());
+        const full = letter === undefined ? [] : yield* room.reserve(letter);
+        if (full === undefined) break;
+        const { message = item.message, targets = [] } = letter ?? {};
+        if (targets.length === 0) this.#shared.losses.discarded(this.#spec.identity, 'no_dead_letter_route');
+        const isWritten = (target: DeadLetterTarget): boolean =>
+          target.identity.node === undefined && !full.includes(target);
+        const letters = yield* this.#recordsOf({ message, targets: targets.filter(isWritten) });
+        const rest = { message, targets: targets.filter((target) => !isWritten(target)) };
+        if (letters.length === 0) yield* this.#finishDeadLetter(item, rest);
+        else due.push([item, rest, letters]);
+        bytes += item.weight * letters.length;
+      } catch (error) {
+        dying.notBefore = now + retryDelayMs(this.#pendingDeadLetters.size);
+        if (isAccessRefused(error))
+          this.#shared.losses.deadLetterRefused(this.#spec.identity, error, !dying.wasRefused);
+        else this.#failed(error);
+        dying.wasRefused ||= isAccessRefused(error);
+      }
+      yield;
+    }
+    this.#changed();
+    return due;
+  }
+
+  /** @throws the error with which one of the targets rejects the dead letter */
+  *#recordsOf({ message, targets }: DeadLetter): Steps<Forwarded['letters']> {
+    const { storage, clock } = this.#shared;
+    const letters: Forwarded['letters'][number][] = [];
+    for (const { identity } of targets) {
+      const topic = storage.topic(topicNameOf(identity.vhost, identity.name));
+      if (topic === undefined) throw new StorageError('TOPIC_UNKNOWN', `the queue ${identity.name} has no topic`);
+      const shard = shardFor(storage, topic, { identity, rules: rulesOf(identity) }, message);
+      const letter = { shard, record: toRecord(message, identity.name, clock.wall()) };
+      const invalid = mistakeIn(letter);
+      if (invalid !== undefined) throw invalid;
+      letters.push(letter);
+      yield;
+    }
+    return letters;
+  }
+
+  async #forward(line: LogReadyList, all: readonly DueDeadLetter[]): Promise<void> {
+    const { clock, budget } = this.#shared;
+    const own = all.filter(([item]) => item.line === line.shard.index);
+    if (own.length === 0) return;
+    const messages = own.map(([{ offset }, , letters]) => ({ offset, letters }));
+    const { ended, error } = await this.#progress.forward(line.shard, messages);
+    if (error !== undefined) this.#failed(error);
+    const isEnded = new Set(ended);
+    for (const [item, letter] of own) {
+      const dying = this.#pendingDeadLetters.get(item);
+      if (isEnded.has(item.offset)) await budget.run(this.#finishDeadLetter(item, letter));
+      else if (dying !== undefined) dying.notBefore = clock.monotonic() + retryDelayMs(this.#pendingDeadLetters.size);
+    }
+  }
+
+  /**
+   * In-memory queues get the dead letter last, since they cannot take part in the atomic write. So do full queues,
+   * which apply their `x-overflow` to it.
+   */
+  *#finishDeadLetter(item: Item, { message, targets }: DeadLetter): Steps {
+    this.#pendingDeadLetters.delete(item);
+    this.#pendingWeight -= item.weight;
+    this.#lines[item.line]?.finish(item);
+    yield* enqueueDeadLetter(message, targets, this.letters);
+  }
+
+  /** Schedules trimming of the messages that were finished at `since`, once they have been kept long enough. */
+  #trimLater(floors: readonly number[], since: number): void {
+    const { clock, keepAcknowledgedMs } = this.#shared;
+    if (this.#isStopped) return;
+    const keepMs = keepAcknowledgedMs < 0 ? MOVE_HOLD_MS : keepAcknowledgedMs;
+    // the first floors are those that the ready lists are loaded with
+    const leftMs = floors.length === 0 ? RETRY_MS : since + keepMs - clock.monotonic();
+    this.#trimTimer = clock.timer(Math.min(Math.max(leftMs, RETRY_MS), MAX_SLEEP_MS), () => {
+      if (leftMs > MAX_SLEEP_MS) this.#trimLater(floors, since);
+      else void this.#trim(floors);
+    });
+  }
+
+  /** Never rejects. */
+  async #trim(floors: readonly number[]): Promise<void> {
+    await this.#release(floors).catch((error: unknown) => this.#failed(error));
+    const reached = this.#lines.map(({ floor }) => floor);
+    this.#trimLater(reached, this.#shared.clock.monotonic());
+  }
+
+  /**
+   * A queue trims a topic that was created for it. In any other topic, the topic's settings decide what happens to
+   * finished messages.
+   */
+  async #release(floors: readonly number[]): Promise<void> {
+    const { storage, keepAcknowledgedMs } = this.#shared;
+    const topic = storage.topicById(this.#lines[0]?.shard.topic.id ?? '');
+    if (topic === undefined || this.#isStopped) return;
+    if (keepAcknowledgedMs < 0 || !isMadeFor(topic, this.#spec.identity))
+      return await moveHold(storage, topic, this.#spec, floors);
+    for (const [at, floor] of floors.entries())
+      if (floor > 0 && !this.#isStopped)
+        await this.#lines[at]?.shard.trim(floor).catch((error: unknown) => this.#failed(error));
+  }
+
+  #failed(err: unknown): void {
+    const { clock, logger } = this.#shared;
+    if (this.#isStopped || clock.monotonic() - this.#warnedAt < WARN_EVERY_MS) return;
+    this.#warnedAt = clock.monotonic();
+    logger.warn(
+      { err, queue: this.#spec.identity.name },
+      'failed to write the state or a dead letter of a queue; retrying',
+    );
+  }
+}

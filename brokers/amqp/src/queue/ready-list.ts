@@ -1,0 +1,78 @@
+import type { Message } from '../model/message.ts';
+import { Fifo } from './fifo.ts';
+
+/** A queue message held in memory. */
+export interface Item {
+  /** The index of its ready list. */
+  readonly line: number;
+  readonly offset: number;
+  message: Message;
+  /** Approximate memory use in bytes. */
+  readonly weight: number;
+  /** Wall times in ms. */
+  readonly timestamp: number;
+  readonly expiresAt: number;
+  /** How often a consumer has requeued it. */
+  returns: number;
+  isRedelivered: boolean;
+}
+
+/** Memory overhead of an item, in addition to its bytes. */
+export const ITEM_BYTES = 256;
+
+/** The ready messages of one priority, oldest first: requeued messages, then those never delivered. */
+export class ReadyList {
+  /** Both include messages that are not in memory. `bytes` counts bodies only. */
+  count = 0;
+  bytes = 0;
+  protected readonly fresh: Fifo<Item> = new Fifo();
+  /** Oldest last. */
+  readonly #returned: Item[] = [];
+  #isSorted = true;
+
+  /** True if the next message is known to exist but is not in memory yet. */
+  get isStarved(): boolean {
+    return false;
+  }
+
+  get hasReturned(): boolean {
+    return this.#returned.length > 0;
+  }
+
+  get first(): Item | undefined {
+    if (!this.#isSorted) this.#returned.sort((a, b) => b.offset - a.offset);
+    this.#isSorted = true;
+    return this.#returned.at(-1) ?? this.fresh.first;
+  }
+
+  push(item: Item): void {
+    this.fresh.push(item);
+    this.#count(item, 1);
+  }
+
+  /** Requeues the item at its original position. */
+  putBack(item: Item): void {
+    if (item.offset > (this.#returned.at(-1)?.offset ?? item.offset)) this.#isSorted = false;
+    this.#returned.push(item);
+    this.#count(item, 1);
+  }
+
+  /** Removes and returns `first`. */
+  shift(): Item | undefined {
+    const item = this.first;
+    if (item === undefined) return undefined;
+    if (this.#returned.pop() === undefined) this.takeFresh(item);
+    this.#count(item, -1);
+    return item;
+  }
+
+  /** Called when an item is removed for the first time. */
+  protected takeFresh(_item: Item): void {
+    this.fresh.shift();
+  }
+
+  #count({ message }: Item, sign: number): void {
+    this.count += sign;
+    this.bytes += sign * message.body.length;
+  }
+}

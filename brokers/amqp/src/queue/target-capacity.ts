@@ -1,0 +1,59 @@
+import type { Steps } from '@robustmq/broker-common';
+import type { DeadLetterTarget } from '../model/stored-queue.ts';
+import type { DeadLetter } from './death.ts';
+import { refusesWhenFull, rulesOf } from './rules.ts';
+
+interface Capacity {
+  count: number;
+  bytes: number;
+  /** Dead letters of the current write have reserved part of it. */
+  isReserved: boolean;
+}
+
+/**
+ * Tracks the capacity of `reject-publish` queues during one write of dead letters. That write goes straight to their
+ * topics, and so bypasses their own check.
+ */
+export class TargetCapacity {
+  readonly #capacities = new Map<string, Capacity | { readonly error: unknown }>();
+
+  /**
+   * @returns the targets that are full; undefined if earlier dead letters of this write would fill one, so that it has
+   * to be counted again
+   * @throws the error from counting a target
+   */
+  *reserve({ message, targets }: DeadLetter): Steps<DeadLetterTarget[] | undefined> {
+    const full: DeadLetterTarget[] = [];
+    for (const target of targets) {
+      const capacity = yield* this.#capacityOf(target);
+      if (capacity === undefined) continue;
+      if (capacity.count > 0 && capacity.bytes >= message.body.length) {
+        capacity.count--;
+        capacity.bytes -= message.body.length;
+        capacity.isReserved = true;
+      } else if (capacity.isReserved) return undefined;
+      else full.push(target);
+    }
+    return full;
+  }
+
+  *#capacityOf({ identity, queue }: DeadLetterTarget): Steps<Capacity | undefined> {
+    if (identity.node !== undefined) return undefined;
+    if (!this.#capacities.has(identity.id)) {
+      const rules = rulesOf(identity);
+      if (!refusesWhenFull(rules)) return undefined;
+      yield queue.counts({ isUse: false }).then(
+        ({ messages, bytes = 0 }) =>
+          this.#capacities.set(identity.id, {
+            count: rules.maxLength - messages,
+            bytes: rules.maxBytes - bytes,
+            isReserved: false,
+          }),
+        (error: unknown) => this.#capacities.set(identity.id, { error }),
+      );
+    }
+    const capacity = this.#capacities.get(identity.id);
+    if (capacity !== undefined && 'error' in capacity) throw capacity.error;
+    return capacity;
+  }
+}

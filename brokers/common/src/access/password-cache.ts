@@ -1,0 +1,28 @@
+import { createHmac } from 'node:crypto';
+import { secretBytes } from './secrets.ts';
+import { setNewest } from './set-newest.ts';
+
+const MAX_CACHED = 100_000;
+
+/**
+ * Caches recently verified passwords, so that ten thousand devices reconnecting at once don't each cost a key
+ * derivation. Only an HMAC is kept, with a key that exists only in this process.
+ */
+export class PasswordCache {
+  readonly #secret = secretBytes(32);
+  /** By user, oldest first. */
+  readonly #digests = new Map<string, string>();
+
+  /** `keys` is the user's current stored key, so a replaced password no longer matches. */
+  has(user: string, password: Uint8Array | string, keys: Uint8Array): boolean {
+    return this.#digests.get(user) === this.#digest(password, keys);
+  }
+
+  add(user: string, password: Uint8Array | string, keys: Uint8Array): void {
+    setNewest(this.#digests, user, this.#digest(password, keys), MAX_CACHED);
+  }
+
+  #digest(password: Uint8Array | string, keys: Uint8Array): string {
+    return createHmac('sha256', this.#secret).update(keys).update(password).digest('base64');
+  }
+}

@@ -1,0 +1,28 @@
+import { type AppendRoom, type RecordToWrite, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
+
+/**
+ * Tracks the remaining capacity of size-limited topics during one round of due messages. A batch that does not fit
+ * would be refused as a whole.
+ */
+export class TopicCapacities {
+  readonly #storage: Pick<StorageAdapter, 'roomIn'>;
+  readonly #capacities = new Map<string, Promise<{ -readonly [Key in keyof AppendRoom]: number }>>();
+
+  constructor(storage: Pick<StorageAdapter, 'roomIn'>) {
+    this.#storage = storage;
+  }
+
+  /** Undefined if the topic has no limit. @throws QUEUE_FULL, or the error from looking up the capacity */
+  reserve(topic: Topic, { value }: Pick<RecordToWrite, 'value'>): Promise<void> | undefined {
+    const asked = this.#capacities.get(topic.id) ?? this.#storage.roomIn?.(topic)?.then((room) => ({ ...room }));
+    if (asked === undefined) return undefined;
+    this.#capacities.set(topic.id, asked);
+    return asked.then((room) => {
+      const bytes = value?.length ?? 0;
+      if (room.records < 1 || room.bytes < bytes)
+        throw new StorageError('QUEUE_FULL', `the queue on the topic ${topic.name} is full`);
+      room.records--;
+      room.bytes -= bytes;
+    });
+  }
+}

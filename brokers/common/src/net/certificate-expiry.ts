@@ -1,0 +1,41 @@
+import { X509Certificate } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import type { TlsValues } from '@robustmq/core/config';
+
+const DAY_MS = 86_400_000;
+const WARN_MS = 14 * DAY_MS;
+const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
+
+/**
+ * Warnings about certificates that have expired or will soon. Open connections are unaffected, so nothing else would
+ * reveal this before a restart. The text changes daily.
+ */
+export function expiryWarnings({ certificate, clientAuthorities }: TlsValues, now: number): string[] {
+  // a chain needs all its certificates, but an old authority may remain beside its successor
+  const watched = [
+    { what: `a certificate in ${certificate}`, found: sortedByExpiry(certificate).at(0) },
+    { what: `the last authority in ${clientAuthorities}`, found: sortedByExpiry(clientAuthorities).at(-1) },
+  ];
+  return watched.flatMap(({ what, found }) => {
+    const when = found && expiryNotice(found, now);
+    return when === undefined ? [] : [`${what} ${when}: replace the file, which needs no restart`];
+  });
+}
+
+function sortedByExpiry(file: string | undefined): X509Certificate[] {
+  try {
+    const texts = file === undefined ? [] : (readFileSync(file, 'latin1').match(PEM) ?? []);
+    return texts.map((text) => new X509Certificate(text)).sort((a, b) => Date.parse(a.validTo) - Date.parse(b.validTo));
+  } catch {
+    return []; // reported where the files are loaded for use
+  }
+}
+
+function expiryNotice({ validFrom, validTo }: X509Certificate, now: number): string | undefined {
+  const end = Date.parse(validTo);
+  // a short-lived certificate must not trigger a warning while it is new
+  if (end - now > Math.min(WARN_MS, (end - Date.parse(validFrom)) / 5)) return undefined;
+  const days = Math.ceil(Math.abs(end - now) / DAY_MS);
+  const span = days > 1 ? `${days} days` : 'a day';
+  return end > now ? `expires in less than ${span}` : `expired less than ${span} ago, and new connections fail`;
+}

@@ -1,0 +1,65 @@
+import type { StateHost } from '@robustmq/broker-common';
+import { RobustError } from '@robustmq/core';
+import type { RequestContext } from '../api/api.ts';
+import { coordinatorFailure } from '../coordinator/failure.ts';
+import { validateId } from '../coordinator/records.ts';
+import { failure, type KafkaFailure } from '../storage-errors.ts';
+import { groupInTenant } from '../tenant.ts';
+import type { GroupCommand } from './group-machine.ts';
+import type { Reply } from './step-context.ts';
+
+/** The state host of `__groups`. */
+export type GroupCoordinator = StateHost<GroupCommand>;
+
+/** Authorizes the operation and returns the group's internal id. */
+export function groupFor(
+  { services, principal }: RequestContext,
+  operation: 'read' | 'describe' | 'delete',
+  name: string,
+): { readonly id: string } | KafkaFailure {
+  if (!services.authorizer.authorize(principal, operation, { type: 'group', name }))
+    return failure('GROUP_AUTHORIZATION_FAILED', `${principal.name} may not ${operation} group ${name}`);
+  const invalid = validateId(name, 'group id');
+  if (invalid !== undefined) return failure('INVALID_GROUP_ID', invalid);
+  return { id: groupInTenant(principal, name) };
+}
+
+/** Like {@link StateHost.request}, but maps errors to Kafka failures. */
+export function callGroup<A>(
+  context: RequestContext,
+  group: string,
+  command: (to: Reply<A>) => GroupCommand,
+): Promise<A | KafkaFailure> {
+  return context.services.groups.request(group, command).catch((error: unknown) => coordinatorFailure(error, context));
+}
+
+/** For requests that wait for other members. Notifies the group if the client disconnects. */
+export async function callGroupAndWait<A>(
+  context: RequestContext,
+  group: string,
+  command: (to: Reply<A>) => GroupCommand,
+): Promise<A | KafkaFailure> {
+  const { signal, services } = context;
+  const gone = (): RobustError => new RobustError('NOT_COORDINATOR', 'the connection is closing', { retryable: true });
+  let waiting: Reply<A> | undefined;
+  const hangUp = (): void => {
+    if (waiting === undefined) return;
+    waiting.failed(gone());
+    try {
+      services.groups.run(group, { type: 'hangUp', group, to: waiting });
+    } catch {
+      // the state that tracked this waiter is gone too
+    }
+  };
+  signal.addEventListener('abort', hangUp, { once: true });
+  try {
+    return await callGroup<A>(context, group, (to) => {
+      // the client disconnected while the group was loading
+      if (signal.aborted) throw gone();
+      waiting = to;
+      return command(to);
+    });
+  } finally {
+    signal.removeEventListener('abort', hangUp);
+  }
+}

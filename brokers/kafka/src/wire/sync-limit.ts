@@ -1,0 +1,13 @@
+/**
+ * The number of array elements decoded or encoded without yielding, about a millisecond of work. Long strings count as
+ * several. A larger message is restarted on the interruptible path, so ordinary messages pay nothing for it.
+ */
+export const MAX_SYNC_ELEMENTS = 2000;
+
+/** Thrown when {@link MAX_SYNC_ELEMENTS} is exceeded. */
+export const SYNC_LIMIT_EXCEEDED: Error = new Error('too many elements to decode or encode without yielding');
+
+/** The number of elements that a string of this size counts as. */
+export function weightOf(stringBytes: number): number {
+  return stringBytes >>> 8;
+}

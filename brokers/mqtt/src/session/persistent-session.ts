@@ -1,0 +1,174 @@
+import type { Publish, Reply, Subscription } from '@robustmq/broker-common';
+import { RobustError, type Shard, type StorageAdapter } from '@robustmq/core';
+import type { ChangeCommand, ClientCommand, ResumedSession } from './commands.ts';
+import type { InFlight } from './outbox.ts';
+import type { FoundSession, SessionChange, SessionEnd } from './port.ts';
+import type { Positions, StoredFilter, StoredPlace, StoredSource } from './records.ts';
+import { IGNORE_REPLY, type SessionChannel } from './session-channel.ts';
+import type { ConnectedSession, SessionHost } from './session-host.ts';
+
+export interface PersistentSessionOptions {
+  readonly host: SessionHost;
+  readonly way: SessionChannel;
+  readonly client: string;
+  /** The client's current positions. */
+  standing(isLeaving?: boolean): Positions;
+  /**
+   * Called when the session's state cannot be stored, or another connection has taken it. The client has to reconnect.
+   */
+  failed(failure: RobustError): void;
+}
+
+/** The connection's side of a session that outlives the connection. */
+export class PersistentSession implements ConnectedSession {
+  readonly #options: PersistentSessionOptions;
+  /** A checkpoint of its positions is being written. */
+  #isCheckpointing = false;
+
+  constructor(options: PersistentSessionOptions) {
+    this.#options = options;
+    options.host.register(this);
+  }
+
+  /** Call this when the client was sent a message that it must acknowledge, or has acknowledged one. */
+  moved(): void {
+    this.#options.host.markDirty(this);
+  }
+
+  checkpoint(): void {
+    if (this.#isCheckpointing) {
+      this.moved(); // retry in the next round
+      return;
+    }
+    this.#isCheckpointing = true;
+    this.#change({ type: 'stand', ...this.#options.standing() }, () => {
+      this.#isCheckpointing = false;
+    });
+  }
+
+  remember(change: SessionChange, then: () => void): void {
+    if (change.type !== 'sending') this.#change(change, then);
+    else this.#change({ type: 'sending', packetId: change.flight.packetId, flight: sourceOf(change.flight) }, then);
+  }
+
+  /**
+   * Stores a QoS 2 message together with its packet id; `to` receives the error if it is not stored.
+   * @throws BACKPRESSURE and others, in which case `to` is not called
+   */
+  receive(packetId: number, message: Publish, to: Reply<RobustError | undefined>): void {
+    const { way, client } = this.#options;
+    way.run({ type: 'receive', client, connection: way.connection, packetId, message, to });
+  }
+
+  /** Resolves when the change is stored, or its failure has ended the connection. */
+  subscribed(add: readonly StoredFilter[], remove: readonly string[]): Promise<void> {
+    return new Promise((answered) => {
+      const failed = (failure: RobustError): void => {
+        this.#options.failed(failure);
+        answered();
+      };
+      this.#run({ type: 'subscribe', add, remove, ...this.#options.standing(), to: { answered, failed } }, failed);
+    });
+  }
+
+  leave({ expiry, will }: SessionEnd): void {
+    this.#options.host.unregister(this);
+    const standing = this.#options.standing(true);
+    // a failure to store this is equivalent to a node crash: the client is disconnected either way
+    this.#run({ type: 'leave', expiry, hasWill: will !== undefined, ...standing, to: IGNORE_REPLY }, () => {});
+  }
+
+  #change(change: DistributiveOmit<ChangeCommand, 'client' | 'connection' | 'to'>, then: () => void): void {
+    const { failed } = this.#options;
+    this.#run({ ...change, to: { answered: then, failed } }, failed);
+  }
+
+  #run(
+    command: DistributiveOmit<ClientCommand, 'client' | 'connection'>,
+    failed: (failure: RobustError) => void,
+  ): void {
+    const { way, client } = this.#options;
+    try {
+      way.run({ ...command, client, connection: way.connection } as ClientCommand); // the omitted fields are restored
+    } catch (error) {
+      if (!(error instanceof RobustError)) throw error;
+      failed(error);
+    }
+  }
+}
+
+/** A subscription's positions: everything below them was sent. They are lowered to the oldest `open` message. */
+export function placesOf(
+  positions: ReadonlyMap<Shard, number>,
+  open: readonly { readonly shard: Shard; readonly offset: number }[],
+): StoredPlace[] {
+  const next = new Map(positions);
+  for (const { shard, offset } of open) next.set(shard, Math.min(next.get(shard) ?? offset, offset));
+  return [...next].map(([shard, offset]) => placeOf(shard, offset));
+}
+
+/** The unacknowledged QoS 1 messages. */
+export function sentOf(inFlight: Iterable<InFlight>): Positions['sent'] {
+  const sent: { packetId: number }[] = [];
+  for (const flight of inFlight) if (flight.qos === 1) sent.push({ packetId: flight.packetId, ...sourceOf(flight) });
+  return sent;
+}
+
+/** Resolves a stored session against the current shards. */
+export function foundSession(left: ResumedSession, storage: StorageAdapter): FoundSession {
+  const flightOf = (
+    packetId: number,
+    qos: 1 | 2,
+    { place, retained, copy }: StoredSource,
+  ): Omit<InFlight, 'counts'> => ({
+    packetId,
+    qos,
+    state: 'sent',
+    group: undefined,
+    retained,
+    copy,
+    shard: place && shardAt(storage, place),
+    offset: place?.[2] ?? -1,
+  });
+  return {
+    received: left.received,
+    inFlight: [
+      ...left.sent.map(({ packetId, ...source }) => flightOf(packetId, 1, source)),
+      ...left.flights.map(({ packetId, flight }) => {
+        const { released = false } = flight;
+        return { ...flightOf(packetId, 2, flight), state: released ? ('released' as const) : ('sent' as const) };
+      }),
+    ],
+  };
+}
+
+/** `undefined` if the topic is gone. */
+export function shardAt(storage: StorageAdapter, [topicId, index]: StoredPlace): Shard | undefined {
+  const topic = storage.topicById(topicId);
+  return topic === undefined || index >= topic.shards ? undefined : storage.shard(topic, index);
+}
+
+/** `name` is the filter as the client wrote it. */
+export function storedFilter(
+  name: string,
+  { qos, noLocal, retainAsPublished, identifier, where }: Subscription,
+): StoredFilter {
+  return {
+    ...{ filter: name, qos },
+    ...(noLocal && { noLocal }),
+    ...(retainAsPublished && { retainAsPublished }),
+    ...(identifier !== undefined && { identifier }),
+    ...(where !== undefined && { where }),
+  };
+}
+
+function sourceOf({ shard, offset, retained, copy }: InFlight): StoredSource {
+  if (shard !== undefined) return { place: placeOf(shard, offset) };
+  return retained === undefined ? {} : { retained, ...(copy && { copy }) };
+}
+
+function placeOf({ topic, index }: Shard, offset: number): StoredPlace {
+  return [topic.id, index, offset];
+}
+
+type DistributiveOmit<T, K extends PropertyKey> = T extends unknown ? Omit<T, K> : never;

@@ -1,0 +1,30 @@
+import type { Reply } from '@robustmq/broker-common';
+import type { ClientCommand, ConnectAnswer, ConnectCommand } from './commands.ts';
+
+/** Carries a connection's commands to the state machine that holds its session. */
+export interface SessionChannel {
+  /** The connection id. */
+  readonly connection: string;
+  /** In a cluster the command waits until an owner accepts it. @throws as {@link Coordinator.run} on a single node */
+  run(command: ClientCommand): void;
+}
+
+/**
+ * Called when the client has connected through another node. With `hasWill` the will is published, as when a connection
+ * breaks; otherwise the client has already continued, and its will would come too late.
+ */
+export type TakenOver = (hasWill: boolean) => void;
+
+export type ConnectRequest = Pick<
+  ConnectCommand,
+  'client' | 'cleanStart' | 'expiry' | 'will' | 'user' | 'isReadmitted'
+>;
+
+export interface OpenedSession extends ConnectAnswer {
+  readonly way: SessionChannel;
+  /** The CONNECT can be answered now, but later packets must wait for this. Never rejects. */
+  readonly confirmed?: Promise<unknown>;
+}
+
+/** A reply target that ignores the outcome. */
+export const IGNORE_REPLY: Reply<void> = { answered: () => {}, failed: () => {} };

@@ -1,0 +1,164 @@
+import assert from 'node:assert/strict';
+import { type Clock, isStorageError, type OpenEngineInstance, type StorageEngine, systemClock } from '@robustmq/core';
+import { MemoryMeta } from '@robustmq/core/testing';
+import { type Check, durable, type EngineTrial, NotClaimed, type Workshop } from '../check.ts';
+import { withScratch } from '../faults/scratch.ts';
+import { FAILURES, isFailure, withTimeout } from '../faults-io/ledger.ts';
+import { pause } from '../resources.ts';
+import { LeapingClock } from '../time/leaping-clock.ts';
+import { type SegmentSummaries, summarizeSegments, writeOneOfEach } from './one-of-each.ts';
+import { runMaintenance } from './upkeep.ts';
+
+const DAY_MS = 86_400_000;
+/** Clock jumps in days: an hour, a weekend, a month and a year. Together they exceed any plausible expiry time. */
+const LEAPS = [1 / 24, 2, 38, 360];
+const DAYS = 400;
+/** A restarted store may have a lot to read before it responds. */
+const BACK_WITHIN_MS = 60_000;
+
+/** Checks that stored data survives the passing of time and a restart of the store. */
+export const agingChecks: readonly Check[] = [
+  {
+    id: 'SHARD-302',
+    level: 'MUST',
+    area: 'durability',
+    subject: 'engine',
+    promise: 'keep acknowledged data however many days pass, and when the clock is set back',
+    why: 'Data in transit often gets an expiry time, and a bug can leave it set after the upload completes. Tests finish before it fires; a day later the only copy of a segment is gone.',
+    timeoutMs: 240_000,
+    run: daysPass,
+  },
+  {
+    id: 'SHARD-303',
+    level: 'MUST',
+    area: 'durability',
+    subject: 'engine',
+    promise: 'keep acknowledged data when its backing store is restarted',
+    why: 'A store that keeps everything in memory passes every test but this one. Someone else may have configured it that way, as a cache.',
+    timeoutMs: 240_000,
+    claimed: durable,
+    run: storeRestarts,
+  },
+];
+
+async function storeRestarts(trial: EngineTrial): Promise<void> {
+  const { harness, note } = trial;
+  const { restartService } = harness;
+  if (restartService === undefined) {
+    if (hasExternalStore(trial))
+      note({ storeRestart: 'not shown: pass --restart-service with a command that restarts the store' });
+    throw new NotClaimed('no way to restart its store was given');
+  }
+  const without = await summariesAfter(trial, systemClock, async () => {});
+  const after = await summariesAfter(trial, systemClock, () => restartService());
+  assert.deepEqual(after, without, 'segments after a restart of the store, compared with no restart');
+  note({ storeRestart: 'shown' });
+}
+
+async function daysPass(trial: EngineTrial): Promise<void> {
+  const { restartServiceAhead } = trial.harness;
+  const onlyEngineClockMoves = hasExternalStore(trial) && restartServiceAhead === undefined;
+  const assertSame = (seen: SegmentSummaries, before: SegmentSummaries, when: string): void => {
+    // a store that rejects requests because of clock skew has not lost data
+    if (onlyEngineClockMoves && Object.values(seen).some((answer) => REFUSALS.has(answer)))
+      throw new NotClaimed(REFUSED);
+    assert.deepEqual(seen, before, `segments ${when}, compared with before`);
+  };
+  // let the check's timeout timer be set on the real clock first
+  await pause(0);
+  const clock = new LeapingClock();
+  try {
+    const atOnce = await summariesAfter(trial, clock, (engine) => summarizeSegments(engine));
+    const later = await summariesAfter(trial, clock, async (engine) => {
+      const before = await summarizeSegments(engine);
+      for (const days of LEAPS) {
+        clock.leap(days * DAY_MS);
+        await pause(10);
+        await runMaintenance(engine);
+      }
+      assertSame(await summarizeSegments(engine), before, `${DAYS} days later`);
+      await restartServiceAhead?.(DAYS);
+    });
+    assertSame(later, atOnce, `when it is opened ${DAYS} days later`);
+    await restartServiceAhead?.(0);
+    const back = await summariesAfter(trial, clock, async (engine) => {
+      await summarizeSegments(engine);
+      clock.setBack(2 * DAYS * DAY_MS);
+    });
+    assertSame(back, atOnce, `when it is opened with a clock that was set back by ${2 * DAYS} days`);
+  } catch (error) {
+    // likewise if the engine keeps retrying such requests
+    if (!onlyEngineClockMoves || error instanceof assert.AssertionError) throw error;
+    trial.note({ daysPassed: `not shown: ${REFUSED}; ${DAYS_HINT}` });
+    throw new NotClaimed(REFUSED, { cause: error });
+  } finally {
+    clock.end();
+  }
+  trial.note({ daysPassed: onlyEngineClockMoves ? `${DAYS} for the engine, none for its store: ${DAYS_HINT}` : DAYS });
+}
+
+const REFUSED = 'its store rejects an engine whose clock is ahead';
+const DAYS_HINT = "use {days} in the --restart-service command to set the store's clock";
+const TRANSIENT_CODES: ReadonlySet<string> = new Set(FAILURES);
+const REFUSALS: ReadonlySet<string> = new Set([...TRANSIENT_CODES, 'STORE_DENIED', 'STORE_MISCONFIGURED']);
+
+/** Whether the engine's data is kept by a separate service with its own lifecycle and clock. */
+function hasExternalStore({ harness, definition }: EngineTrial): boolean {
+  return harness.link !== undefined || definition.capabilities.placement === 'cluster';
+}
+
+/**
+ * Writes segments, runs `happen`, then closes and reopens the engine. An engine that is not durable is not reopened.
+ * @returns the summaries of its segments afterwards
+ */
+async function summariesAfter(
+  trial: EngineTrial,
+  clock: Clock,
+  happen: (engine: StorageEngine) => Promise<unknown>,
+): Promise<SegmentSummaries> {
+  const { workshop } = trial.harness;
+  if (workshop === undefined) throw new NotClaimed('the harness has no workshop');
+  return await withScratch(async (dir) => {
+    const place = { dir, meta: new MemoryMeta(), clock };
+    let { instance } = await withTimeout('open', workshop.open(place));
+    try {
+      await writeOneOfEach(trial, instance.engine, 'kept');
+      await happen(instance.engine);
+      if (durable(trial.definition.capabilities, trial.harness)) {
+        // close may fail, since the store may have been restarted
+        await withTimeout('close', instance.close()).catch(() => {});
+        instance = await openWhenBack(() => workshop.open(place));
+      }
+      return await summariesWhenBack(instance.engine);
+    } catch (error) {
+      if (isStorageError(error)) return { opened: error.code };
+      throw error;
+    } finally {
+      await withTimeout('close', instance.close()).catch(() => {});
+    }
+  });
+}
+
+/** Retries until the store responds, since an engine may open before that. */
+async function summariesWhenBack(engine: StorageEngine): Promise<SegmentSummaries> {
+  const until = systemClock.monotonic() + BACK_WITHIN_MS;
+  for (;;) {
+    const answers = await summarizeSegments(engine, 2);
+    const waits = Object.values(answers).some(
+      (answer) => TRANSIENT_CODES.has(answer) || answer.endsWith('has not settled'),
+    );
+    if (!waits || systemClock.monotonic() > until) return answers;
+    await pause(250);
+  }
+}
+
+async function openWhenBack(open: () => ReturnType<Workshop['open']>): Promise<OpenEngineInstance> {
+  const until = systemClock.monotonic() + BACK_WITHIN_MS;
+  for (;;)
+    try {
+      return (await withTimeout('open', open())).instance;
+    } catch (error) {
+      if (!isFailure(error) || systemClock.monotonic() > until) throw error;
+      await pause(250);
+    }
+}

@@ -1,0 +1,36 @@
+/** The Meta row that marks a restore of an archive or a snapshot as in progress. */
+import { RobustError } from '../errors.ts';
+import { type RowCodec, rowCodec } from '../meta/row.ts';
+
+export interface RestoreMarker {
+  readonly cluster: string;
+  /** For a snapshot: the time when it was taken. */
+  readonly manifest: number;
+  readonly instance: string;
+  readonly snapshot?: string;
+  /** For a snapshot: the number of attempts, and the engine instances that were found empty. */
+  readonly tries?: number;
+  readonly instances?: readonly string[];
+}
+
+export const RESTORE_MARKER_KEY = 'restore';
+
+export const restoreMarkerCodec: RowCodec<RestoreMarker> = rowCodec(
+  'N',
+  1,
+  ({ cluster, manifest, instance, ...ofSnapshot }) => {
+    if (typeof cluster !== 'string' || typeof manifest !== 'number' || typeof instance !== 'string')
+      throw new Error('a field is missing');
+    return { ...ofSnapshot, cluster, manifest, instance };
+  },
+);
+
+export function restoreUnfinishedError({ cluster, manifest, instance, snapshot }: RestoreMarker): RobustError {
+  const what =
+    snapshot === undefined
+      ? `manifest ${manifest} of cluster ${cluster} into instance ${instance}`
+      : `snapshot ${snapshot} of cluster ${cluster}`;
+  return new RobustError('RESTORE_UNFINISHED', `a restore of ${what} was not finished`, {
+    hint: 'Run the restore again with the same arguments, or start with an empty data directory',
+  });
+}

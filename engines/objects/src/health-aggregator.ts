@@ -1,0 +1,32 @@
+import { describeError, type EngineHealth, type StorageError } from '@robustmq/core';
+
+const HEALTHY: EngineHealth = { status: 'ok', detail: '' };
+const BY_SEVERITY: readonly EngineHealth['status'][] = ['failed', 'full', 'pressure'];
+
+/**
+ * Combines the health of the instance's components into one report. The worst status wins, so a component that recovers
+ * does not hide one that is still failing.
+ */
+export class HealthAggregator {
+  readonly #report: (health: EngineHealth) => void;
+  readonly #parts = new Map<string, EngineHealth>();
+  #last = HEALTHY;
+
+  constructor(report: (health: EngineHealth) => void) {
+    this.#report = report;
+  }
+
+  /** Records the current health of `part`. `undefined` means healthy. */
+  update(part: string, health: EngineHealth | StorageError | undefined): void {
+    this.#parts.set(part, health === undefined ? HEALTHY : 'status' in health ? health : failedBy(health));
+    const all = [...this.#parts.values()];
+    const worst = BY_SEVERITY.flatMap((status) => all.find((one) => one.status === status) ?? []).at(0) ?? HEALTHY;
+    if (worst.status === this.#last.status && worst.detail === this.#last.detail) return;
+    this.#last = worst;
+    this.#report(worst);
+  }
+}
+
+function failedBy(error: StorageError): EngineHealth {
+  return { status: 'failed', detail: describeError(error) };
+}

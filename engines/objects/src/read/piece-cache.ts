@@ -1,0 +1,207 @@
+import { type Clock, StorageError } from '@robustmq/core';
+import type { Priority, RetryingStore, Shares } from '../store/retrying-store.ts';
+import { Run, type View } from './run.ts';
+import { RunCache } from './run-cache.ts';
+import { SharedRequest } from './shared-request.ts';
+
+export const PIECE_BYTES: number = 4 * 1024 * 1024;
+/**
+ * A reader that has been idle for this long is assumed to be gone, because readers stay open long after their last use.
+ */
+const READER_IDLE_MS = 10_000;
+
+export interface PiecesOptions {
+  readonly clock: Clock;
+  /** Objects are read in aligned pieces of this size. Defaults to {@link PIECE_BYTES}. */
+  readonly pieceBytes?: number;
+  /** The cache's size limit. Buffers that callers still hold are not counted. */
+  readonly cacheBytes: number;
+  /** Maximum number of consecutive missing pieces fetched in one request. Defaults to 4. */
+  readonly mergePieces?: number;
+}
+
+export interface FetchOptions {
+  readonly for?: Shares;
+  readonly priority?: Priority;
+  readonly signal?: AbortSignal;
+}
+
+/** An immutable object. */
+export interface ReadObject {
+  readonly key: string;
+  readonly objectBytes: number;
+}
+
+/**
+ * A cache of recently read and written parts of objects, one per engine instance. Concurrent reads of a piece share one
+ * request. Buffers are never reused, so returned bytes stay valid after eviction.
+ */
+export class PieceCache {
+  readonly pieceBytes: number;
+  readonly cacheBytes: number;
+  readonly #mergePieces: number;
+  readonly #store: Pick<RetryingStore, 'getRange'>;
+  readonly #cache: RunCache;
+  readonly #requests = new Map<string, Map<number, SharedRequest>>();
+  #serial = 0;
+  #hits = 0;
+  #misses = 0;
+  readonly #clock: Clock;
+  /** Readers that are reading ahead, with the time of their last activity, oldest first. */
+  readonly #readers = new Map<object, number>();
+
+  constructor(store: Pick<RetryingStore, 'getRange'>, options: PiecesOptions) {
+    this.#store = store;
+    this.#clock = options.clock;
+    this.pieceBytes = options.pieceBytes ?? PIECE_BYTES;
+    this.cacheBytes = options.cacheBytes;
+    this.#mergePieces = options.mergePieces ?? 4;
+    this.#cache = new RunCache(this.pieceBytes, options.cacheBytes);
+  }
+
+  /** Returns the cached bytes and the piece hits and misses. A piece that is already being fetched counts as a hit. */
+  stats(): { readonly bytes: number; readonly hits: number; readonly misses: number } {
+    return { bytes: this.#cache.bytes, hits: this.#hits, misses: this.#misses };
+  }
+
+  /**
+   * Returns `bytes` bytes from position `at` in as few immutable views as possible. The range must be within the
+   * object.
+   * @throws ABORTED, and the store's errors
+   */
+  async range(object: ReadObject, at: number, bytes: number, options: FetchOptions = {}): Promise<readonly View[]> {
+    const to = at + bytes;
+    if (!(at >= 0 && bytes >= 0 && to <= object.objectBytes))
+      throw new StorageError('INVALID_ARGUMENT', `No ${bytes} bytes from ${at} in ${object.objectBytes}`, {
+        where: object.key,
+      });
+    if (options.signal?.aborted === true) throw new StorageError('ABORTED', 'The read was aborted');
+    if (bytes === 0) return [];
+    const first = Math.floor(at / this.pieceBytes);
+    const last = Math.floor((to - 1) / this.pieceBytes);
+    const found = this.#find(object, first, last, options);
+    const views: View[] = [];
+    let position = at;
+    // await them together, so that one failure does not leave the others as unhandled rejections
+    for (const run of await Promise.all(found)) {
+      if (run.to <= position) continue;
+      const until = Math.min(to, run.to);
+      run.addViews(position, until, views);
+      position = until;
+    }
+    return views;
+  }
+
+  /** Like `range`, but from the cache only. Returns `undefined` unless the whole range is cached. */
+  kept(object: ReadObject, at: number, bytes: number): readonly View[] | undefined {
+    const views: View[] = [];
+    for (let position = at; position < at + bytes; ) {
+      const run = this.#cache.get(object.key, Math.floor(position / this.pieceBytes));
+      if (run === undefined || run.to <= position) return undefined;
+      const until = Math.min(at + bytes, run.to);
+      run.addViews(position, until, views);
+      position = until;
+    }
+    return views;
+  }
+
+  /** Caches a whole object that has just been stored. The chunks must not be modified afterwards. */
+  put(key: string, chunks: readonly Uint8Array[]): void {
+    this.drop(key);
+    this.#cache.add(new Run(this.#serial++, key, 0, chunks));
+  }
+
+  /** Evicts an object. */
+  drop(key: string): void {
+    this.#cache.drop(key);
+    // requests in flight still serve their waiters, but their results are not cached
+    this.#requests.delete(key);
+  }
+
+  clear(): void {
+    this.#cache.clear();
+    this.#requests.clear();
+  }
+
+  /** How many pieces each reader may prefetch, so that all read-ahead together uses at most half of the cache. */
+  get aheadShare(): number {
+    const since = this.#clock.monotonic() - READER_IDLE_MS;
+    for (const [reader, at] of this.#readers) {
+      if (at >= since) break;
+      this.#readers.delete(reader);
+    }
+    return Math.floor(this.cacheBytes / 2 / this.pieceBytes / Math.max(1, this.#readers.size));
+  }
+
+  /** Registers `reader` as reading ahead. It keeps its share until it stops or has been idle for a while. */
+  addReader(reader: object): void {
+    this.#readers.delete(reader);
+    this.#readers.set(reader, this.#clock.monotonic());
+  }
+
+  removeReader(reader: object): void {
+    this.#readers.delete(reader);
+  }
+
+  /** Returns the runs or pending requests that hold the pieces, in order. The same one may appear more than once. */
+  #find(object: ReadObject, first: number, last: number, options: FetchOptions): (Run | Promise<Run>)[] {
+    const found: (Run | Promise<Run>)[] = [];
+    for (let piece = first; piece <= last; ) {
+      const there = this.#cachedOrPending(object, piece, options.signal);
+      if (there !== undefined) {
+        this.#hits++;
+        found.push(there);
+        piece++;
+        continue;
+      }
+      let until = piece + 1;
+      while (until <= last && until - piece < this.#mergePieces && !this.#has(object.key, until)) until++;
+      this.#misses += until - piece;
+      found.push(this.#fetch(object, piece, until, options).wait(options.signal));
+      piece = until;
+    }
+    return found;
+  }
+
+  #cachedOrPending(object: ReadObject, piece: number, signal: AbortSignal | undefined): Run | Promise<Run> | undefined {
+    return this.#cache.get(object.key, piece) ?? this.#requests.get(object.key)?.get(piece)?.wait(signal);
+  }
+
+  #has(key: string, piece: number): boolean {
+    return this.#cache.get(key, piece) !== undefined || this.#requests.get(key)?.has(piece) === true;
+  }
+
+  #fetch(object: ReadObject, from: number, until: number, options: FetchOptions): SharedRequest {
+    const { key, objectBytes } = object;
+    const at = from * this.pieceBytes;
+    const bytes = Math.min(until * this.pieceBytes, objectBytes) - at;
+    const pieces = this.#requests.get(key) ?? new Map<number, SharedRequest>();
+    this.#requests.set(key, pieces);
+    /** Unregisters the request. @returns whether its result should still be cached */
+    const finish = (): boolean => {
+      const wanted = this.#requests.get(key) === pieces;
+      for (let piece = from; piece < until; piece++) if (pieces.get(piece) === request) pieces.delete(piece);
+      if (wanted && pieces.size === 0) this.#requests.delete(key);
+      return wanted;
+    };
+    const start = async (signal: AbortSignal): Promise<Run> => {
+      try {
+        const { for: shares, priority } = options;
+        const got = await this.#store.getRange(key, at, bytes, {
+          ...(shares === undefined ? {} : { for: shares }),
+          ...(priority === undefined ? {} : { priority }),
+          signal,
+        });
+        const run = new Run(this.#serial++, key, at, [got]);
+        if (finish()) this.#cache.add(run);
+        return run;
+      } catch (error) {
+        finish();
+        throw error;
+      }
+    };
+    const request = new SharedRequest(start, finish);
+    for (let piece = from; piece < until; piece++) pieces.set(piece, request);
+    return request;
+  }
+}

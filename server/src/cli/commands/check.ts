@@ -1,0 +1,65 @@
+import { RobustError, silentLogger } from '@robustmq/core';
+import { type Config, ConfigError, type ConfigIssue } from '@robustmq/core/config';
+import { problemText } from '../../node/readiness.ts';
+import { securityWarnings } from '../../node/security-warnings.ts';
+import { CONFIG_FLAGS, type Command, EXIT, JSON_FLAG } from '../command.ts';
+import { configure } from '../configure.ts';
+
+export const check: Command = {
+  name: 'check',
+  summary: 'Check a configuration and load its plug-ins, without starting anything',
+  flags: { ...CONFIG_FLAGS, json: JSON_FLAG },
+  async run(call) {
+    const { io, flags } = call;
+    const config = await configure(call);
+    const { checkWarnings, configIssues } = await import('../../node/config-issues.ts');
+    const issues = configIssues(config);
+    const [first, ...rest] = [...issues, ...(await unusableFiles(config, issues))];
+    if (first !== undefined) throw new ConfigError([first, ...rest]);
+    const warnings = [...checkWarnings(config), ...securityWarnings(config).map(problemText)];
+    for (const warning of warnings) io.error(`warning: ${warning}\n`);
+    const engines = config.engines.map(({ name, use, source }) => ({ name, use, source }));
+    const brokers = config.brokers.map(({ name, source }) => ({ name, source }));
+    if (flags.has('json')) io.out(`${JSON.stringify({ ok: true, engines, brokers, warnings })}\n`);
+    else
+      io.out(
+        `The configuration is valid: ${engines.length} engine instances (${engines.map(({ name }) => name).join(', ')}), ` +
+          `brokers ${brokers.map(({ name }) => name).join(', ') || 'none'}, ${config.policy.rules.length} topic rules.\n`,
+      );
+    return EXIT.ok;
+  },
+};
+
+/**
+ * Checks the keys and certificates that the node itself reads at startup. Brokers have already checked those of their
+ * listeners.
+ */
+async function unusableFiles(
+  { access, admin, cluster, draft }: Config,
+  reported: readonly ConfigIssue[],
+): Promise<ConfigIssue[]> {
+  const issues: ConfigIssue[] = [];
+  const attempt = async (path: string, read: () => Promise<unknown>): Promise<void> => {
+    if (reported.some((issue) => issue.path.startsWith(path))) return;
+    try {
+      await read();
+    } catch (error) {
+      if (!(error instanceof RobustError)) throw error;
+      const message = error.message.replace(`${path}: `, '');
+      const origin = draft.origin(path.split('.'));
+      issues.push({ code: 'CONFIG_VALUE', origin, path, message, ...(error.hint && { hint: error.hint }) });
+    }
+  };
+  const { tokens } = access;
+  if (tokens !== undefined)
+    await attempt('access.tokens.keys', async () =>
+      (await import('../../access/tokens.ts')).openTokens(tokens, silentLogger),
+    );
+  for (const [path, tls] of [
+    ['admin.tls', admin.tls],
+    ['cluster.tls', cluster.tls],
+  ] as const)
+    if (tls !== undefined)
+      await attempt(path, async () => (await import('@robustmq/broker-common')).readTlsFiles(tls, path));
+  return issues;
+}

@@ -1,0 +1,31 @@
+import { RobustError } from '@robustmq/core';
+import { didYouMean } from '@robustmq/core/config';
+import { ERRORS } from '../../errors-explained.ts';
+import { type Command, EXIT, JSON_FLAG } from '../command.ts';
+
+export const explain: Command = {
+  name: 'explain',
+  summary: 'Explain an error code: what it means and what to do',
+  operands: '[CODE]',
+  maxOperands: 1,
+  flags: { json: JSON_FLAG },
+  notes: ['Without CODE, lists all codes. docs/metrics-and-errors.md has the same text.'],
+  async run({ operands, flags, io }) {
+    const [code] = operands;
+    const known = code === undefined ? undefined : ERRORS[code.toUpperCase()];
+    if (code !== undefined && known === undefined) {
+      const hint = didYouMean(code.toUpperCase(), Object.keys(ERRORS));
+      throw new RobustError(
+        'USAGE',
+        `there is no error code ${JSON.stringify(code)}`,
+        hint === undefined ? {} : { hint },
+      );
+    }
+    const shown = known === undefined ? ERRORS : { [code?.toUpperCase() ?? '']: known };
+    if (flags.has('json')) io.out(`${JSON.stringify(shown)}\n`);
+    else
+      for (const [name, { means, todo }] of Object.entries(shown))
+        io.out(`${name}\n  ${means}\n  What to do: ${todo}\n`);
+    return EXIT.ok;
+  },
+};

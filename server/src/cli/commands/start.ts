@@ -1,0 +1,101 @@
+import { resolve } from 'node:path';
+import type { Beginning } from '@robustmq/meta';
+import { CONFIG_FLAGS, type Command, EXIT, type Flags } from '../command.ts';
+import { configure } from '../configure.ts';
+import { usage } from '../parse.ts';
+
+export const start: Command = {
+  name: 'start',
+  summary: 'Start a node',
+  flags: {
+    ...CONFIG_FLAGS,
+    cluster: { value: 'init', help: 'Create a cluster from this node, keeping its data; other nodes then join it' },
+    join: { value: 'HOST:PORT', help: "Join a cluster, given a member's meta.host and meta.port" },
+    'token-file': { value: 'FILE', help: 'File with the join token: a secret of your choice, the same on all nodes' },
+    json: { help: 'Print the start-up message as one line of JSON' },
+  },
+  notes: [
+    'Without flags: MQTT on 1883, Kafka on 9092, admin on 9644, all on 127.0.0.1, data in ./data.',
+    'SIGHUP reloads the configuration: topic rules, defaults and the log level apply immediately, other settings need a restart.',
+    'A node creates or joins a cluster only once. On later starts these flags are optional.',
+    'The first SIGINT or SIGTERM drains and stops the node; a second one exits immediately.',
+  ],
+  async run(call) {
+    const { flags, io } = call;
+    const begin = parseBootstrap(flags, io.cwd);
+    const config = await configure(call);
+    // imported lazily, since only a node needs them
+    const [
+      { startNode },
+      { createLogger },
+      { guardProcess },
+      { startUpJson, startUpText },
+      { settleMemory },
+      { configWarnings },
+      { killIfFileOperationHangs, killProcess },
+    ] = await Promise.all([
+      import('../../node/node.ts'),
+      import('../../node/logger.ts'),
+      import('../../node/guard-process.ts'),
+      import('../../node/start-up-message.ts'),
+      import('../../node/settle-memory.ts'),
+      import('../../node/config-issues.ts'),
+      import('../../node/kill-process.ts'),
+    ]);
+    const logger = createLogger(config.log);
+    for (const warning of configWarnings(config)) logger.warn({}, warning);
+    const guard = guardProcess(logger);
+    const node = await startNode(config, { logger, signal: io.signal, begin });
+    guard.watch(node);
+    io.out(flags.has('json') ? startUpJson(node) : startUpText(node, io.env.ROBUST_SERVER_COMMAND));
+    settleMemory();
+    io.onHangup?.(() => {
+      configure(call)
+        .then((now) => {
+          const waiting = node.reload(now);
+          logger.setLevel(now.log.level);
+          for (const warning of configWarnings(now)) logger.warn({}, warning);
+          logger.info({ file: now.file ?? 'none' }, 'reloaded the configuration: topic rules, defaults and log level');
+          if (waiting.length > 0) logger.warn({ settings: waiting }, 'some changed settings need a restart');
+        })
+        .catch((err: unknown) => logger.error({ err }, 'the configuration is invalid; keeping the previous one'));
+    });
+
+    await Promise.race([stopRequested(io.signal), guard.failed]);
+    logger.info({}, 'stopping');
+    try {
+      await node.stop();
+    } catch (err) {
+      logger.error({ err }, 'the node did not stop: killing the process');
+      await killProcess();
+      return EXIT.internal;
+    }
+    logger.info({}, 'stopped');
+    await killIfFileOperationHangs(logger);
+    return guard.hasFailed() ? EXIT.internal : EXIT.ok;
+  },
+};
+
+/** @throws USAGE */
+function parseBootstrap(flags: Flags, cwd: string): Beginning | undefined {
+  const [cluster, at, file] = [flags.get('cluster'), flags.get('join'), flags.get('token-file')];
+  const tokenFile = file === undefined ? undefined : resolve(cwd, file);
+  if (cluster !== undefined && cluster !== 'init')
+    throw usage(start, `--cluster ${cluster} is not valid`, 'Use --cluster init');
+  if (cluster !== undefined && at !== undefined)
+    throw usage(start, 'a node can either create a cluster or join one', 'Omit --cluster or --join');
+  if (cluster !== undefined) return { kind: 'init', tokenFile };
+  if (at === undefined && tokenFile !== undefined)
+    throw usage(start, '--token-file has no effect alone', 'Add --cluster init, or --join HOST:PORT');
+  if (at === undefined) return undefined;
+  if (tokenFile === undefined)
+    throw usage(start, 'joining needs --token-file', 'Each member has the token in its data directory, in raft/TOKEN');
+  return { kind: 'join', at, tokenFile };
+}
+
+function stopRequested(signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    if (signal.aborted) resolve();
+    else signal.addEventListener('abort', () => resolve(), { once: true });
+  });
+}
