@@ -1,6 +1,6 @@
 import { encodeBatch, Pace, silentLogger, systemClock } from '@robustmq/core';
 import { expect, test } from 'vitest';
-import { RecordReader } from '../src/fanout/records-in.ts';
+import { RecordReader } from '../src/log/records-in.ts';
 
 const records = (count, fields = {}) => Array(count).fill({ timestamp: 1, key: null, value: null, ...fields });
 

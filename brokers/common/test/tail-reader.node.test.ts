@@ -1,7 +1,7 @@
 import { silentLogger, systemClock } from '@robustmq/core';
 import { expect, onTestFinished, test } from 'vitest';
 import { batch, openNode, shardOf } from '../../../core/test/storage/harness.ts';
-import { TailReader } from '../src/fanout/tail-reader.ts';
+import { TailReader } from '../src/log/tail-reader.ts';
 
 test('a reader has caught up with a log whose records are all gone, without waiting for a new one', async () => {
   const node = await openNode();

@@ -2,7 +2,7 @@ import { LiveFeed } from '@robustmq/broker-common';
 import { DeletionClock, StorageError, systemClock } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { closeWorlds, World } from '../../common/test/coordinator/world.ts';
+import { closeWorlds, World } from '../../common/test/state/world.ts';
 import { SessionHost } from '../src/session/session-host.ts';
 import { Peer } from './peer.ts';
 import { startBroker, startOn } from './start-broker.ts';

@@ -5,7 +5,7 @@ import mqtt from 'mqtt';
 import mqttPacket from 'mqtt-packet';
 import { afterEach, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { closeWorlds, World } from '../../common/test/coordinator/world.ts';
+import { closeWorlds, World } from '../../common/test/state/world.ts';
 import { Peer } from './peer.ts';
 import { expectWillsInOrder, SESSIONS } from './quick-reconnects.ts';
 import { startBroker, startOn } from './start-broker.ts';

@@ -4,7 +4,7 @@ import { encodeBatch } from '@robustmq/core';
 import { expect, onTestFinished, test } from 'vitest';
 import { command, inFolder } from '../../../server/test/node-fixture.ts';
 import { ServerProcess } from '../../../test/support/server-process.ts';
-import { closeWorlds, World } from '../../common/test/coordinator/world.ts';
+import { closeWorlds, World } from '../../common/test/state/world.ts';
 import { Cluster } from './cluster.ts';
 import { Peer } from './peer.ts';
 import { startOn } from './start-broker.ts';

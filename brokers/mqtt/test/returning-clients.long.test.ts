@@ -1,6 +1,6 @@
 /** What the differential tests found, shrunk to a few steps. */
 import { afterEach, describe, expect, test } from 'vitest';
-import { closeWorlds, World } from '../../common/test/coordinator/world.ts';
+import { closeWorlds, World } from '../../common/test/state/world.ts';
 import { Cluster } from './cluster.ts';
 import { Peer } from './peer.ts';
 import { startOn } from './start-broker.ts';

@@ -1,8 +1,8 @@
 import { systemClock } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import { Target } from '../../common/src/coordinator/target.ts';
-import { closeWorlds, World } from '../../common/test/coordinator/world.ts';
+import { Target } from '../../common/src/state/target.ts';
+import { closeWorlds, World } from '../../common/test/state/world.ts';
 import { Cluster } from './cluster.ts';
 import { Peer } from './peer.ts';
 import { startOn } from './start-broker.ts';

@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from 'vitest';
-import { World } from '../../../common/test/coordinator/world.ts';
+import { World } from '../../../common/test/state/world.ts';
 import { bodyOf, closeSites, deadTo, numbers, site } from './site.ts';
 
 afterEach(closeSites);

@@ -1,5 +1,5 @@
 import { MemoryShare, silentLogger, systemClock, systemRandom, unreadMetrics } from '@robustmq/core';
-import { closeWorlds, World } from '../../../common/test/coordinator/world.ts';
+import { closeWorlds, World } from '../../../common/test/state/world.ts';
 import { openQueueStore } from '../../src/queue/store.ts';
 
 const stores = [];

@@ -8,7 +8,7 @@ import {
   type Role,
   type RuleOperation,
 } from '@robustmq/core';
-import { filterCovers, filtersMeet, topicFilterProblem } from '../topics/names.ts';
+import { filterCovers, filtersMeet, topicFilterProblem } from '../mqtt/mapping/names.ts';
 import { type HostMatcher, hostMatcher, isHostPattern } from './host-pattern.ts';
 
 export type Rule = AccessRule;

@@ -3,7 +3,7 @@
  * owner.
  */
 import type { RecordToWrite, RobustError } from '@robustmq/core';
-import type { Reply } from '../coordinator/reply.ts';
+import type { Reply } from '../state/reply.ts';
 import type { Member } from './queue-state.ts';
 import type { Source, Turn } from './records.ts';
 import type { QueueChanges, QueueSettings } from './settings.ts';

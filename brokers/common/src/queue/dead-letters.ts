@@ -12,9 +12,9 @@ import {
   type StoredRecord,
   type Topic,
 } from '@robustmq/core';
-import { mistakeIn, sizeOf } from '../coordinator/target.ts';
-import { RecordReader } from '../fanout/records-in.ts';
-import { recordsAt } from '../keys/records-at.ts';
+import { recordsAt } from '../log/records-at.ts';
+import { RecordReader } from '../log/records-in.ts';
+import { mistakeIn, sizeOf } from '../state/target.ts';
 import { shardOf } from '../topics/partitioner.ts';
 import { priorityShardOf } from '../topics/priority-shard.ts';
 import { type Ask, type Dying, type Letter, partsOf } from './commands.ts';

@@ -1,5 +1,5 @@
 import { RobustError, type Shard, type Topic } from '@robustmq/core';
-import type { Publish } from '../coordinator/machine.ts';
+import type { Publish } from '../state/machine.ts';
 import { type Ask, idOf, type Resumed } from './commands.ts';
 import { sourceOf } from './receive.ts';
 import { PAGE, type Turn } from './records.ts';

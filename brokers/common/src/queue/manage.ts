@@ -1,6 +1,6 @@
 /** The queue machine's rules for creating, describing, resetting and deleting queues, and for their members. */
-import type { StateRecord, Step } from '../coordinator/machine.ts';
-import { type Answer, answerTo, type Reply } from '../coordinator/reply.ts';
+import type { StateRecord, Step } from '../state/machine.ts';
+import { type Answer, answerTo, type Reply } from '../state/reply.ts';
 import { type CommandOf, partsOf, type QueuePosition } from './commands.ts';
 import type { Queue, QueueState, QueueWindow } from './queue-state.ts';
 import { handledRecord, nextRecord, queueRecord, SEPARATOR, type Source, topicRecord } from './records.ts';

@@ -3,8 +3,8 @@
  * reports its progress afterwards. A finished message stays finished despite duplicate or late reports: a replaced
  * dispatcher can cause a redelivery, but no loss and no second dead letter.
  */
-import type { Step } from '../coordinator/machine.ts';
-import type { Answer } from '../coordinator/reply.ts';
+import type { Step } from '../state/machine.ts';
+import type { Answer } from '../state/reply.ts';
 import type { CommandOf } from './commands.ts';
 import { answer } from './manage.ts';
 import type { QueueState } from './queue-state.ts';

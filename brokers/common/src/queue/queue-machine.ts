@@ -3,8 +3,8 @@
  * handles requests of operators and members.
  */
 import { RobustError, type Shard } from '@robustmq/core';
-import type { Machine, Publish, StateRecord, Step } from '../coordinator/machine.ts';
-import { type Answer, answerTo, type Reply } from '../coordinator/reply.ts';
+import type { Machine, Publish, StateRecord, Step } from '../state/machine.ts';
+import { type Answer, answerTo, type Reply } from '../state/reply.ts';
 import type { CommandOf, Dying, Letter, Outlook, QueueCommand } from './commands.ts';
 import {
   alter,

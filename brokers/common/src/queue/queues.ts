@@ -9,7 +9,7 @@ import {
   type Timer,
   type Topic,
 } from '@robustmq/core';
-import { type HostOptions, StateHost } from '../coordinator/state-host.ts';
+import { type HostOptions, StateHost } from '../state/state-host.ts';
 import {
   type Ask,
   type Heard,

@@ -16,8 +16,8 @@ import {
   type StoredRecord,
   sleep,
 } from '@robustmq/core';
-import { sizeOf } from '../coordinator/target.ts';
-import { batchesIn, openBatch, recordOf } from '../fanout/records-in.ts';
+import { batchesIn, openBatch, recordOf } from '../log/records-in.ts';
+import { sizeOf } from '../state/target.ts';
 import { murmur2 } from '../topics/partitioner.ts';
 import type { Ask, Outlook } from './commands.ts';
 import type { Source } from './records.ts';

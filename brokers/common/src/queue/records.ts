@@ -10,7 +10,7 @@
  * A queue's id is its kind, a colon and its name.
  */
 import { type RowCodec, rowCodec, StorageError } from '@robustmq/core';
-import type { StateRecord } from '../coordinator/machine.ts';
+import type { StateRecord } from '../state/machine.ts';
 import type { QueueSettings } from './settings.ts';
 import type { DeadReason, Entry } from './window.ts';
 

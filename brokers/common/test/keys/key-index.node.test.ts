@@ -1,7 +1,7 @@
 import { encodeBatch, silentLogger, systemClock } from '@robustmq/core';
 import { expect, it, onTestFinished } from 'vitest';
 import { openNode } from '../../../../core/test/storage/harness.ts';
-import { KeyIndex } from '../../src/keys/key-index.ts';
+import { KeyIndex } from '../../src/log/key-index.ts';
 
 const keyed = (key, value, timestamp = Date.now()) =>
   encodeBatch([{ timestamp, key: Buffer.from(key), value: value === null ? null : Buffer.from(value) }]);

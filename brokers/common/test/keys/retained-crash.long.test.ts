@@ -1,7 +1,7 @@
 import { SeededRandom } from '@robustmq/core/testing';
 import { afterEach, expect, it } from 'vitest';
 import { isWhole } from '../../../../test/support/seeds.ts';
-import { closeWorlds, World } from '../coordinator/world.ts';
+import { closeWorlds, World } from '../state/world.ts';
 import { hasty, Retained } from './retained-world.ts';
 
 afterEach(closeWorlds);

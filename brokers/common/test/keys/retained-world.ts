@@ -1,8 +1,8 @@
 import { encodeBatch, silentLogger, systemClock, unreadMetrics } from '@robustmq/core';
-import { RetainedMessages } from '../../src/keys/retained-messages.ts';
-import { toRecord } from '../../src/message/record.ts';
-import { TopicMapping } from '../../src/topics/mapping.ts';
-import { TopicRouter } from '../../src/topics/router.ts';
+import { TopicMapping } from '../../src/mqtt/mapping/mapping.ts';
+import { TopicRouter } from '../../src/mqtt/mapping/router.ts';
+import { toRecord } from '../../src/mqtt/message/record.ts';
+import { RetainedMessages } from '../../src/mqtt/retained/retained-messages.ts';
 
 /** What is done once a minute is done all the time. */
 export const hasty = { ...systemClock, timer: (ms, run) => systemClock.timer(Math.min(ms, 20), run) };

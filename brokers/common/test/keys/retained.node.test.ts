@@ -1,7 +1,7 @@
 import { silentLogger, systemClock } from '@robustmq/core';
 import { afterEach, describe, expect, it } from 'vitest';
-import { KeyIndex } from '../../src/keys/key-index.ts';
-import { closeWorlds, World } from '../coordinator/world.ts';
+import { KeyIndex } from '../../src/log/key-index.ts';
+import { closeWorlds, World } from '../state/world.ts';
 import { hasty, Retained } from './retained-world.ts';
 
 afterEach(closeWorlds);

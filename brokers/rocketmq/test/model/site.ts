@@ -1,7 +1,7 @@
 import { DelayedMessages } from '@robustmq/broker-common';
 import { MemoryShare, silentLogger, systemClock, systemRandom, unreadMetrics } from '@robustmq/core';
 import { expect } from 'vitest';
-import { closeWorlds, World } from '../../../common/test/coordinator/world.ts';
+import { closeWorlds, World } from '../../../common/test/state/world.ts';
 import { openModel } from '../../src/model/model.ts';
 
 const open = [];

@@ -1,0 +1,164 @@
+import { RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
+import { mistakeIn } from '../state/target.ts';
+import { shardOf } from '../topics/partitioner.ts';
+import { priorityShardOf } from '../topics/priority-shard.ts';
+import { AuthorCheck } from './author-check.ts';
+import { cronTimes } from './cron.ts';
+import type { Due } from './due-heap.ts';
+import { type DueMessage, MAX_MESSAGES_PER_DELIVERY } from './later-machine.ts';
+import type { Address } from './later-records.ts';
+import { messagesAt, type ReadMessage } from './read-messages.ts';
+import type { ShardPort } from './shard-port.ts';
+import { TopicCapacities } from './topic-capacities.ts';
+
+/** Limits on the messages in memory at once, and on one publication. A larger message is handled alone. */
+const READ_BYTES = 2 * 1024 * 1024;
+const PUBLICATION_BYTES = 256 * 1024;
+const MAX_MESSAGES_PER_ROUND = 1024;
+/** Concurrent reads. Messages that are due together can be anywhere in the log. */
+const READERS = 4;
+/** How long to wait for a missing topic that is identified only by name. */
+const MISSING_TOPIC_TIMEOUT_MS = 60_000;
+
+/** The messages for one target shard. */
+interface ShardBatch {
+  readonly parcels: DueMessage[];
+  bytes: number;
+}
+
+/** Reads the messages that are due, finds their target shards, and passes them to the machine in order of due time. */
+export class DueMessageLoader {
+  readonly #port: ShardPort;
+  readonly #authors: AuthorCheck;
+  readonly #waiting: Due[] = [];
+  #isRunning = false;
+
+  constructor(port: ShardPort) {
+    this.#port = port;
+    this.#authors = new AuthorCheck(port);
+  }
+
+  enqueue(due: readonly Due[]): void {
+    this.#waiting.push(...due);
+    if (!this.#isRunning) void this.#run();
+  }
+
+  /** Messages that become due meanwhile share the next reads and transactions, which lets the loader catch up. */
+  async #run(): Promise<void> {
+    this.#isRunning = true;
+    while (this.#waiting.length > 0) await this.#load(this.#waiting.splice(0, MAX_MESSAGES_PER_ROUND));
+    this.#isRunning = false;
+  }
+
+  /** Uses smaller pieces if the messages are large or one of them cannot be read. Never rejects. */
+  async #load(due: readonly Due[]): Promise<void> {
+    const { signal, run } = this.#port;
+    for (let at = 0, count = due.length; at < due.length && !signal.aborted; ) {
+      const piece = due.slice(at, at + count);
+      const read = await this.#read(piece).catch((error: unknown) => ({ error }));
+      const isRetryable = 'error' in read && read.error instanceof RobustError && read.error.retryable;
+      if (read instanceof Map) await this.#dispatch(piece, read);
+      else if (isRetryable || count === 1)
+        for (const message of piece) await run({ type: 'postpone', message, error: read.error });
+      else {
+        count = Math.ceil(Math.min(count, piece.length) / 2);
+        continue;
+      }
+      at += piece.length;
+    }
+  }
+
+  /** @throws BATCH_TOO_LARGE if the messages are too large to read at once */
+  async #read(due: readonly Due[]): Promise<Map<number, ReadMessage>> {
+    const found = new Map<number, ReadMessage>();
+    const offsets = due.map(({ offset }) => offset).sort((a, b) => a - b);
+    const share = Math.ceil(offsets.length / READERS);
+    let bytes = 0;
+    const read = async (_: unknown, reader: number): Promise<void> => {
+      const own = offsets.slice(reader * share, (reader + 1) * share);
+      for await (const message of messagesAt(this.#port.shard, own, this.#port)) {
+        bytes += message.bytes;
+        if (bytes > READ_BYTES && due.length > 1)
+          throw new StorageError('BATCH_TOO_LARGE', 'the due messages are too large to read at once');
+        found.set(message.offset, message);
+      }
+    };
+    await Promise.all(Array.from({ length: READERS }, read));
+    return found;
+  }
+
+  async #dispatch(due: readonly Due[], read: ReadonlyMap<number, ReadMessage>): Promise<void> {
+    const { run } = this.#port;
+    const loads = new Map<Shard, ShardBatch>();
+    const deleted = new Map<string, Promise<boolean>>();
+    const rooms = new TopicCapacities(this.#port.storage);
+    for (const one of due) {
+      const { offset } = one;
+      const message = read.get(offset);
+      if (message === undefined) {
+        await run({ type: 'drop', offset });
+        continue;
+      }
+      const { key, address } = message;
+      const dueAt = address.cron === undefined ? message.dueAt : one.dueAt;
+      try {
+        const topic = this.#topicOf(address);
+        if (topic === undefined) {
+          if (!(await this.#isGone(message, deleted)))
+            throw new StorageError('TOPIC_UNKNOWN', `no topic ${address.topic}`);
+          await run({ type: 'drop', offset, key });
+          continue;
+        }
+        if (!this.#authors.isAllowed(address)) {
+          await run({ type: 'hold', offset, user: address.author?.name, topic: topic.name });
+          this.#authors.held(address);
+          continue;
+        }
+        const shard = this.#shardOf(topic, message);
+        const reserving = rooms.reserve(topic, message.record);
+        if (reserving !== undefined) await reserving;
+        const load = loads.get(shard) ?? { parcels: [], bytes: 0 };
+        load.parcels.push({ offset, key, dueAt, record: message.record, nextAfter: repetitionOf(address) });
+        load.bytes += message.bytes;
+        loads.set(shard, load);
+        if (load.parcels.length < MAX_MESSAGES_PER_DELIVERY && load.bytes < PUBLICATION_BYTES) continue;
+        loads.delete(shard);
+        await run({ type: 'deliver', shard, parcels: load.parcels });
+      } catch (error) {
+        await run({ type: 'postpone', message: { offset, dueAt }, error });
+      }
+    }
+    for (const [shard, { parcels }] of loads) await run({ type: 'deliver', shard, parcels });
+  }
+
+  #topicOf({ topic, topicId }: Address): Topic | undefined {
+    const { storage } = this.#port;
+    return topicId === undefined ? storage.topic(topic) : storage.topicById(topicId);
+  }
+
+  /** Whether the target topic was deleted. A node may learn of a topic later than of the messages for it. */
+  async #isGone({ address, dueAt }: ReadMessage, asked: Map<string, Promise<boolean>>): Promise<boolean> {
+    const { storage, clock } = this.#port;
+    const { topicId } = address;
+    if (topicId === undefined || storage.isDeleted === undefined)
+      return clock.wall() > dueAt + MISSING_TOPIC_TIMEOUT_MS;
+    const answer = asked.get(topicId) ?? storage.isDeleted(topicId);
+    asked.set(topicId, answer);
+    return answer;
+  }
+
+  /** @throws if the shard would reject the message, which would fail the others in its publication */
+  #shardOf(topic: Topic, { address, record }: ReadMessage): Shard {
+    const index =
+      priorityShardOf(topic, record) ?? address.shard ?? (record.key === null ? 0 : shardOf(record.key, topic.shards));
+    const shard = this.#port.storage.shard(topic, index % topic.shards);
+    const refusal = shard.unavailable ?? mistakeIn({ shard, record: { ...record, timestamp: 0 } });
+    if (refusal !== undefined) throw refusal;
+    return shard;
+  }
+}
+
+/** @throws INVALID_ARGUMENT if this node does not know the time zone. Failing here does not hold up other messages. */
+function repetitionOf({ cron, timeZone }: Address): DueMessage['nextAfter'] {
+  return cron === undefined ? undefined : cronTimes(cron, timeZone);
+}

@@ -1,0 +1,46 @@
+import { type Clock, isStorageError, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
+import { retried } from '../state/retried.ts';
+
+/** Set on the topic of `later.topic` while it is empty, which guarantees that all its records were validated. */
+export const INTAKE_ANNOTATION = 'later.intake';
+
+const TIMEOUT_MS = 10_000;
+
+/**
+ * The error for writing to the intake topic, which accepts only validated records from Kafka producers. `undefined` for
+ * any other topic.
+ */
+export function intakeRefusal({ name, annotations }: Topic): StorageError | undefined {
+  if (annotations?.[INTAKE_ANNOTATION] === undefined) return undefined;
+  return new StorageError('TOPIC_INVALID', `${name} takes only the delayed messages of Kafka producers`, {
+    hint: 'Name the topic that the message is for',
+  });
+}
+
+/**
+ * Creates the topic to which Kafka producers send delayed messages, or marks an existing one. It must be empty, because
+ * the targets of older records were never authorized.
+ * @throws TOPIC_INVALID, META_UNAVAILABLE
+ */
+export async function openIntake(
+  { storage, clock }: { readonly storage: StorageAdapter; readonly clock: Clock },
+  name: string,
+): Promise<void> {
+  const overrides = { annotations: { [INTAKE_ANNOTATION]: 'true' }, cleanup: 'delete' } as const;
+  await retried(clock, clock.monotonic() + TIMEOUT_MS, async () => {
+    try {
+      const topic = storage.topic(name) ?? (await storage.createTopic(name, { overrides }));
+      if (topic.annotations?.[INTAKE_ANNOTATION] !== undefined) return;
+      const ends = await Promise.all(storage.shards(topic).map((shard) => shard.offsets()));
+      if (ends.every(({ committed }) => committed === 0)) await storage.alterTopic(name, overrides);
+      else if (storage.topic(name)?.annotations?.[INTAKE_ANNOTATION] === undefined)
+        throw new StorageError('TOPIC_INVALID', `later.topic names ${name}, which has other records`, {
+          hint: 'Name a topic that does not exist yet',
+        });
+    } catch (cause) {
+      // another node is doing the same
+      if (!isStorageError(cause, 'TOPIC_EXISTS', 'META_GUARD_FAILED')) throw cause;
+      throw new StorageError('META_UNAVAILABLE', `${name} is being changed`, { cause });
+    }
+  });
+}

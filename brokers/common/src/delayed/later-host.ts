@@ -1,0 +1,312 @@
+import {
+  type Counter,
+  type Histogram,
+  isStorageError,
+  RobustError,
+  type Shard,
+  StorageError,
+  sleep,
+  type Topic,
+} from '@robustmq/core';
+import { reachableNodes } from '../net/reachable-nodes.ts';
+import { askOwner } from '../state/ask-owner.ts';
+import { Coordinator } from '../state/coordinator.ts';
+import { notCoordinator } from '../state/errors.ts';
+import { deliverAnswer, type Reply } from '../state/reply.ts';
+import { retried } from '../state/retried.ts';
+import { decodeValue, encodeValue } from '../state/values.ts';
+import { Arrivals } from './arrivals.ts';
+import type { DelayedMessagesOptions } from './delayed-messages.ts';
+import { DueMessageLoader } from './due-message-loader.ts';
+import { copiedKey, copyIntake } from './intake-copy.ts';
+import { INTAKE_ANNOTATION } from './intake-topic.ts';
+import {
+  type Cancelled,
+  type LaterCommand,
+  type LaterOut,
+  type LaterState,
+  type Listed,
+  laterMachine,
+  type Page,
+} from './later-machine.ts';
+import type { ShardPort } from './shard-port.ts';
+
+const SERVICE = 'later';
+/** How long a request waits for a shard that is loading or moving between nodes. */
+const REQUEST_TIMEOUT_MS = 10_000;
+const RETRY_MS = 10;
+const WATCH_RETRY_MS = 100;
+/** Maximum age of the message counts of other nodes. */
+const COUNT_TTL_MS = 1000;
+const WARNING_MS = 60_000;
+const LATENESS_BUCKETS = [0.01, 0.025, 0.05, 0.1, 0.25, 1, 10, 60, 600];
+
+type HostRequest =
+  | { readonly type: 'count' }
+  | { readonly type: 'cancel'; readonly shard: number; readonly offset: number; readonly key: string }
+  | ({ readonly type: 'list'; readonly shard: number } & Page);
+
+/** A shard whose state is loaded on this node. */
+interface ServedShard {
+  readonly state: LaterState;
+  readonly port: ShardPort;
+  readonly arrivals: Arrivals;
+  readonly courier: DueMessageLoader;
+  /** The running copies from the intake topic, by the key of their position record. */
+  readonly copies: Map<string, { readonly topicId: string; readonly stop: AbortController }>;
+  readonly stop: AbortController;
+}
+
+/** Runs the machines of `__later` and their background jobs on this node, and calls those of other nodes. */
+export class LaterHost {
+  readonly topic: Topic;
+  readonly #options: DelayedMessagesOptions;
+  readonly #served = new Map<number, ServedShard>();
+  readonly #stop = new AbortController();
+  readonly #counters: Readonly<Record<'delivered' | 'postponed' | 'dropped', Counter>>;
+  readonly #lateness: Histogram;
+  #coordinator: Coordinator<LaterState, LaterCommand, LaterOut> | undefined;
+  #unserve: (() => void) | undefined;
+  #remote = { count: 0, askAt: Number.NEGATIVE_INFINITY };
+  #warnAt = Number.NEGATIVE_INFINITY;
+
+  /** Stored messages are loaded in the background. @throws META_UNAVAILABLE */
+  static async open(options: DelayedMessagesOptions): Promise<LaterHost> {
+    const host = new LaterHost(options, await options.storage.internalTopic('__later'));
+    await host.#start();
+    return host;
+  }
+
+  private constructor(options: DelayedMessagesOptions, topic: Topic) {
+    const { metrics } = options;
+    this.topic = topic;
+    this.#options = options;
+    this.#counters = {
+      delivered: metrics.counter('robust_later_delivered_total', 'Delayed messages delivered'),
+      postponed: metrics.counter(
+        'robust_later_postponed_total',
+        'Times a delayed message was due but could not be delivered yet',
+      ),
+      dropped: metrics.counter('robust_later_dropped_total', 'Delayed messages whose topic was deleted'),
+    };
+    this.#lateness = metrics.histogram(
+      'robust_later_lateness_seconds',
+      'Time from when a delayed message is due until it is written to its topic',
+      LATENESS_BUCKETS,
+    );
+  }
+
+  /**
+   * The approximate number of waiting messages in the cluster. The counts of other nodes are refreshed in the
+   * background.
+   */
+  get waiting(): number {
+    if (this.#options.nodes !== undefined && this.#options.clock.monotonic() >= this.#remote.askAt) void this.#count();
+    return this.#waitingHere + this.#remote.count;
+  }
+
+  /** @throws NOT_COORDINATOR, COORDINATOR_LOADING, NODE_DOWN */
+  async list(shard: number, page: Page): Promise<readonly Listed[]> {
+    return (await this.#call({ type: 'list', shard, ...page })) as readonly Listed[]; // see #handleRequest
+  }
+
+  /** @returns false if the message is no longer waiting. @throws as {@link list}, TIMEOUT */
+  async cancel(shard: number, offset: number, key: string): Promise<boolean> {
+    return (await this.#call({ type: 'cancel', shard, offset, key })) === 'cancelled';
+  }
+
+  async close(): Promise<void> {
+    this.#stop.abort();
+    this.#unserve?.();
+    for (const { stop } of this.#served.values()) stop.abort();
+    await this.#coordinator?.close();
+  }
+
+  async #start(): Promise<void> {
+    const { storage, clock, logger, metrics, nodes } = this.#options;
+    this.#coordinator = await Coordinator.open<LaterState, LaterCommand, LaterOut>({
+      ...{ storage, clock, logger, metrics },
+      topic: '__later',
+      machine: laterMachine,
+      followsWallClock: true,
+      deliver: (out, failure) => this.#onOutput(out, failure),
+    });
+    metrics.gauge(
+      'robust_later_waiting',
+      'Delayed messages waiting in the shards of this node',
+      () => this.#waitingHere,
+    );
+    metrics.gauge(
+      'robust_later_held',
+      'Due messages that are held because their user may no longer write to the topic',
+      () => [...this.#served.values()].reduce((sum, { state }) => sum + state.held, 0),
+    );
+    // encoded in #call and #count
+    this.#unserve = nodes?.serve(SERVICE, async (request) =>
+      encodeValue({ answer: await this.#handleRequest(decodeValue(request) as HostRequest) }),
+    );
+    void this.#followTopics();
+  }
+
+  get #waitingHere(): number {
+    let count = 0;
+    for (const { state } of this.#served.values()) count += state.size;
+    return count;
+  }
+
+  #onOutput(out: LaterOut, failure: RobustError | undefined): void {
+    if (out.type === 'answer') deliverAnswer(out, failure);
+    else if (out.type === 'serving') {
+      this.#served.get(out.shard)?.stop.abort();
+      this.#served.delete(out.shard);
+      if (failure === undefined && !this.#stop.signal.aborted) this.#serve(out.shard, out.state, out.end);
+    } else if (failure !== undefined) return;
+    else if (out.type === 'due') this.#served.get(out.shard)?.courier.enqueue(out.due);
+    else if (out.type === 'dropped') this.#counters.dropped.value++;
+    else if (out.type === 'postponed') this.#postponed(out.count, out.error);
+    else if (out.type === 'held')
+      this.#warn(
+        { user: out.user, topic: out.topic },
+        'delayed messages are held: their user may no longer write to the topic',
+      );
+    else {
+      this.#counters.delivered.value += out.lateMs.length;
+      for (const ms of out.lateMs) this.#lateness.observe(ms / 1000);
+    }
+  }
+
+  #postponed(count: number, err: unknown): void {
+    this.#counters.postponed.value += count;
+    this.#warn({ err }, 'cannot deliver delayed messages; retrying');
+  }
+
+  #warn(fields: object, message: string): void {
+    const { clock, logger } = this.#options;
+    if (clock.monotonic() < this.#warnAt) return;
+    this.#warnAt = clock.monotonic() + WARNING_MS;
+    logger.warn(fields, message);
+  }
+
+  #serve(index: number, state: LaterState, from: number): void {
+    const { storage, clock, random, logger, authorizer } = this.#options;
+    const stop = new AbortController();
+    const port: ShardPort = {
+      storage,
+      clock,
+      random,
+      logger,
+      authorizer,
+      shard: storage.shard(this.topic, index),
+      dropped: this.#counters.dropped,
+      signal: stop.signal,
+      run: (command) => this.#run(index, command, stop.signal),
+    };
+    const jobs = { arrivals: new Arrivals(port, from), courier: new DueMessageLoader(port), copies: new Map() };
+    const served: ServedShard = { state, port, stop, ...jobs };
+    this.#served.set(index, served);
+    for (const topic of storage.topics()) this.#copy(topic, served);
+  }
+
+  async #run(shard: number, command: LaterCommand, signal: AbortSignal): Promise<void> {
+    while (!signal.aborted)
+      try {
+        return this.#coordinator?.runOn(shard, command);
+      } catch (err) {
+        // any other error discards the state, which aborts this loop
+        if (!isStorageError(err, 'BACKPRESSURE')) this.#options.logger.debug({ err }, 'a command was rejected');
+        await sleep({ clock: this.#options.clock, signal }, RETRY_MS);
+      }
+  }
+
+  /** Starts copying the shards of an intake topic that map to this shard. */
+  #copy(topic: Topic, { port, state, copies }: ServedShard): void {
+    if (topic.annotations?.[INTAKE_ANNOTATION] === undefined) return;
+    for (let index = 0; index < topic.shards; index++) {
+      if (this.#coordinator?.shardOf(`${topic.id}/${index}`) !== port.shard.index) continue;
+      const source: Shard = port.storage.shard(topic, index);
+      const key = copiedKey(source);
+      if (copies.has(key)) continue;
+      const stop = new AbortController();
+      copies.set(key, { topicId: topic.id, stop });
+      const signal = AbortSignal.any([port.signal, stop.signal]);
+      void copyIntake(source, state.copied.get(key) ?? 0, { ...port, signal });
+    }
+  }
+
+  #endCopies(topic: Topic, { port, copies }: ServedShard): void {
+    for (const [key, { topicId, stop }] of copies) {
+      if (topicId !== topic.id) continue;
+      stop.abort();
+      copies.delete(key);
+      void port.run({ type: 'copy', records: [{ key, value: null }] });
+    }
+  }
+
+  async #followTopics(): Promise<void> {
+    const { signal } = this.#stop;
+    const { storage, clock, logger } = this.#options;
+    while (!signal.aborted)
+      try {
+        for await (const { type, topic } of storage.watch(signal))
+          for (const served of this.#served.values())
+            if (type === 'deleted') this.#endCopies(topic, served);
+            else this.#copy(topic, served);
+        return;
+      } catch (err) {
+        if (!signal.aborted) logger.warn({ err }, 'cannot watch the list of topics; retrying');
+        await sleep({ clock, signal }, WATCH_RETRY_MS);
+      }
+  }
+
+  #call(question: Exclude<HostRequest, { type: 'count' }>): Promise<unknown> {
+    const { storage, nodes, node, clock } = this.#options;
+    const shard = storage.shard(this.topic, question.shard);
+    const owner = (): number => shard.owner;
+    return retried(clock, clock.monotonic() + REQUEST_TIMEOUT_MS, async () => {
+      if (nodes === undefined || owner() === node) return this.#handleRequest(question);
+      const answer = await askOwner({ nodes, clock, service: SERVICE, owner }, encodeValue(question)).catch(
+        (error: unknown) => {
+          // that node does not know of `__later` yet
+          throw isStorageError(error, 'NOT_SUPPORTED') ? notCoordinator(shard, error) : error;
+        },
+      );
+      if (answer === undefined) throw notCoordinator(shard);
+      return answerIn(answer);
+    });
+  }
+
+  /** Throws storage errors, because only those keep their meaning when sent to another node. */
+  async #handleRequest(question: HostRequest): Promise<unknown> {
+    if (question.type === 'count') return this.#waitingHere;
+    const where = `__later/${question.shard}`;
+    const notNow = (cause?: unknown): StorageError =>
+      new StorageError('NOT_OWNER', 'the delayed messages of the shard are not loaded here yet', { where, cause });
+    const served = this.#served.get(question.shard);
+    if (served === undefined) throw notNow();
+    await served.arrivals.caughtUp();
+    if (served.stop.signal.aborted) throw notNow();
+    const answer = await new Promise<Cancelled | readonly Listed[]>((answered, failed) => {
+      const to: Reply<Cancelled | readonly Listed[]> = { answered, failed };
+      this.#coordinator?.runOn(question.shard, { ...question, to });
+    }).catch((error: unknown) => {
+      throw error instanceof RobustError && !isStorageError(error) ? notNow(error) : error;
+    });
+    if (answer === 'busy') throw new StorageError('TIMEOUT', 'the message is being delivered', { where });
+    return answer;
+  }
+
+  async #count(): Promise<void> {
+    const { storage, nodes, node, clock } = this.#options;
+    this.#remote.askAt = Number.POSITIVE_INFINITY;
+    const others = reachableNodes(storage).filter(({ id }) => id !== node);
+    const request = encodeValue({ type: 'count' });
+    const answers = await Promise.allSettled(others.map(async ({ id }) => nodes?.call(id, SERVICE, request)));
+    let count = 0;
+    for (const one of answers) if (one.status === 'fulfilled' && one.value) count += Number(answerIn(one.value));
+    this.#remote = { count, askAt: clock.monotonic() + COUNT_TTL_MS };
+  }
+}
+
+function answerIn(encoded: Uint8Array): unknown {
+  return (decodeValue(encoded) as { readonly answer: unknown }).answer; // encoded in #start
+}

@@ -1,0 +1,213 @@
+import {
+  type Clock,
+  isStorageError,
+  type Logger,
+  Pace,
+  type Shard,
+  type ShardOffsets,
+  type StoredRecord,
+  sleep,
+} from '@robustmq/core';
+import { inTime } from '../state/in-time.ts';
+import { ShardOutage } from '../state/retried.ts';
+import { RecordReader, sliceEnd } from './records-in.ts';
+
+/** Where to begin: at what is committed now, or at a known offset. */
+export type TailStart = 'end' | number;
+
+export interface TailReaderOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Size of one read, which is what the tail holds in memory before decompression. */
+  readonly readBytes: number;
+  /** A batch that decompresses to more than this is logged and skipped. */
+  readonly maxDecompressedBytes: number;
+  /** Called in offset order, and must not block. `next` is the reader's position after these records. */
+  readonly records: (tail: TailReader, records: readonly StoredRecord[], next: number) => void;
+  /** Called once, before any record, when the tail's first offset is known. */
+  readonly began?: (tail: TailReader) => void;
+}
+
+const MAX_WAIT_MS = 60_000;
+const RETRY_MS = 100;
+/** Within this time a shard whose node has died gets a new owner, if it can fail over. */
+const START_TIMEOUT_MS = 5000;
+/**
+ * The time slice for decoding. Shorter than that for delivery, which benefits from putting many messages into one
+ * write.
+ */
+const DECODING_MS = 2;
+/** Records delivered between checks of the clock. */
+const RECORDS_PER_PIECE = 8;
+
+/**
+ * Follows one shard from its committed end, for all live subscribers of this node. Uses long polling, so it costs
+ * nothing while idle.
+ */
+export class TailReader {
+  readonly shard: Shard;
+  readonly #options: TailReaderOptions;
+  readonly #stop = new AbortController();
+  readonly #started: Promise<void>;
+  #position = 0;
+  #first: number | undefined;
+  #failing = false;
+  /** The first offset of a transaction that stayed open longer than a caller waited. */
+  #stalledAt = -1;
+  readonly #outage: ShardOutage;
+  #waiting: { readonly until: number; readonly resolve: () => void }[] = [];
+
+  constructor(shard: Shard, start: TailStart, options: TailReaderOptions) {
+    this.shard = shard;
+    this.#options = options;
+    this.#outage = new ShardOutage(options.clock);
+    let started: () => void = () => {};
+    this.#started = new Promise((resolve) => {
+      started = resolve;
+    });
+    void this.#run(start, started);
+  }
+
+  /** Everything below this offset has been delivered. */
+  get position(): number {
+    return this.#position;
+  }
+
+  /** Nothing below this offset was or will be delivered. 0 until the shard has responded. */
+  get first(): number {
+    return this.#first ?? 0;
+  }
+
+  /** {@link position} is meaningless until this is true. */
+  get hasBegun(): boolean {
+    return this.#first !== undefined;
+  }
+
+  /** The shard is unreadable, and another node is expected to take it over shortly. */
+  get isMoving(): boolean {
+    return this.#outage.isShort;
+  }
+
+  /** The shard is unreadable, and is not expected back shortly. */
+  get isLost(): boolean {
+    return this.#failing && !this.#outage.isShort;
+  }
+
+  get stopped(): boolean {
+    return this.#stop.signal.aborted;
+  }
+
+  /**
+   * Resolves when everything committed now has been delivered, or immediately if the shard is unreadable. Waits at most
+   * `transactionMs` for records behind an open transaction, and only once per transaction.
+   */
+  async caughtUp(transactionMs = 0): Promise<void> {
+    await this.#started;
+    if (this.#failing || this.#stop.signal.aborted) return;
+    let offsets: ShardOffsets;
+    try {
+      offsets = await this.shard.offsets();
+      if (!this.#failing) this.#outage.note(undefined);
+    } catch (error) {
+      this.#outage.note(error);
+      return; // the read loop will get the same error and report it
+    }
+    const { committed, lastStable } = offsets;
+    const stable = this.#reached(lastStable);
+    if (stable !== undefined) await stable;
+    if (transactionMs === 0 || lastStable === this.#stalledAt) return;
+    const all = this.#reached(committed);
+    if (all !== undefined && !(await inTime(this.#options.clock, transactionMs, all))) this.#stalledAt = this.#position;
+  }
+
+  /** Returns `undefined` if there is nothing to wait for. */
+  #reached(until: number): Promise<void> | undefined {
+    if (this.#position >= until || this.#failing || this.#stop.signal.aborted) return undefined;
+    return new Promise((resolve) => this.#waiting.push({ until, resolve }));
+  }
+
+  stop(): void {
+    this.#stop.abort();
+    this.#wake(true);
+  }
+
+  async #run(start: TailStart, started: () => void): Promise<void> {
+    const { signal } = this.#stop;
+    const { clock } = this.#options;
+    const began = clock.monotonic();
+    let from: number | undefined = start === 'end' ? undefined : start;
+    while (!signal.aborted) {
+      try {
+        from ??= (await this.shard.offsets()).lastStable;
+        if (!this.hasBegun) this.#begin(from);
+        started();
+        const read = await this.shard.read(this.#position, {
+          maxBytes: this.#options.readBytes,
+          maxWaitMs: MAX_WAIT_MS,
+          isolation: 'stable',
+          signal,
+        });
+        if (signal.aborted) break;
+        this.#failing = false;
+        this.#outage.note(undefined);
+        const reader = new RecordReader(read, this.#position, this.#options);
+        const [decoding, pace] = [new Pace(clock, DECODING_MS), new Pace(clock)];
+        while (reader.next !== undefined && !signal.aborted) {
+          const records = await reader.take(decoding);
+          await this.#deliver(records, reader.next ?? read.next, pace);
+        }
+        this.#wake(false);
+      } catch (error) {
+        if (signal.aborted) break;
+        if (isStorageError(error, 'OFFSET_TRIMMED') && error.offsets !== undefined) {
+          this.#position = error.offsets.start;
+          // this may also be the end of the log, where the next read would wait for a minute
+          this.#wake(false);
+        } else await this.#pause(error);
+        // a subscriber must get every message from now on, and that start offset is not known yet
+        const mayMove = isStorageError(error, 'NODE_DOWN', 'NOT_OWNER', 'TIMEOUT');
+        if (from !== undefined || !mayMove || clock.monotonic() - began >= START_TIMEOUT_MS) started();
+      }
+    }
+    started();
+  }
+
+  #begin(first: number): void {
+    this.#first = first;
+    this.#position = first;
+    if (!this.stopped) this.#options.began?.(this);
+  }
+
+  /** Delivers in pieces and yields between them, because each record may have hundreds of subscribers. */
+  async #deliver(records: readonly StoredRecord[], next: number, pace: Pace): Promise<void> {
+    for (let at = 0, end = 0; at < records.length && !this.stopped; at = end) {
+      end = sliceEnd(records, at, RECORDS_PER_PIECE);
+      this.#position = records[end]?.offset ?? next;
+      this.#options.records(this, records.slice(at, end), this.#position);
+      const turn = pace.turn();
+      if (turn !== undefined) await turn;
+    }
+    this.#position = next;
+  }
+
+  async #pause(error: unknown): Promise<void> {
+    // the node is stopping, the topic was deleted, or another node has died; these are logged once for all shards
+    const isKnown = isStorageError(error, 'CLOSED', 'TOPIC_UNKNOWN', 'NODE_DOWN', 'NOT_OWNER', 'TIMEOUT');
+    if (!this.#failing && !isKnown)
+      this.#options.logger.warn(
+        { topic: this.shard.topic.name, shard: this.shard.index, err: error },
+        'cannot read the shard; delivery is paused until it is readable again',
+      );
+    this.#failing = true;
+    this.#outage.note(error);
+    this.#wake(true);
+    await sleep({ clock: this.#options.clock }, RETRY_MS);
+  }
+
+  #wake(all: boolean): void {
+    if (this.#waiting.length === 0) return;
+    const due = this.#waiting.filter(({ until }) => all || until <= this.#position);
+    this.#waiting = this.#waiting.filter(({ until }) => !all && until > this.#position);
+    for (const { resolve } of due) resolve();
+  }
+}

@@ -1,0 +1,65 @@
+import type { Principal, StorageAdapter, StorageError } from '@robustmq/core';
+import type { Message } from './message/message.ts';
+
+/** A message that the receiving broker has checked and not yet stored. */
+export interface BridgeCopy {
+  /** Calls `done` once. @returns a promise if the publisher's next message has to wait; it never rejects */
+  store(done: (error: StorageError | undefined) => void): Promise<void> | undefined;
+}
+
+export interface MqttEnd {
+  /** Whether messages from AMQP with this name go to MQTT. */
+  accepts(name: string): boolean;
+  /** The topic that stores messages with this name. */
+  topicOf(name: string): string;
+  /** @throws StorageError, whose cause is NOT_AUTHORIZED if a permission is missing */
+  prepare(message: Message, principal: Principal): Promise<BridgeCopy>;
+}
+
+/** The route of one MQTT publisher into AMQP queues. */
+export interface AmqpSender {
+  /** Undefined if the message reaches no queue. Rejects as {@link MqttEnd.prepare} does. */
+  prepare(message: Message): Promise<BridgeCopy | undefined> | undefined;
+}
+
+const bridges: WeakMap<StorageAdapter, Bridge> = new WeakMap();
+
+/**
+ * Connects the MQTT broker of a node with its AMQP broker; neither imports the other. The MQTT broker opens first and
+ * creates the bridge, and the AMQP broker joins it before it accepts clients.
+ */
+export class Bridge {
+  readonly virtualHost: string;
+  readonly mqtt: MqttEnd;
+  /** Resolves when the AMQP broker has joined. */
+  readonly joined: Promise<void>;
+  #openSender: ((principal: Principal) => AmqpSender) | undefined;
+  #onJoined: (() => void) | undefined;
+
+  private constructor(virtualHost: string, mqtt: MqttEnd) {
+    this.virtualHost = virtualHost;
+    this.mqtt = mqtt;
+    this.joined = new Promise((resolve) => (this.#onJoined = resolve));
+  }
+
+  static create(storage: StorageAdapter, virtualHost: string, mqtt: MqttEnd): Bridge {
+    const bridge = new Bridge(virtualHost, mqtt);
+    bridges.set(storage, bridge);
+    return bridge;
+  }
+
+  /** Undefined if the node has no bridge. */
+  static of(storage: StorageAdapter): Bridge | undefined {
+    return bridges.get(storage);
+  }
+
+  join(openSender: (principal: Principal) => AmqpSender): void {
+    this.#openSender = openSender;
+    this.#onJoined?.();
+  }
+
+  /** Undefined until the AMQP broker has joined. */
+  senderFor(principal: Principal): AmqpSender | undefined {
+    return this.#openSender?.(principal);
+  }
+}

@@ -1,0 +1,255 @@
+/**
+ * Shared subscriptions in a cluster. Each group is hosted by one node, which reads for all members. A member polls that
+ * node for messages, whichever node it is connected to. When the group moves to another node, its members continue
+ * there from the group's last known positions.
+ */
+import {
+  type Clock,
+  type Logger,
+  type Nodes,
+  type Random,
+  type Shard,
+  type StorageAdapter,
+  sleep,
+} from '@robustmq/core';
+import { askOwner } from '../../state/ask-owner.ts';
+import { decodeValue, encodeValue } from '../../state/values.ts';
+import {
+  type GroupRequest,
+  type LeaveRequest,
+  packPlace,
+  packPositions,
+  positionsIn,
+  type TakeAnswer,
+  type TakeRequest,
+  unpackPlaces,
+} from './group-requests.ts';
+import { HostedGroups } from './hosted-groups.ts';
+import { RendezvousHash } from './rendezvous-hash.ts';
+import { type GroupMember, type GroupSeat, groupId, type Place, type SharedGroups } from './shared-groups.ts';
+import type { Subscription } from './subscription.ts';
+
+/** Messages that a member requests at a time. */
+const POLL_MAX_MESSAGES = 32;
+/** Poll interval of a member without capacity. These polls act as heartbeats. */
+const FULL_POLL_INTERVAL_MS = 500;
+const RETRY_MS = 50;
+const NOTIFY_ATTEMPTS = 10;
+
+export interface ClusterGroupsOptions {
+  /** The groups hosted on this node. */
+  readonly groups: SharedGroups;
+  readonly nodes: Nodes;
+  readonly node: number;
+  /** The service name for calls between nodes. */
+  readonly service: string;
+  readonly storage: StorageAdapter;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+}
+
+export class ClusterGroups {
+  readonly #options: ClusterGroupsOptions;
+  readonly #hosts: RendezvousHash;
+  readonly #hosted: HostedGroups;
+  readonly #process: string;
+  #count = 0;
+  /** By group and member. */
+  readonly #memberships = new Map<string, Map<GroupMember, Membership>>();
+  readonly #unserve: () => void;
+
+  constructor(options: ClusterGroupsOptions) {
+    const { nodes, node, service, random } = options;
+    this.#options = options;
+    this.#hosts = new RendezvousHash(options);
+    this.#process = random.uuid();
+    this.#hosted = new HostedGroups({
+      ...options,
+      isHome: (name, filter) => this.#hosts.of(groupId(name, filter)) === node,
+      isUp: (other) => this.#hosts.isUp(other),
+    });
+    this.#unserve = nodes.serve(service, async (request, from) => {
+      const asked = decodeValue(request) as GroupRequest; // encoded below
+      if (asked.forget !== undefined)
+        options.groups.forget(asked.forget.name, asked.forget.filter, asked.forget.clientId);
+      if (asked.leave !== undefined) this.#hosted.leave(asked.leave);
+      return encodeValue(asked.take === undefined ? {} : await this.#hosted.take(asked.take, from));
+    });
+  }
+
+  /**
+   * Resolves when the subscription is active. `positions`: the group's last known positions, for a returning member
+   * whose group may no longer exist.
+   */
+  async join(
+    name: string,
+    member: GroupMember,
+    subscription: Subscription,
+    positions?: ReadonlyMap<Shard, number>,
+  ): Promise<GroupSeat> {
+    const id = groupId(name, subscription.filter);
+    const memberships = this.#memberships.get(id) ?? new Map<GroupMember, Membership>();
+    this.#memberships.set(id, memberships);
+    let seat = memberships.get(member);
+    if (seat === undefined) {
+      seat = new Membership(`${this.#process}.${++this.#count}`, name, member, subscription, positions, {
+        ...this.#options,
+        home: () => this.#hosts.of(id),
+      });
+      memberships.set(member, seat);
+    } else seat.subscription = subscription;
+    await seat.started;
+    return seat;
+  }
+
+  leave(name: string, filter: string, member: GroupMember, unacknowledged: readonly Place[], awayMs = 0): void {
+    const id = groupId(name, filter);
+    const memberships = this.#memberships.get(id);
+    void memberships?.get(member)?.leave(unacknowledged, awayMs);
+    memberships?.delete(member);
+    if (memberships?.size === 0) this.#memberships.delete(id);
+  }
+
+  /** See {@link SharedGroups.forget}. Never rejects. */
+  forget(name: string, filter: string, clientId: string): Promise<void> {
+    const home = (): number => this.#hosts.of(groupId(name, filter));
+    return notifyHost({ ...this.#options, home }, { forget: { name, filter, clientId } });
+  }
+
+  close(): void {
+    for (const memberships of this.#memberships.values()) for (const seat of memberships.values()) seat.stop();
+    this.#hosted.close();
+    this.#unserve();
+  }
+}
+
+interface MembershipOptions extends ClusterGroupsOptions {
+  /** The node that hosts the group. */
+  home(): number;
+}
+
+/** A member's side of its group membership. */
+class Membership implements GroupSeat {
+  subscription: Subscription;
+  /** Resolves when the group's host knows the member. */
+  readonly started: Promise<void>;
+  readonly #id: string;
+  readonly #name: string;
+  readonly #member: GroupMember;
+  readonly #options: MembershipOptions;
+  #positions: ReadonlyMap<Shard, number> | undefined;
+  #since: number | undefined;
+  #number = 0;
+  #hasLeft = false;
+  #wake = new AbortController();
+
+  constructor(
+    id: string,
+    name: string,
+    member: GroupMember,
+    subscription: Subscription,
+    positions: ReadonlyMap<Shard, number> | undefined,
+    options: MembershipOptions,
+  ) {
+    this.#id = id;
+    this.#name = name;
+    this.#member = member;
+    this.subscription = subscription;
+    this.#positions = positions;
+    this.#options = options;
+    let started = (): void => {};
+    this.started = new Promise((resolve) => {
+      started = resolve;
+    });
+    void this.#run(started);
+  }
+
+  get id(): string {
+    return groupId(this.#name, this.subscription.filter);
+  }
+
+  pump(): void {
+    this.#wake.abort();
+  }
+
+  positions(): Map<Shard, number> {
+    return new Map(this.#positions);
+  }
+
+  stop(): void {
+    this.#hasLeft = true;
+    this.#wake.abort();
+  }
+
+  async leave(held: readonly Place[], awayMs: number): Promise<void> {
+    this.stop();
+    const leave: LeaveRequest = {
+      ...{ name: this.#name, filter: this.subscription.filter, seat: this.#id, number: this.#number, awayMs },
+      held: held.map(packPlace),
+    };
+    // best effort: a silent member is removed anyway
+    await notifyHost(this.#options, { leave });
+  }
+
+  /** Never rejects. */
+  async #run(started: () => void): Promise<void> {
+    while (!this.#hasLeft) {
+      this.#wake = new AbortController();
+      const hasRoom = this.#member.hasRoom();
+      const answer = await callHost(this.#options, { take: this.#takeRequest(hasRoom ? POLL_MAX_MESSAGES : 0) });
+      if (this.#hasLeft) break;
+      if (answer === undefined) {
+        await sleep(this.#options, RETRY_MS);
+        continue;
+      }
+      this.#number++;
+      this.#take(answer as TakeAnswer);
+      started();
+      if (!hasRoom) await sleep({ clock: this.#options.clock, signal: this.#wake.signal }, FULL_POLL_INTERVAL_MS);
+    }
+    started();
+  }
+
+  #takeRequest(room: number): TakeRequest {
+    return {
+      ...{ name: this.#name, subscription: this.subscription, seat: this.#id, number: this.#number + 1, room },
+      clientId: this.#member.clientId,
+      held: (this.#member.held?.(this) ?? []).map(packPlace),
+      ...(this.#positions && { positions: packPositions(this.#positions), since: this.#since }),
+    };
+  }
+
+  #take({ messages, positions, since }: TakeAnswer): void {
+    const { storage, logger } = this.#options;
+    if (positions !== undefined) {
+      this.#positions = positionsIn(unpackPlaces(storage, positions));
+      this.#since = since;
+    }
+    for (const { place, ...message } of messages) {
+      const [at] = unpackPlaces(storage, [place]);
+      if (at === undefined) continue; // the topic was deleted
+      try {
+        this.#member.takeShared({ ...message, offset: at.offset, tail: { shard: at.shard } }, this);
+      } catch (err) {
+        logger.error({ err }, 'could not deliver a message to a group member');
+      }
+    }
+  }
+}
+
+/** Gives up after a few tries. */
+async function notifyHost(options: MembershipOptions, request: GroupRequest): Promise<void> {
+  for (let tries = 0; tries < NOTIFY_ATTEMPTS && (await callHost(options, request)) === undefined; tries++)
+    await sleep(options, RETRY_MS);
+}
+
+/** Resolves to `undefined` if the call failed. */
+async function callHost({ nodes, clock, service, home }: MembershipOptions, request: GroupRequest): Promise<unknown> {
+  try {
+    const answer = await askOwner({ nodes, clock, service, owner: home }, encodeValue(request));
+    return answer && decodeValue(answer);
+  } catch {
+    return undefined; // another node will host the group shortly
+  }
+}

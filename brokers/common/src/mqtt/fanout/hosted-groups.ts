@@ -1,0 +1,236 @@
+import { type Clock, type StorageAdapter, StorageError, type Timer } from '@robustmq/core';
+import { inTime } from '../../state/in-time.ts';
+import {
+  type LeaveRequest,
+  packPlace,
+  packPositions,
+  positionsIn,
+  type TakeAnswer,
+  type TakeRequest,
+  unpackPlaces,
+} from './group-requests.ts';
+import type { GroupMember, Place, SharedDelivery, SharedGroup, SharedGroups } from './shared-groups.ts';
+
+/** How long a member's poll waits for a message. */
+const LONG_POLL_MS = 5000;
+/** How often a waiting poll checks that this node still hosts the group. */
+const CHECK_INTERVAL_MS = 500;
+/** A member that has not polled for this long gets no new messages. */
+const SILENT_MS = 1000;
+/** A member that has not polled for this long is removed, and its unacknowledged messages go to others. */
+const MEMBER_TIMEOUT_MS = 5000;
+/** Limit on the messages waiting for a member's next poll. */
+const MAX_WAITING_BYTES = 1024 * 1024;
+/**
+ * Interval between position updates to a member, per shard that the group reads. Messages since the last update are
+ * redelivered if another node takes over.
+ */
+const POSITION_EVERY_MS = 10;
+const MIN_POSITIONS_INTERVAL_MS = 50;
+
+export interface HostedGroupsOptions {
+  readonly groups: SharedGroups;
+  readonly storage: StorageAdapter;
+  readonly clock: Clock;
+  /** Whether this node hosts the group. */
+  isHome(name: string, filter: string): boolean;
+  isUp(node: number): boolean;
+}
+
+/** The groups that this node hosts in a cluster. Members poll for messages from the nodes they are connected to. */
+export class HostedGroups {
+  readonly #options: HostedGroupsOptions;
+  /** By membership id. */
+  readonly #members = new Map<string, RemoteMember>();
+  #timer: Timer | undefined;
+
+  constructor(options: HostedGroupsOptions) {
+    this.#options = options;
+  }
+
+  /** `from`: the member's node. @throws NOT_OWNER */
+  take(request: TakeRequest, from: number): Promise<TakeAnswer> {
+    const { seat, name, subscription } = request;
+    const { clock, isHome } = this.#options;
+    const here = (): boolean => isHome(name, subscription.filter);
+    if (!here()) throw new StorageError('NOT_OWNER', `another node serves the group ${name}`);
+    let member = this.#members.get(seat);
+    if (member === undefined) {
+      member = new RemoteMember(request, from, clock, here);
+      this.#members.set(seat, member);
+      this.#timer ??= this.#scheduleSweep();
+    }
+    return member.answer(request.number, () => this.#answer(member, request));
+  }
+
+  leave({ seat, number, held, awayMs }: LeaveRequest): void {
+    const member = this.#members.get(seat);
+    if (member !== undefined)
+      this.#remove(seat, member, member.left(unpackPlaces(this.#options.storage, held), number), awayMs);
+  }
+
+  close(): void {
+    this.#timer?.cancel();
+  }
+
+  async #answer(member: RemoteMember, request: TakeRequest): Promise<TakeAnswer> {
+    const { groups, storage } = this.#options;
+    const { name, subscription, room, held, positions, since } = request;
+    member.onPoll(unpackPlaces(storage, held), room);
+    const isNew = member.group === undefined;
+    if (member.updateSubscription(subscription)) {
+      const stood = positions && positionsIn(unpackPlaces(storage, positions));
+      member.group = await groups.join(name, member, subscription, stood);
+      // the first member to join may not have known the group's positions
+      if (isNew && stood !== undefined && since !== undefined) member.group.continueFrom(stood, since);
+      member.group.since = Math.min(member.group.since, this.#options.clock.wall());
+    } else member.group?.pump();
+    if (!isNew && room > 0) await member.waitForMessages();
+    return member.buildResponse();
+  }
+
+  #remove(seat: string, member: RemoteMember, held: readonly Place[], awayMs: number): void {
+    this.#members.delete(seat);
+    this.#options.groups.leave(member.name, member.filter, member, held, awayMs);
+  }
+
+  #scheduleSweep(): Timer {
+    const { clock, isUp } = this.#options;
+    return clock.timer(CHECK_INTERVAL_MS, () => {
+      for (const [seat, member] of this.#members)
+        if (member.isGone || !isUp(member.node)) this.#remove(seat, member, member.held(), 0);
+      this.#timer = this.#members.size === 0 ? undefined : this.#scheduleSweep();
+    });
+  }
+}
+
+/** A member that is connected to any node. */
+class RemoteMember implements GroupMember {
+  readonly name: string;
+  readonly filter: string;
+  readonly clientId: string | undefined;
+  readonly node: number;
+  group: SharedGroup | undefined;
+  readonly #clock: Clock;
+  readonly #isHome: () => boolean;
+  #subscription = '';
+  #capacity = 0;
+  /**
+   * Messages that the member reported as unacknowledged, those in the last response, and those waiting for the next.
+   */
+  #held: readonly Place[] = [];
+  #given: readonly SharedDelivery[] = [];
+  #waiting: SharedDelivery[] = [];
+  #bytes = 0;
+  #last: { readonly number: number; readonly answer: Promise<TakeAnswer> } | undefined;
+  #isPolling = false;
+  #polledAt: number;
+  /** When to send the member the group's positions again. */
+  #positionsAt = Number.NEGATIVE_INFINITY;
+  #wake: () => void = () => {};
+
+  constructor({ name, subscription, clientId }: TakeRequest, node: number, clock: Clock, isHome: () => boolean) {
+    this.name = name;
+    this.filter = subscription.filter;
+    this.clientId = clientId;
+    this.node = node;
+    this.#clock = clock;
+    this.#isHome = isHome;
+    this.#polledAt = clock.monotonic();
+  }
+
+  get isGone(): boolean {
+    return this.#silentMs > MEMBER_TIMEOUT_MS;
+  }
+
+  hasRoom(): boolean {
+    const takes = this.#waiting.length < this.#capacity && this.#bytes < MAX_WAITING_BYTES;
+    return takes && this.#silentMs < SILENT_MS && this.#isHome();
+  }
+
+  takeShared(delivery: SharedDelivery): void {
+    this.#waiting.push(delivery);
+    this.#bytes += delivery.message.payload.length;
+    this.#wake();
+  }
+
+  held(): readonly Place[] {
+    return [...this.#held, ...placesOf(this.#given), ...placesOf(this.#waiting)];
+  }
+
+  /** A repeated request gets the same response. */
+  answer(number: number, make: () => Promise<TakeAnswer>): Promise<TakeAnswer> {
+    if (this.#last?.number === number) return this.#last.answer;
+    this.#isPolling = true;
+    const answer = make().finally(() => {
+      this.#isPolling = false;
+      this.#polledAt = this.#clock.monotonic();
+    });
+    this.#last = { number, answer };
+    return answer;
+  }
+
+  /** A new poll confirms that the member received the last response. */
+  onPoll(held: readonly Place[], room: number): void {
+    this.#held = held;
+    this.#given = [];
+    this.#capacity = room;
+  }
+
+  updateSubscription(subscription: TakeRequest['subscription']): boolean {
+    const text = JSON.stringify(subscription);
+    const updateSubscription = text !== this.#subscription;
+    this.#subscription = text;
+    return updateSubscription;
+  }
+
+  /** Resolves when a message is waiting or the poll should return. */
+  async waitForMessages(): Promise<void> {
+    const until = this.#clock.monotonic() + LONG_POLL_MS;
+    while (this.#waiting.length === 0 && this.#isHome() && this.#clock.monotonic() < until) {
+      const arrived = new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+      await inTime(this.#clock, CHECK_INTERVAL_MS, arrived);
+    }
+  }
+
+  buildResponse(): TakeAnswer {
+    const given = this.#waiting;
+    this.#given = given;
+    this.#waiting = [];
+    this.#bytes = 0;
+    const now = this.#clock.monotonic();
+    const positions =
+      this.group !== undefined && (now >= this.#positionsAt || !this.#isHome())
+        ? packPositions(this.group.floor())
+        : undefined;
+    if (positions !== undefined)
+      this.#positionsAt = now + Math.max(positions.length * POSITION_EVERY_MS, MIN_POSITIONS_INTERVAL_MS);
+    return {
+      messages: given.map(({ tail: { shard }, offset, ...message }) => ({
+        ...message,
+        place: packPlace({ shard, offset }),
+      })),
+      ...(positions && this.group && { positions, since: this.group.since }),
+    };
+  }
+
+  /** `number`: the last response that the member received. @returns the messages to redeliver to other members */
+  left(held: readonly Place[], number: number): readonly Place[] {
+    const unheard = this.#last?.number === number ? [] : placesOf(this.#given);
+    const open = [...held, ...unheard, ...placesOf(this.#waiting)];
+    this.#waiting = [];
+    this.#wake();
+    return open;
+  }
+
+  get #silentMs(): number {
+    return this.#isPolling ? 0 : this.#clock.monotonic() - this.#polledAt;
+  }
+}
+
+/** QoS 0 messages are never redelivered. */
+function placesOf(deliveries: readonly SharedDelivery[]): Place[] {
+  return deliveries.flatMap(({ tail: { shard }, offset, qos }) => (qos === 0 ? [] : [{ shard, offset }]));
+}

@@ -1,0 +1,182 @@
+import type { Shard } from '@robustmq/core';
+import type { Filterable } from '../../filter/record-filter.ts';
+import type { TailReader } from '../../log/tail-reader.ts';
+import { filterMatches } from '../mapping/names.ts';
+import type { Message } from '../message/message.ts';
+import { Behind, type BehindStart } from './behind.ts';
+import type { LiveFeed } from './live-feed.ts';
+import { type Delivery, Match, type Subscription, wants } from './subscription.ts';
+
+/** The consumer of an inbox: a protocol's session with a bounded queue. */
+export interface DeliverySink {
+  /** The client id, for no-local. */
+  readonly clientId: string;
+  /** Whether the queue has capacity. Called before each {@link take}. */
+  hasRoom(): boolean;
+  take(delivery: Delivery): void;
+}
+
+/**
+ * One subscriber's side of the live feed. While its queue has capacity it is fed from the shared tail. When the queue
+ * is full it falls back to a cursor in that shard, and reads from the log as capacity returns ({@link pump}) until it
+ * reaches the tail again. So a slow subscriber neither buffers messages nor delays others.
+ */
+export class Inbox {
+  readonly sink: DeliverySink;
+  readonly subscriptions: Map<string, Subscription> = new Map();
+  readonly #feed: LiveFeed;
+  readonly #behind = new Map<TailReader, Behind>();
+  #closed = false;
+
+  constructor(sink: DeliverySink, feed: LiveFeed) {
+    this.sink = sink;
+    this.#feed = feed;
+  }
+
+  get closed(): boolean {
+    return this.#closed;
+  }
+
+  /** The number of shards in which this subscriber reads behind the tail. */
+  get behind(): number {
+    return this.#behind.size;
+  }
+
+  /** Called by the live feed. */
+  close(): void {
+    this.#closed = true;
+    for (const tail of [...this.#behind.keys()]) this.caughtUp(tail);
+  }
+
+  /** Everything below this was offered to the subscriber. */
+  position(tail: TailReader): number {
+    return this.#behind.get(tail)?.cursor ?? tail.position;
+  }
+
+  /** The start offset of a new subscription. Infinity until the shard's end is known. */
+  startOf(tail: TailReader, subscription: Subscription): number {
+    return this.#behind.get(tail)?.since.get(subscription) ?? liveFrom(tail);
+  }
+
+  /**
+   * A new subscription does not receive the backlog behind the tail, unless it replaces one that does [MQTT-3.8.4-3].
+   */
+  joined(subscription: Subscription): void {
+    const before = this.subscriptions.get(subscription.filter);
+    this.subscriptions.set(subscription.filter, subscription);
+    this.#forgetStopped();
+    for (const [tail, behind] of this.#behind) {
+      const since = before === undefined ? liveFrom(tail) : (behind.since.get(before) ?? 0);
+      if (before !== undefined) behind.since.delete(before);
+      behind.since.set(subscription, since);
+      this.#feed.scan(tail).subscribed(this, subscription);
+    }
+  }
+
+  left(filter: string): void {
+    this.subscriptions.delete(filter);
+    for (const tail of this.#behind.keys()) if (!tail.stopped) this.#feed.scan(tail).unsubscribed(this, filter);
+    this.#forgetStopped();
+  }
+
+  /** Resumes the subscriber at its previous position. */
+  resume(tail: TailReader, cursor: number): void {
+    const position = liveFrom(tail);
+    if (cursor !== position) this.#fallBehind(tail, { cursor, ahead: cursor >= position, awayUntil: position });
+  }
+
+  /** Called by the shared scan once the tail's first offset is known, which shows what the subscriber has missed. */
+  tailBegan(tail: TailReader): void {
+    const behind = this.#behind.get(tail);
+    if (behind === undefined) return;
+    const { cursor, since } = behind;
+    for (const [subscription, from] of since) if (from === UNKNOWN) since.set(subscription, tail.first);
+    this.caughtUp(tail);
+    const awayUntil = Math.min(behind.awayUntil, tail.first);
+    if (cursor !== tail.first) this.#fallBehind(tail, { cursor, since, awayUntil, ahead: cursor > tail.first });
+  }
+
+  /** Whether the subscriber is past this offset, and would get it only through {@link rewind}. */
+  isPast(tail: TailReader, offset: number): boolean {
+    return offset < (this.#behind.get(tail)?.cursor ?? liveFrom(tail));
+  }
+
+  /** Makes one subscription also receive the existing messages starting at `from`. */
+  rewind(tail: TailReader, from: number, subscription: Subscription): void {
+    const behind = this.#behind.get(tail);
+    const cursor = behind?.cursor ?? liveFrom(tail);
+    if (from >= cursor) {
+      behind?.since.set(subscription, from);
+      return;
+    }
+    const { since = new Map<Subscription, number>(), awayUntil = 0 } = behind ?? {};
+    for (const each of this.subscriptions.values()) since.set(each, Math.max(since.get(each) ?? 0, cursor));
+    since.set(subscription, from);
+    this.caughtUp(tail);
+    this.#fallBehind(tail, { cursor: from, since, awayUntil });
+  }
+
+  /** Called by the live feed, in offset order. */
+  offer(delivery: Delivery): void {
+    const { tail, offset } = delivery;
+    const behind = this.#behind.get(tail);
+    if (behind !== undefined) {
+      if (!behind.ahead || offset < behind.cursor) return; // delivered from the log instead
+      this.caughtUp(tail);
+    }
+    if (this.sink.hasRoom()) {
+      this.sink.take(delivery);
+      return;
+    }
+    this.#feed.fellBehind.value++;
+    this.#fallBehind(tail, { cursor: offset, full: true });
+  }
+
+  /** Called when the queue has capacity again. */
+  pump(): void {
+    for (const [tail, behind] of this.#behind) if (behind.full && !tail.stopped) this.#feed.scan(tail).hasRoom(this);
+  }
+
+  /** Called by the shared scan when the tail can deliver the rest. */
+  caughtUp(tail: TailReader): void {
+    this.#behind.delete(tail);
+    if (!tail.stopped) this.#feed.scan(tail).leave(this);
+  }
+
+  /**
+   * Rereads a message for redelivery, matched against the current subscriptions. Resolves to `undefined` if retention
+   * has removed it.
+   * @throws as {@link LiveFeed.recordAt}
+   */
+  async again(shard: Shard, offset: number): Promise<Omit<Delivery, 'tail' | 'offset'> | undefined> {
+    const record = await this.#feed.recordAt(shard, offset);
+    return record && { ...this.matching(record.message, record.stored), message: record.message };
+  }
+
+  /** The combined delivery options of the subscriptions that match the message. */
+  matching(message: Message, stored?: Filterable): Pick<Delivery, 'qos' | 'retain' | 'identifiers'> {
+    const match = new Match();
+    for (const each of this.subscriptions.values())
+      if (filterMatches(each.filter, message.topic) && (stored === undefined || wants(each, stored))) match.add(each);
+    return match.of(message);
+  }
+
+  #fallBehind(tail: TailReader, start: BehindStart): void {
+    // nothing is read for the subscriber until the tail has started
+    const behind = new Behind(tail.hasBegun ? start : { ...start, ahead: true });
+    this.#behind.set(tail, behind);
+    this.#feed.scan(tail).join(this, behind);
+  }
+
+  /** A tail stops when its last subscription is removed, so no subscription of this inbox reads that shard. */
+  #forgetStopped(): void {
+    for (const tail of this.#behind.keys()) if (tail.stopped) this.#behind.delete(tail);
+  }
+}
+
+/** Placeholder for a tail's first offset until its shard has responded. */
+const UNKNOWN = Number.POSITIVE_INFINITY;
+
+function liveFrom(tail: TailReader): number {
+  return tail.hasBegun ? tail.position : UNKNOWN;
+}

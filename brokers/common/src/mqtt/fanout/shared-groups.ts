@@ -1,0 +1,308 @@
+import type { Clock, Shard } from '@robustmq/core';
+import type { Queues } from '../../queue/queues.ts';
+import { type DeliverySink, Inbox } from './inbox.ts';
+import type { LiveFeed } from './live-feed.ts';
+import { type Delivery, Match, type Subscription } from './subscription.ts';
+
+/** A message for a group member. For a redelivered message, `tail` only identifies the shard. */
+export type SharedDelivery = Omit<Delivery, 'tail'> & { readonly tail: { readonly shard: Shard } };
+
+/** A member of a shared subscription. */
+export interface GroupMember {
+  /** Identifies a member that leaves and comes back. */
+  readonly clientId?: string | undefined;
+  hasRoom(): boolean;
+  takeShared(delivery: SharedDelivery, group: GroupSeat): void;
+  /** The member's unacknowledged messages, which go to others if it leaves. */
+  held?(group: GroupSeat): readonly Place[];
+}
+
+/** A member's handle on its group. */
+export interface GroupSeat {
+  /** `name/filter` */
+  readonly id: string;
+  /** Called when the member has capacity again. */
+  pump(): void;
+  /** The group's position in each shard that it reads. */
+  positions(): Map<Shard, number>;
+  /** The same, but not beyond what any member holds, where {@link positions} does not see to that. */
+  floor?(): Map<Shard, number>;
+}
+
+export interface Place {
+  readonly shard: Shard;
+  readonly offset: number;
+  /** A member disconnected while this was the next message it had to acknowledge. */
+  readonly hasFailed?: boolean;
+}
+
+type GiveBack = Pick<Queues, 'giveBack'>;
+
+/**
+ * A subscription shared by several subscribers. Each message goes to the next member with capacity, in round-robin
+ * order.
+ */
+export class SharedGroup implements DeliverySink, GroupSeat {
+  /** Empty, because no-local does not apply to a group. */
+  readonly clientId = '';
+  readonly id: string;
+  readonly inbox: Inbox;
+  /** Resolves when the group's subscription is active. */
+  started: Promise<unknown> | undefined;
+  /** The wall time in ms since which the group has missed no messages, including on previous hosts. */
+  since: number = Number.POSITIVE_INFINITY;
+  /** Monotonic ms until which the group waits for offline members. */
+  until = 0;
+  /** The same deadline for each offline member, by client id. '' stands for all members without one. */
+  readonly #away = new Map<string, number>();
+  readonly #feed: LiveFeed;
+  readonly #queues: GiveBack | undefined;
+  readonly #members: { readonly member: GroupMember; subscription: Subscription }[] = [];
+  /** Messages left unacknowledged by members that left. */
+  readonly #returned: Place[] = [];
+  /** Where it began, if it began at the end of the log: after a restart, an absent member may know of a backlog. */
+  #began: Map<Shard, number> | undefined;
+  /** While it reads such a backlog: the offsets behind it that it has given out already. */
+  readonly #given = new Map<Shard, { readonly from: number; readonly to: number }>();
+  #next = 0;
+  #isRedelivering = false;
+
+  constructor(feed: LiveFeed, id = '', queues?: GiveBack) {
+    this.id = id;
+    this.#queues = queues;
+    this.#feed = feed;
+    this.inbox = new Inbox(this, feed);
+  }
+
+  get size(): number {
+    return this.#members.length;
+  }
+
+  hasRoom(): boolean {
+    return this.#members.some(({ member }) => member.hasRoom());
+  }
+
+  take(delivery: Delivery): void {
+    if (this.#given.size === 0 || this.#isOwed(delivery)) this.#give(delivery);
+  }
+
+  beganAtEnd(): void {
+    this.#began = this.#feed.positions(this.inbox);
+  }
+
+  /** A member is back that stood at `positions`. If that was before the group began here, it gets what lies between. */
+  addBacklog(positions: ReadonlyMap<Shard, number>): void {
+    const began = this.#began;
+    if (began === undefined || ![...began].some(([shard, from]) => (positions.get(shard) ?? 0) < from)) return;
+    this.#began = undefined;
+    const reached = this.#feed.positions(this.inbox);
+    for (const [shard, to] of reached) this.#given.set(shard, { from: began.get(shard) ?? 0, to });
+    this.#feed.rewind(this.inbox, positions);
+  }
+
+  positions(): Map<Shard, number> {
+    return lowered(this.#feed.positions(this.inbox), this.#returned);
+  }
+
+  /**
+   * Applies positions that a member learned from a previous host. The group rewinds to them if their `since` is earlier
+   * than its own.
+   */
+  continueFrom(positions: ReadonlyMap<Shard, number>, since: number): void {
+    if (since >= this.since) return;
+    this.since = since;
+    this.#feed.rewind(this.inbox, positions);
+  }
+
+  /**
+   * Like {@link positions}, lowered to the members' unacknowledged messages: where the group would resume if all
+   * members left.
+   */
+  floor(): Map<Shard, number> {
+    const held = this.#members.flatMap(({ member }) => member.held?.(this) ?? []);
+    return lowered(this.positions(), held);
+  }
+
+  pump(): void {
+    void this.#redeliver();
+    this.inbox.pump();
+  }
+
+  /** A repeated subscription replaces the first. */
+  join(member: GroupMember, subscription: Subscription): void {
+    const known = this.#members.find((each) => each.member === member);
+    if (known === undefined) this.#members.push({ member, subscription });
+    else known.subscription = subscription;
+    this.pump();
+  }
+
+  /** `unacknowledged` is redelivered to the other members. */
+  leave(member: GroupMember, unacknowledged: readonly Place[]): void {
+    const at = this.#members.findIndex((each) => each.member === member);
+    if (at >= 0) this.#members.splice(at, 1);
+    for (const place of unacknowledged) this.#returned.push(place);
+    void this.#redeliver();
+  }
+
+  /** Waits for an offline member until this time on the monotonic clock. */
+  expect(clientId: string, until: number): void {
+    this.#away.set(clientId, Math.max(until, this.#away.get(clientId) ?? 0));
+    this.until = Math.max(this.until, until);
+  }
+
+  /** Stops waiting for a member: it is back, or its session has ended. */
+  forget(clientId: string): void {
+    const until = this.#away.get(clientId);
+    if (!this.#away.delete(clientId) || until !== this.until) return;
+    this.until = 0;
+    for (const other of this.#away.values()) this.until = Math.max(this.until, other);
+  }
+
+  #isOwed({ tail: { shard }, offset, qos }: Delivery): boolean {
+    const given = this.#given.get(shard);
+    if (given === undefined) return true;
+    if (offset < given.to) return offset < given.from && qos > 0;
+    this.#given.delete(shard);
+    return true;
+  }
+
+  #give(delivery: SharedDelivery): void {
+    for (let tries = 0; tries < this.#members.length; tries++) {
+      const entry = this.#members[this.#next++ % this.#members.length];
+      if (entry === undefined || !entry.member.hasRoom()) continue;
+      const { member, subscription } = entry;
+      member.takeShared({ ...delivery, ...Match.alone(subscription, delivery.message) }, this);
+      return;
+    }
+  }
+
+  async #redeliver(): Promise<void> {
+    if (this.#isRedelivering) return;
+    this.#isRedelivering = true;
+    try {
+      await this.#giveReturned();
+    } catch {
+      // the shard is unavailable; retried when a member asks for more
+    }
+    this.#isRedelivering = false;
+  }
+
+  async #giveReturned(): Promise<void> {
+    for (let place = this.#returned[0]; place !== undefined; place = this.#returned[0]) {
+      const { shard, offset, hasFailed } = place;
+      if (hasFailed === true) {
+        // if the failure cannot be recorded now, the message just gets one extra delivery
+        const isDead = await this.#queues
+          ?.giveBack('subscription', this.id, shard, offset, 'consumer-gone')
+          .catch(() => false);
+        this.#returned.splice(0, 1, ...(isDead === true ? [] : [{ shard, offset }]));
+        continue;
+      }
+      if (!this.hasRoom()) break;
+      const found = await this.inbox.again(shard, offset);
+      if (found !== undefined && !this.hasRoom()) break;
+      this.#returned.shift();
+      if (found !== undefined) this.#give({ ...found, offset, tail: { shard } });
+    }
+  }
+}
+
+/** The shared subscriptions of a node, by group and filter. */
+export class SharedGroups {
+  readonly #feed: LiveFeed;
+  readonly #clock: Clock;
+  readonly #queues: GiveBack | undefined;
+  readonly #groups = new Map<string, SharedGroup>();
+  /** Groups whose members are all offline. */
+  readonly #empty = new Set<string>();
+
+  /** `queues` counts failed deliveries, and writes dead letters. */
+  constructor(feed: LiveFeed, clock: Clock, queues?: GiveBack) {
+    this.#queues = queues;
+    this.#feed = feed;
+    this.#clock = clock;
+  }
+
+  /**
+   * Resolves when the subscription is active. `name` is the group's name. `positions` are its last known positions, for
+   * a returning member whose group may no longer exist.
+   * @throws as {@link LiveFeed.subscribe}
+   */
+  async join(
+    name: string,
+    member: GroupMember,
+    subscription: Subscription,
+    positions?: ReadonlyMap<Shard, number> | ((shard: Shard) => number | undefined),
+  ): Promise<SharedGroup> {
+    const { filter } = subscription;
+    const id = groupId(name, filter);
+    const { clientId } = member;
+    // without positions it is a new subscription, which must not inherit what waited for an earlier session of its
+    // client
+    if (clientId !== undefined && positions === undefined) this.#groups.get(id)?.forget(clientId);
+    this.#endEmpty();
+    this.#empty.delete(id);
+    let group = this.#groups.get(id);
+    if (group === undefined) {
+      group = new SharedGroup(this.#feed, id, this.#queues);
+      this.#groups.set(id, group);
+    }
+    if (clientId !== undefined) group.forget(clientId);
+    group.join(member, subscription);
+    // subscribe with the widest options; each member's own options are applied on delivery
+    const all: Subscription = { ...subscription, qos: 2, retainAsPublished: true, noLocal: false };
+    group.started ??=
+      positions === undefined
+        ? this.#feed.subscribe(group.inbox, all).then(group.beganAtEnd.bind(group))
+        : this.#feed.resume(
+            group.inbox,
+            [all],
+            typeof positions === 'function' ? positions : (shard) => positions.get(shard),
+          );
+    await group.started;
+    if (positions !== undefined && typeof positions !== 'function') group.addBacklog(positions);
+    return group;
+  }
+
+  /**
+   * A group ends when its last member leaves, or `awayMs` later if that member may return. A member that returns in
+   * time resumes at the group's position.
+   */
+  leave(name: string, filter: string, member: GroupMember, unacknowledged: readonly Place[], awayMs = 0): void {
+    const id = groupId(name, filter);
+    const group = this.#groups.get(id);
+    if (group === undefined) return;
+    group.leave(member, unacknowledged);
+    if (awayMs > 0) group.expect(member.clientId ?? '', this.#clock.monotonic() + awayMs);
+    if (group.size === 0) this.#empty.add(id);
+    this.#endEmpty();
+  }
+
+  /**
+   * The session of an offline member has ended. If it was the last member, the group ends and its backlog is dropped.
+   */
+  forget(name: string, filter: string, clientId: string): void {
+    this.#groups.get(groupId(name, filter))?.forget(clientId);
+    this.#endEmpty();
+  }
+
+  #endEmpty(): void {
+    const now = this.#clock.monotonic();
+    for (const id of this.#empty) {
+      const group = this.#groups.get(id);
+      if (group !== undefined && group.until > now) continue;
+      this.#empty.delete(id);
+      this.#groups.delete(id);
+      if (group !== undefined) this.#feed.leave(group.inbox);
+    }
+  }
+}
+
+function lowered(positions: Map<Shard, number>, open: readonly Place[]): Map<Shard, number> {
+  for (const { shard, offset } of open) if (offset < (positions.get(shard) ?? 0)) positions.set(shard, offset);
+  return positions;
+}
+
+export function groupId(name: string, filter: string): string {
+  return `${name}/${filter}`;
+}

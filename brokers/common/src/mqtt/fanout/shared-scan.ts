@@ -1,0 +1,414 @@
+import { type Clock, Pace, type Timer } from '@robustmq/core';
+import type { TailReader } from '../../log/tail-reader.ts';
+import { SubscriptionTrie } from '../mapping/trie.ts';
+import type { Message } from '../message/message.ts';
+import type { Behind } from './behind.ts';
+import type { Inbox } from './inbox.ts';
+import type { FeedRecord } from './live-feed.ts';
+import type { NextMatch } from './name-index.ts';
+import { Match, NO_FIELDS, type Subscription, wants } from './subscription.ts';
+
+export interface SharedScanOptions {
+  readonly clock: Clock;
+  /** QoS 0 messages older than this are dropped. */
+  readonly maxLagMs: number;
+  /** The first offset at or after `from` that may match one of the filters. */
+  skip(from: number, filters: readonly string[]): NextMatch;
+  /** Resolves to `undefined` if the shard cannot be read now. Never rejects. */
+  read(
+    from: number,
+    amount: 'batch' | 'piece' | 'much',
+    pace: Pace,
+  ): Promise<{ readonly records: readonly FeedRecord[]; readonly next: number } | undefined>;
+  dropped(): void;
+  failed(inbox: Inbox, error: unknown): void;
+}
+
+/** One pass through the log, and the subscribers attached to it. */
+interface Reader {
+  position: number;
+  readonly attached: Set<Inbox>;
+  /** Subscribers that detached during the piece being delivered. */
+  readonly detached: Set<Inbox>;
+  /** Started for a connected subscriber that just fell behind. */
+  readonly isForLive: boolean;
+  /** Offsets below this existed when the reader started. */
+  readonly newFrom: number;
+}
+
+/**
+ * Two readers, so that a subscriber that was just passed does not wait for a scan of the whole log. One more is allowed
+ * for connected subscribers that just fell behind.
+ */
+const MAX_READERS = 2;
+/**
+ * Subscribers often reconnect in bursts. A second reader, or one with a long backlog, waits until none has joined for
+ * this long.
+ */
+const QUIET_PERIOD_MS = 1000;
+/** The longest wait for such a burst to end. */
+const MAX_GATHER_MS = 30_000;
+/** A reader that finished within this time was not worth sharing, so the waiting subscribers start early. */
+const QUICK_MS = 50;
+/** They start after this multiple of that reader's duration, which is enough to notice a burst. */
+const PAUSE_FACTOR = 5;
+/** Records delivered without yielding. */
+const RECORDS_PER_PIECE = 8;
+/**
+ * How long delivery may block the event loop. Writing the messages and handling their acknowledgements takes several
+ * times as long.
+ */
+const TIME_SLICE_MS = 0.25;
+const MAX_TIME_SLICE_MS = 2;
+/** The time slice for records that arrived after the reader started, where it has to outpace the producers. */
+const LIVE_TIME_SLICE_MS = 5;
+/** A backlog of this many records counts as long. */
+const LONG_BACKLOG = 16_384;
+/**
+ * With more subscribers than this, the whole log is read in larger pieces, because index lookups would cost more than
+ * reading.
+ */
+const MANY_SUBSCRIBERS = 256;
+/** How long records are kept for subscribers with full queues while others wait for the next records. */
+const GRACE_MS = 10;
+/** The same when no other subscriber is waiting. */
+const LONE_GRACE_MS = 5000;
+
+/**
+ * Reads a shard's log for the subscribers behind its tail, sharing each read among as many as possible. A reader runs
+ * from the lowest cursor to the tail, and attaches each subscriber whose cursor it reaches. A subscriber with a full
+ * queue detaches, and is attached again when it has capacity.
+ */
+export class SharedScan {
+  readonly #tail: TailReader;
+  readonly #options: SharedScanOptions;
+  readonly #behind = new Map<Inbox, Behind>();
+  /** Subscribers that have capacity and are not attached to a reader. */
+  readonly #waiting = new Map<Inbox, Behind>();
+  readonly #trie = new SubscriptionTrie<Inbox, Subscription>();
+  readonly #readers = new Set<Reader>();
+  /** Reused from message to message. */
+  readonly #matches = new Map<Inbox, Match>();
+  /** Wakes the readers that are waiting for a subscriber to have capacity. */
+  readonly #wake = new Set<() => void>();
+  /** When a subscriber last reconnected. */
+  #joinedAt = 0;
+  /** Since when a reconnected subscriber has been waiting for a reader. */
+  #waitingSince: number | undefined;
+  #timer: Timer | undefined;
+
+  constructor(tail: TailReader, options: SharedScanOptions) {
+    this.#tail = tail;
+    this.#options = options;
+  }
+
+  join(inbox: Inbox, behind: Behind): void {
+    this.#behind.set(inbox, behind);
+    if (!behind.isLive) this.#joinedAt = this.#options.clock.monotonic();
+    for (const subscription of inbox.subscriptions.values()) this.subscribed(inbox, subscription);
+    if (!behind.full && !behind.ahead) this.#wait(inbox, behind);
+  }
+
+  leave(inbox: Inbox): void {
+    if (!this.#behind.delete(inbox)) return;
+    this.#waiting.delete(inbox);
+    for (const { attached: riders, detached: off } of this.#readers) {
+      riders.delete(inbox);
+      off.delete(inbox);
+    }
+    for (const filter of inbox.subscriptions.keys()) this.unsubscribed(inbox, filter);
+  }
+
+  subscribed(inbox: Inbox, subscription: Subscription): void {
+    if (this.#behind.has(inbox)) this.#trie.set(subscription.filter, inbox, subscription);
+  }
+
+  unsubscribed(inbox: Inbox, filter: string): void {
+    this.#trie.delete(filter, inbox);
+  }
+
+  /** Called when a subscriber whose queue was full has capacity again. */
+  hasRoom(inbox: Inbox): void {
+    const behind = this.#behind.get(inbox);
+    if (behind === undefined) return;
+    behind.full = false;
+    for (const wake of this.#wake) wake();
+    this.#wait(inbox, behind);
+  }
+
+  tailBegan(): void {
+    for (const inbox of [...this.#behind.keys()]) inbox.tailBegan(this.#tail);
+  }
+
+  /** Called when the tail stops. */
+  close(): void {
+    this.#timer?.cancel();
+    for (const wake of this.#wake) wake();
+  }
+
+  #wait(inbox: Inbox, behind: Behind): void {
+    this.#waiting.set(inbox, behind);
+    if (behind.isLive) this.#readForLive();
+    else this.#readForReconnected();
+  }
+
+  /**
+   * Starts a reader immediately for connected subscribers that fell behind, unless an existing reader will reach them.
+   */
+  #readForLive(): void {
+    if (this.#readers.size >= MAX_READERS && this.#count(true) > 0) return;
+    const from = this.#lowestUnserved(true);
+    if (from !== undefined) void this.#run(from, 'live');
+  }
+
+  /** Starts a reader for reconnected subscribers, once a burst of reconnections has ended. */
+  #readForReconnected(): void {
+    if (this.#timer !== undefined || this.#count(false) >= MAX_READERS) return;
+    const from = this.#lowestUnserved(false);
+    if (from === undefined) return;
+    const { clock } = this.#options;
+    const now = clock.monotonic();
+    this.#waitingSince ??= now;
+    const calmAt = Math.min(this.#joinedAt + QUIET_PERIOD_MS, this.#waitingSince + MAX_GATHER_MS);
+    const isCalm = now >= calmAt;
+    if (isCalm || (this.#readers.size === 0 && !this.#isLong(from))) {
+      this.#waitingSince = undefined;
+      void this.#run(from, isCalm ? 'away' : 'few');
+    } else this.#recheckIn(calmAt - now);
+  }
+
+  #recheckIn(ms: number): void {
+    this.#timer?.cancel();
+    this.#timer = this.#options.clock.timer(ms, () => {
+      this.#timer = undefined;
+      this.#readForReconnected();
+    });
+  }
+
+  #count(isForLive: boolean): number {
+    let count = 0;
+    for (const reader of this.#readers) if (reader.isForLive === isForLive) count++;
+    return count;
+  }
+
+  /**
+   * The lowest cursor that no reader will reach, among connected subscribers that fell behind (`isLive`) or among
+   * reconnected ones.
+   */
+  #lowestUnserved(isLive: boolean): number | undefined {
+    let reached = Number.POSITIVE_INFINITY;
+    for (const { position } of this.#readers) reached = Math.min(reached, position);
+    let lowest = reached;
+    for (const behind of this.#waiting.values())
+      if (behind.cursor < lowest && behind.isLive === isLive) lowest = behind.cursor;
+    return lowest < reached ? lowest : undefined;
+  }
+
+  /** Whether the scan would be long, and so is worth delaying for more subscribers. */
+  #isLong(from: number): boolean {
+    if (this.#tail.position - from < LONG_BACKLOG) return false;
+    const { at, isAlone } = this.#nextMatch(from, []);
+    return !isAlone && at < this.#tail.position;
+  }
+
+  /** `few`: the reconnected subscribers have little to read, and more may be about to reconnect. */
+  async #run(from: number, who: 'live' | 'away' | 'few'): Promise<void> {
+    const { clock } = this.#options;
+    const began = clock.monotonic();
+    const isForLive = who === 'live';
+    const newFrom = isForLive ? 0 : this.#tail.position;
+    const reader: Reader = { position: from, attached: new Set(), detached: new Set(), isForLive, newFrom };
+    this.#readers.add(reader);
+    while (!this.#tail.stopped) {
+      const next = this.#skip(reader);
+      if (next === undefined) break;
+      // many have reconnected and would need another reader, so stop and let one reader serve them all
+      if (
+        who === 'few' &&
+        this.#behind.size > MANY_SUBSCRIBERS &&
+        this.#tail.position - reader.position >= LONG_BACKLOG
+      )
+        break;
+      const begin = reader.position;
+      const amount = next.isAlone ? 'batch' : this.#behind.size > MANY_SUBSCRIBERS ? 'much' : 'piece';
+      const pace = this.#paceOf(reader);
+      const read = await this.#options.read(begin, amount, pace);
+      if (this.#tail.stopped) break;
+      if (read === undefined || (read.next <= begin && begin < this.#tail.position)) {
+        // the tail reader gets the same error
+        await this.#tail.caughtUp();
+        await this.#waitForCapacity(100);
+      } else await this.#serveInPieces(reader, read.records, Math.max(read.next, begin), pace);
+      if (this.#hasMetAnother(reader, begin)) break;
+    }
+    this.#readers.delete(reader);
+    for (const inbox of reader.attached) this.#detach(reader, inbox, reader.position);
+    if (this.#tail.stopped) return;
+    this.#readForLive();
+    const tookMs = clock.monotonic() - began;
+    if (this.#timer !== undefined && tookMs < QUICK_MS) this.#recheckIn(PAUSE_FACTOR * tookMs);
+    else this.#readForReconnected();
+  }
+
+  /** Whether this reader has caught up with another one, which then takes over. */
+  #hasMetAnother(reader: Reader, begin: number): boolean {
+    for (const other of this.#readers)
+      if (other !== reader && other.position > begin && other.position <= reader.position) return true;
+    return false;
+  }
+
+  /** Advances the reader past records that no waiting subscriber wants. Returns `undefined` if none is waiting. */
+  #skip(reader: Reader): NextMatch | undefined {
+    for (;;) {
+      if (reader.attached.size === 0) {
+        let lowest = Number.POSITIVE_INFINITY;
+        for (const { cursor } of this.#waiting.values())
+          if (cursor >= reader.position && cursor < lowest) lowest = cursor;
+        if (lowest === Number.POSITIVE_INFINITY) return undefined;
+        reader.position = lowest;
+      }
+      const at = reader.position;
+      const next = this.#nextMatch(at, reader.attached);
+      if (next.at > at) this.#advance(reader, at, next.at);
+      if (next.at <= at || next.isAlone) return next;
+    }
+  }
+
+  #nextMatch(at: number, riders: Iterable<Inbox>): NextMatch {
+    if (this.#behind.size > MANY_SUBSCRIBERS) return { at, isAlone: false };
+    const filters: string[] = [];
+    // no spread: a client may have more filters than a call can take arguments
+    const add = ({ subscriptions }: Inbox): void => subscriptions.forEach((_, filter) => void filters.push(filter));
+    for (const inbox of riders) add(inbox);
+    for (const [inbox, { cursor }] of this.#waiting) if (cursor >= at) add(inbox);
+    return this.#options.skip(at, filters);
+  }
+
+  #paceOf({ position, newFrom }: Reader): Pace {
+    const { clock } = this.#options;
+    return position < newFrom ? new Pace(clock, TIME_SLICE_MS, MAX_TIME_SLICE_MS) : new Pace(clock, LIVE_TIME_SLICE_MS);
+  }
+
+  /** Yields to the event loop between pieces. */
+  async #serveInPieces(reader: Reader, records: readonly FeedRecord[], next: number, pace: Pace): Promise<void> {
+    for (let at = 0; at === 0 || at < records.length; at += RECORDS_PER_PIECE) {
+      await this.#serve(
+        reader,
+        records.slice(at, at + RECORDS_PER_PIECE),
+        records[at + RECORDS_PER_PIECE]?.offset ?? next,
+      );
+      await pace.turn();
+      if (this.#tail.stopped) return;
+    }
+  }
+
+  /**
+   * Delivers the records, and retries for subscribers whose queues were briefly full, which is cheaper than reading
+   * again.
+   */
+  async #serve(reader: Reader, records: readonly FeedRecord[], next: number): Promise<void> {
+    const { clock } = this.#options;
+    const from = reader.position;
+    this.#deliver(reader, records, from, next);
+    if (reader.detached.size === 0) return;
+    const since = clock.monotonic();
+    while (reader.detached.size > 0 && !this.#tail.stopped) {
+      const left = since + (reader.attached.size > 0 ? GRACE_MS : LONE_GRACE_MS) - clock.monotonic();
+      if (left <= 0 || !(await this.#waitForCapacity(left))) break;
+      if ([...reader.detached].some((inbox) => this.#waiting.has(inbox))) this.#deliver(reader, records, from, next);
+    }
+    reader.detached.clear();
+  }
+
+  /** @returns false if no subscriber had capacity in time */
+  #waitForCapacity(ms: number): Promise<boolean> {
+    return new Promise((resolve) => {
+      const done = (hasRoom: boolean): void => {
+        timer.cancel();
+        this.#wake.delete(wake);
+        resolve(hasRoom);
+      };
+      const wake = (): void => done(true);
+      const timer = this.#options.clock.timer(ms, () => done(false));
+      this.#wake.add(wake);
+    });
+  }
+
+  /** Delivers to the subscribers attached to the reader at `from`, and to those waiting between there and `next`. */
+  #deliver(reader: Reader, records: readonly FeedRecord[], from: number, next: number): void {
+    const takes = ({ cursor, full, ahead, reader: own }: Behind, offset: number): boolean =>
+      !full && !ahead && cursor >= from && cursor <= offset && (own === undefined || own === reader);
+    for (const { offset, message, client, stored = NO_FIELDS } of records) {
+      this.#trie.match(message.topic, (inbox, subscription) => {
+        const behind = this.#behind.get(inbox);
+        if (behind === undefined || !takes(behind, offset) || offset < (behind.since.get(subscription) ?? 0)) return;
+        if (subscription.noLocal && client === inbox.sink.clientId) return;
+        if (!wants(subscription, stored)) return;
+        let match = this.#matches.get(inbox);
+        if (match === undefined) {
+          match = new Match();
+          this.#matches.set(inbox, match);
+        }
+        match.add(subscription);
+      });
+      for (const [inbox, match] of this.#matches) this.#deliverTo(reader, inbox, match, offset, message);
+      this.#matches.clear();
+    }
+    this.#advance(reader, from, next);
+  }
+
+  /**
+   * Advances the reader and attaches the subscribers waiting between `from` and `next`, which have now received
+   * everything below `next`.
+   */
+  #advance(reader: Reader, from: number, next: number): void {
+    reader.position = next;
+    for (const [inbox, behind] of this.#waiting) {
+      if (behind.cursor < from || behind.cursor > next) continue;
+      this.#waiting.delete(inbox);
+      reader.detached.delete(inbox);
+      behind.getOn(reader);
+      reader.attached.add(inbox);
+    }
+    if (next < this.#tail.position) return;
+    for (const inbox of reader.attached) {
+      const behind = this.#behind.get(inbox);
+      behind?.getOff(next);
+      if (behind !== undefined) behind.ahead = true; // the tail delivers the rest
+      if (next === this.#tail.position) inbox.caughtUp(this.#tail);
+    }
+    reader.attached.clear();
+  }
+
+  #deliverTo(reader: Reader, inbox: Inbox, match: Match, offset: number, message: Message): void {
+    const behind = this.#behind.get(inbox);
+    if (behind === undefined) return; // the subscriber left during an earlier delivery
+    const delivery = match.delivery(this.#tail, offset, message);
+    if (delivery.qos === 0 && this.#shouldDrop(behind, offset, message)) return;
+    try {
+      if (inbox.sink.hasRoom()) inbox.sink.take(delivery);
+      else {
+        behind.full = true;
+        this.#detach(reader, inbox, offset);
+        reader.detached.add(inbox);
+      }
+    } catch (error) {
+      this.#options.failed(inbox, error);
+    }
+  }
+
+  #detach(reader: Reader, inbox: Inbox, cursor: number): void {
+    const behind = this.#behind.get(inbox);
+    behind?.getOff(cursor);
+    reader.attached.delete(inbox);
+    if (behind === undefined || behind.full) this.#waiting.delete(inbox);
+    else this.#waiting.set(inbox, behind);
+  }
+
+  #shouldDrop({ awayUntil }: Behind, offset: number, { timestamp }: Message): boolean {
+    if (offset < awayUntil) return true;
+    if (this.#options.clock.wall() - timestamp <= this.#options.maxLagMs) return false;
+    this.#options.dropped();
+    return true;
+  }
+}

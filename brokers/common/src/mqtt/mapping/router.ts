@@ -1,0 +1,78 @@
+import {
+  type Authorizer,
+  isStorageError,
+  type Principal,
+  type RecordToWrite,
+  RobustError,
+  type Shard,
+  type StorageAdapter,
+  type Topic,
+} from '@robustmq/core';
+import { reportAutoCreated } from '../../access/created-topics.ts';
+import { shardOf } from '../../topics/partitioner.ts';
+import { priorityShardOf } from '../../topics/priority-shard.ts';
+import type { Destination, TopicMapping } from './mapping.ts';
+
+export interface Route {
+  readonly destination: Destination;
+  readonly topic: Topic;
+}
+
+/** Finds the topic for an MQTT name, and creates it if the mapping names a topic that does not exist yet. */
+export class TopicRouter {
+  readonly #storage: StorageAdapter;
+  readonly #mapping: TopicMapping;
+  readonly #authorizer: Authorizer | undefined;
+  readonly #creating = new Map<string, Promise<Topic>>();
+
+  constructor(storage: StorageAdapter, mapping: TopicMapping, authorizer?: Authorizer) {
+    this.#storage = storage;
+    this.#mapping = mapping;
+    this.#authorizer = authorizer;
+  }
+
+  /**
+   * Synchronous if the topic exists.
+   * @throws NOT_AUTHORIZED if `client` may not create it; as `createTopic` and `ensureTopic`.
+   */
+  route(name: string, client?: Principal): Route | Promise<Route> {
+    const destination = this.#mapping.destination(name, (topic) => this.#storage.topic(topic)?.internal === false);
+    const topic = this.#storage.topic(destination.topic);
+    if (topic !== undefined) return { destination, topic };
+    return this.#createFor(name, destination, client).then((made) => ({ destination, topic: made }));
+  }
+
+  /** By the key, as Kafka's clients do; without a key, by the name. */
+  shard(route: Route, record: RecordToWrite): Shard {
+    const { topic, destination } = route;
+    const index = priorityShardOf(topic, record) ?? shardOf(record.key ?? Buffer.from(destination.key), topic.shards);
+    return this.#storage.shard(topic, index);
+  }
+
+  async #createFor(name: string, destination: Destination, client: Principal | undefined): Promise<Topic> {
+    const authorizer = this.#authorizer;
+    if (authorizer === undefined || client === undefined) return this.#create(destination);
+    if (!authorizer.authorize(client, 'create', { type: 'mqtt-topic', name, topics: () => [destination.topic] }))
+      throw new RobustError('NOT_AUTHORIZED', `${client.name} may not create the topic ${destination.topic}`);
+    return reportAutoCreated(authorizer, client, await this.#create(destination));
+  }
+
+  #create({ topic, shards }: Destination): Promise<Topic> {
+    let creating = this.#creating.get(topic);
+    if (creating === undefined) {
+      creating = this.#make(topic, shards).finally(() => this.#creating.delete(topic));
+      this.#creating.set(topic, creating);
+    }
+    return creating;
+  }
+
+  async #make(name: string, shards: number | undefined): Promise<Topic> {
+    if (shards === undefined) return this.#storage.ensureTopic(name);
+    try {
+      return await this.#storage.createTopic(name, { overrides: { shards } });
+    } catch (error) {
+      if (!isStorageError(error, 'TOPIC_EXISTS')) throw error;
+      return this.#storage.ensureTopic(name); // it was created concurrently
+    }
+  }
+}

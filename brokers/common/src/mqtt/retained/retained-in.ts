@@ -1,0 +1,48 @@
+import { isStorageError, type Logger, type Pace, type ShardRead, type Topic } from '@robustmq/core';
+import { batchesIn, openBatch, recordOf } from '../../log/records-in.ts';
+import type { TopicMapping } from '../mapping/mapping.ts';
+import { NO_PROPERTIES } from '../message/message.ts';
+import { toHeaders } from '../message/properties-to-headers.ts';
+import { fromRecord, type RecordAsMessage } from '../message/record.ts';
+
+/** The header key that marks a record with the retain flag. */
+const FLAG = Buffer.from(toHeaders({ qos: 1, retain: true, properties: NO_PROPERTIES })[0]?.key ?? '');
+
+export interface FoundMessage extends RecordAsMessage {
+  readonly offset: number;
+}
+
+/**
+ * The messages with the retain flag at or above `from`. A fast byte search skips batches without any, so their records
+ * are not parsed.
+ */
+export async function retainedIn(
+  read: Pick<ShardRead, 'chunks' | 'aborted'>,
+  from: number,
+  topic: Topic,
+  options: { readonly mapping: TopicMapping; readonly logger: Logger; readonly pace: Pace },
+): Promise<FoundMessage[]> {
+  const { mapping, logger, pace } = options;
+  const found: FoundMessage[] = [];
+  for (const { chunk, at, header } of batchesIn(read, from)) {
+    try {
+      const cursor = await openBatch(chunk, at, header);
+      const { buffer, byteOffset, length } = cursor.bytes;
+      if (!Buffer.from(buffer, byteOffset, length).includes(FLAG)) continue;
+      while (cursor.next()) {
+        await pace.step(cursor.steps);
+        if (cursor.offset < from) continue;
+        const known = fromRecord(topic, recordOf(cursor), mapping);
+        if (known?.message.retain === true) found.push({ offset: cursor.offset, ...known });
+      }
+    } catch (err) {
+      if (!isStorageError(err, 'BATCH_INVALID')) throw err;
+      const { baseOffset } = header;
+      logger.warn(
+        { topic: topic.name, err, baseOffset },
+        'skipping an undecodable batch while searching for retained messages',
+      );
+    }
+  }
+  return found;
+}

@@ -1,0 +1,381 @@
+import {
+  type Clock,
+  type Counter,
+  deletionTime,
+  isStorageError,
+  type Logger,
+  type Metrics,
+  type Nodes,
+  Pace,
+  type Shard,
+  type StorageAdapter,
+  StorageError,
+  type StoredRecord,
+  sleep,
+  type Timer,
+  type Topic,
+} from '@robustmq/core';
+import type { Filterable } from '../../filter/record-filter.ts';
+import { type About, KeyIndex, nameIn } from '../../log/key-index.ts';
+import { recordsAt } from '../../log/records-at.ts';
+import { shardOf } from '../../topics/partitioner.ts';
+import type { TopicMapping } from '../mapping/mapping.ts';
+import { type Message, secondsLeft, withExpiry } from '../message/message.ts';
+import { toRecord } from '../message/record.ts';
+import { RemoteCopies, type WantedCopies } from './remote-copies.ts';
+import { RETAINED_SINCE, RetainedCopy } from './retained-copy.ts';
+import {
+  parseRetainedKey,
+  type RetainedMessage,
+  reachedIn,
+  retainedMessage,
+  type SourceId,
+  sourceText,
+} from './retained-records.ts';
+import { sweepRetained } from './retained-sweep.ts';
+
+/** Marks a topic whose retained messages are copied. Other topics are never scanned for them. */
+const ANNOTATION = 'mqtt.retained';
+const RETRY_MS = 100;
+const SWEEP_MS = 60_000;
+const MAX_NAMES = 1_000_000;
+const SLACK = 1.1;
+const NO_BYTES = new Uint8Array(0);
+/** How long to wait for this node to learn that a topic is enrolled, since other nodes may learn it first. */
+const METADATA_LAG_MS = 2000;
+const POLL_INTERVAL_MS = 10;
+/** How long a shard is waited for that another node takes over. */
+const FAILOVER_MS = 15_000;
+
+export interface RetainedMessagesOptions {
+  readonly storage: StorageAdapter;
+  readonly mapping: TopicMapping;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  /** Maximum topic names with a retained message. Defaults to a million, which needs 0.1 GB of memory. */
+  readonly maxNames?: number;
+  /** Called for each message that is omitted because it has expired. */
+  readonly expired?: () => void;
+  /** In a cluster: the same broker on the other nodes, and the prefix of its service names. */
+  readonly cluster?: { readonly nodes: Nodes; readonly broker: string } | undefined;
+}
+
+/**
+ * The latest message with the retain flag for each topic name. These are copied from the log into `__retained` in the
+ * background, so publishing writes only the message itself.
+ */
+export class RetainedMessages {
+  readonly #options: RetainedMessagesOptions;
+  readonly #index: KeyIndex;
+  readonly #topic: Topic;
+  readonly #maxNames: number;
+  readonly #refused: Counter;
+  /** This node's copy jobs, by shard index. */
+  readonly #copies = new Map<number, RetainedCopy>();
+  readonly #remote: RemoteCopies | undefined;
+  /** Enrolled topics, by id. */
+  readonly #topics = new Map<string, Topic>();
+  readonly #joining = new Map<string, Promise<void>>();
+  /** By topic id: the running and the next check that the index has caught up. */
+  readonly #checks = new Map<string, { readonly now: Promise<void>; next: Promise<void> | undefined }>();
+  /** How far each source has been copied, according to the log. */
+  readonly #reached = new Map<string, number>();
+  /** Keys (name and source) of deleted retained messages. Their records have an empty payload. */
+  readonly #deleted = new Set<string>();
+  readonly #unfollow: () => void;
+  readonly #stop = new AbortController();
+  #sweep: Timer | undefined;
+
+  /** Stored messages are loaded in the background. @throws META_UNAVAILABLE */
+  static async open(options: RetainedMessagesOptions): Promise<RetainedMessages> {
+    return new RetainedMessages(options, await options.storage.internalTopic('__retained'));
+  }
+
+  private constructor(options: RetainedMessagesOptions, topic: Topic) {
+    const { storage, metrics } = options;
+    this.#options = options;
+    this.#topic = topic;
+    this.#maxNames = options.maxNames ?? MAX_NAMES;
+    this.#refused = metrics.counter(
+      'robust_retained_refused_total',
+      'Retained messages refused because too many topic names have one',
+    );
+    this.#index = new KeyIndex(storage.shards(topic), { ...options, about: (record) => this.#about(record) });
+    const { cluster } = options;
+    this.#remote =
+      cluster &&
+      new RemoteCopies({
+        ...{ ...options, ...cluster, topic },
+        service: `${cluster.broker}.retained`,
+        passedHere: (wanted) => this.#waitForLocalCopies(wanted),
+      });
+    this.#unfollow = storage.follow(topic, {
+      gained: (shard) => this.#gain(shard),
+      lost: ({ index }) => {
+        this.#copies.get(index)?.stop();
+        this.#copies.delete(index);
+      },
+    });
+    metrics.gauge('robust_retained_messages', 'Retained messages of MQTT', () => this.count);
+    for (const known of storage.topics()) this.#changed(known);
+    void this.#follow();
+    this.#scheduleSweep();
+  }
+
+  get count(): number {
+    return this.#index.size - this.#deleted.size;
+  }
+
+  /**
+   * Enrols a topic for copying. Call this before appending a message with the retain flag to it. Returns `undefined` if
+   * it is already enrolled.
+   * @throws BACKPRESSURE if the message would exceed the limit on names; replacing or deleting a message is always
+   * allowed
+   */
+  takePart(topic: Topic, message?: Pick<Message, 'topic' | 'payload'>): Promise<void> | undefined {
+    if (
+      this.count >= this.#maxNames &&
+      message !== undefined &&
+      message.payload.length > 0 &&
+      !this.#has(message.topic)
+    )
+      return Promise.reject(tooMany(this.#maxNames));
+    if (this.#topics.has(topic.id)) return undefined;
+    let joining = this.#joining.get(topic.id);
+    if (joining === undefined) {
+      joining = this.#join(topic).finally(() => this.#joining.delete(topic.id));
+      this.#joining.set(topic.id, joining);
+    }
+    return joining;
+  }
+
+  /**
+   * The messages that match a topic filter, in pieces, including everything that was readable at the time of the call.
+   * Omits expired messages and those that `keeps` rejects. With `after`, returns only the names after it, sorted; ''
+   * returns all.
+   */
+  async *find(
+    filter: string,
+    keeps?: (record: Filterable) => boolean,
+    after?: string,
+  ): AsyncGenerator<readonly RetainedMessage[]> {
+    const { mapping, storage, clock } = this.#options;
+    await this.#copied((topic) => mapping.mayHold(topic, filter));
+    const pace = new Pace(clock);
+    // most records come from the same source as the one before
+    let last = { topicId: '', shard: 0, home: 0 };
+    const homeOf = (source: SourceId): number => {
+      if (source.topicId !== last.topicId || source.shard !== last.shard)
+        last = { ...source, home: this.#homeOf(source) };
+      return last.home;
+    };
+    const matching = after === undefined ? this.#index.match(filter) : this.#index.matchSorted(filter, after);
+    for await (const records of matching) {
+      const now = deletionTime(clock);
+      const messages: RetainedMessage[] = [];
+      for (const record of records) {
+        const turn = pace.step();
+        if (turn !== undefined) await turn;
+        const found = retainedMessage(record, homeOf);
+        const topic = found && storage.topicById(found.topicId);
+        if (found === undefined || topic === undefined) continue;
+        const message = withExpiry(found.message, record, topic.settings);
+        // the copy has a different key from the original record
+        const original = () =>
+          toRecord(
+            message,
+            mapping.destination(message.topic, (name) => name === topic.name),
+          );
+        if (keeps !== undefined && !keeps(original())) continue;
+        if ((secondsLeft(message, now) ?? 1) > 0) messages.push(message);
+        else this.#options.expired?.();
+      }
+      if (messages.length > 0) yield messages;
+    }
+  }
+
+  /**
+   * A message that {@link find} gave, also when it has been replaced or cleared since. `undefined`: compaction has
+   * removed it.
+   * @throws when it cannot be read for now
+   */
+  async at([home, offset]: NonNullable<RetainedMessage['copy']>): Promise<RetainedMessage | undefined> {
+    const { storage, clock } = this.#options;
+    const shard = storage.shard(this.#topic, home);
+    for await (const [record] of recordsAt(shard, [offset], { clock, patienceMs: FAILOVER_MS, gone: () => {} }))
+      if (record !== undefined) return retainedMessage(record, () => home)?.message;
+    return undefined;
+  }
+
+  async close(): Promise<void> {
+    this.#stop.abort();
+    this.#sweep?.cancel();
+    this.#remote?.close();
+    this.#unfollow();
+    for (const copy of this.#copies.values()) copy.stop();
+    this.#index.close();
+  }
+
+  #has(name: string): boolean {
+    return this.#index.sourcesOf(nameIn(Buffer.from(name))).length > 0;
+  }
+
+  /** Resolves when everything now stable in these topics is in the index. */
+  async #copied(isWanted: (topic: Topic) => boolean): Promise<void> {
+    const topics = [...this.#topics.values()].filter(isWanted);
+    await Promise.all(topics.map(({ id }) => this.#settled(id)));
+  }
+
+  /** Checking ten thousand shards takes a while, so callers that arrive meanwhile share the next check. */
+  #settled(topicId: string): Promise<void> {
+    const check = this.#checks.get(topicId);
+    if (check !== undefined) {
+      check.next ??= check.now.then(() => this.#settled(topicId));
+      return check.next;
+    }
+    const now = this.#check(topicId).finally(() => this.#checks.delete(topicId));
+    this.#checks.set(topicId, { now, next: undefined });
+    return now;
+  }
+
+  async #check(topicId: string): Promise<void> {
+    const done = new Set<number>();
+    for (let left = this.#homesOf(topicId); left.length > 0; left = left.filter((home) => !done.has(home)))
+      await Promise.all(
+        left.map(async (home) => {
+          const copy = this.#copies.get(home);
+          await (copy === undefined
+            ? this.#remote?.caughtUp({ topicId, homes: [home] })
+            : copy.waitUntilCopied(topicId));
+          // otherwise the shard has moved to or from this node meanwhile
+          if (this.#copies.get(home) === copy) done.add(home);
+        }),
+      );
+    await this.#index.caughtUp();
+  }
+
+  /** Shards of `__retained` that a topic is copied to. */
+  #homesOf(topicId: string): number[] {
+    const shards = this.#topics.get(topicId)?.shards ?? 0;
+    return [...new Set(Array.from({ length: shards }, (_, shard) => this.#homeOf({ topicId, shard })))];
+  }
+
+  /** @throws NOT_OWNER */
+  async #waitForLocalCopies({ topicId, homes }: WantedCopies): Promise<void> {
+    const { clock } = this.#options;
+    const until = clock.monotonic() + METADATA_LAG_MS;
+    while (!this.#topics.has(topicId) && clock.monotonic() < until) await sleep({ clock }, POLL_INTERVAL_MS);
+    for (const home of homes) {
+      const copy = this.#copies.get(home);
+      await copy?.waitUntilCopied(topicId);
+      if (copy === undefined || this.#copies.get(home) !== copy)
+        throw new StorageError('NOT_OWNER', `__retained/${home} is not copied here`);
+    }
+  }
+
+  /** Called for each record of `__retained`, in order. */
+  #about(record: StoredRecord): About | undefined {
+    const { value } = record;
+    const key = nameIn(record.key ?? NO_BYTES);
+    const meaning = parseRetainedKey(key);
+    if (meaning === undefined) return undefined;
+    const { name, source } = meaning;
+    if (name === undefined) {
+      if (value === null) this.#reached.delete(source);
+      else this.#reached.set(source, reachedIn(record));
+      return undefined;
+    }
+    if (value?.length === 0) this.#deleted.add(key);
+    else if (this.#deleted.size > 0) this.#deleted.delete(key);
+    return { name, source };
+  }
+
+  #scheduleSweep(): void {
+    const { clock, logger, storage } = this.#options;
+    if (this.#stop.signal.aborted) return;
+    this.#sweep = clock.timer(SWEEP_MS, () => {
+      sweepRetained({
+        storage,
+        index: this.#index,
+        deleted: this.#deleted,
+        sources: this.#reached.keys(),
+        copyTo: (source) => this.#copies.get(this.#homeOf(source)),
+        settled: async () => {
+          await this.#copied(() => true);
+          return ![...this.#copies.values()].some(({ isFailing }) => isFailing);
+        },
+      })
+        .catch((err: unknown) => {
+          if (!this.#stop.signal.aborted)
+            logger.warn({ err }, 'cannot clean up deleted retained messages; retrying later');
+        })
+        .finally(() => this.#scheduleSweep());
+    });
+  }
+
+  /** The shard of `__retained` that a source is copied to. */
+  #homeOf({ topicId, shard }: SourceId): number {
+    return shardOf(Buffer.from(`${topicId}/${shard}`), this.#topic.shards);
+  }
+
+  #gain(shard: Shard): void {
+    const reached = (source: SourceId): number | undefined => this.#reached.get(sourceText(source));
+    // the slack keeps messages that were acknowledged just before the limit was reached
+    const isFull = (): boolean => this.#index.size >= SLACK * this.#maxNames;
+    const refused = this.#refused;
+    const copy = new RetainedCopy(shard, this.#index, { ...this.#options, reached, isFull, refused });
+    this.#copies.set(shard.index, copy);
+    for (const topic of this.#topics.values()) this.#addTo(topic, copy);
+  }
+
+  async #join({ name }: Topic): Promise<void> {
+    const { storage, clock } = this.#options;
+    for (;;)
+      try {
+        const annotations = { [ANNOTATION]: 'true', [RETAINED_SINCE]: String(clock.wall()) };
+        this.#changed(await storage.alterTopic(name, { annotations }));
+        return;
+      } catch (error) {
+        // the topic was changed concurrently
+        if (!isStorageError(error, 'META_GUARD_FAILED')) throw error;
+        await sleep({ clock }, RETRY_MS);
+      }
+  }
+
+  /** Called when a topic may have been enrolled or gained shards. */
+  #changed(topic: Topic): void {
+    if (topic.annotations?.[ANNOTATION] === undefined || this.#topics.get(topic.id)?.shards === topic.shards) return;
+    this.#topics.set(topic.id, topic);
+    for (const copy of this.#copies.values()) this.#addTo(topic, copy);
+  }
+
+  #addTo(topic: Topic, copy: RetainedCopy): void {
+    for (let shard = 0; shard < topic.shards; shard++)
+      if (this.#homeOf({ topicId: topic.id, shard }) === copy.shard.index)
+        copy.add(this.#options.storage.shard(topic, shard));
+  }
+
+  async #follow(): Promise<void> {
+    const { signal } = this.#stop;
+    const { storage, clock, logger } = this.#options;
+    while (!signal.aborted)
+      try {
+        for await (const { type, topic } of storage.watch(signal)) {
+          if (type !== 'deleted') this.#changed(topic);
+          else if (this.#topics.delete(topic.id)) for (const copy of this.#copies.values()) copy.drop(topic.id);
+        }
+        return;
+      } catch (err) {
+        if (signal.aborted) return;
+        logger.warn({ err }, 'cannot watch the list of topics; retrying');
+        await sleep({ clock }, RETRY_MS);
+      }
+  }
+}
+
+function tooMany(most: number): StorageError {
+  return new StorageError('BACKPRESSURE', `${most} topic names have a retained message, which is the limit`, {
+    hint: 'Delete some by publishing an empty message with the retain flag',
+  });
+}

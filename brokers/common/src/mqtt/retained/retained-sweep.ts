@@ -1,0 +1,88 @@
+import type { StorageAdapter } from '@robustmq/core';
+import { type About, type KeyIndex, nameIn } from '../../log/key-index.ts';
+import type { RemovedKey, RetainedCopy } from './retained-copy.ts';
+import { messageKey, parseRetainedKey, reachedKey, type SourceId, sourceIn } from './retained-records.ts';
+
+/** Names examined per batch of removals. */
+const NAMES_PER_BATCH = 4096;
+
+export interface SweepOptions {
+  readonly storage: StorageAdapter;
+  readonly index: KeyIndex;
+  /** Keys of the records that mark a name as deleted. */
+  readonly deleted: ReadonlySet<string>;
+  /** Every source that something was copied from. */
+  readonly sources: Iterable<string>;
+  copyTo(source: SourceId): RetainedCopy | undefined;
+  /** Resolves when everything published so far is in the index, or to false if some of it is unreadable now. */
+  settled(): Promise<boolean>;
+}
+
+/**
+ * Removes obsolete records. After a topic gains shards or the mapping changes, a name can have messages in several
+ * shards. A deletion in one shard must then be kept until all shards are copied that far and the older message is
+ * removed.
+ */
+export async function sweepRetained(options: SweepOptions): Promise<void> {
+  const keys = [...options.deleted];
+  if (keys.length > 0 && !(await options.settled())) return;
+  for (let at = 0; at < keys.length; at += NAMES_PER_BATCH) {
+    const places: Place[] = [];
+    for (const key of keys.slice(at, at + NAMES_PER_BATCH)) places.push(...(await superseded(options, key)));
+    await remove(options, places);
+  }
+  await sweepTopics(options);
+}
+
+interface Place {
+  readonly about: About;
+  readonly offset: number;
+}
+
+/**
+ * The obsolete records of the name in a deletion's key. Offsets are looked up first, so that messages published
+ * meanwhile are kept.
+ */
+async function superseded({ index, deleted }: SweepOptions, key: string): Promise<readonly Place[]> {
+  const name = parseRetainedKey(key)?.name;
+  if (name === undefined || !deleted.has(key)) return [];
+  const abouts = index.sourcesOf(name).map((source) => ({ name, source }));
+  const places = locationsOf(index, abouts);
+  if (places.length === 1) return places;
+  const newest = await index.newestOf(name);
+  const source = newest?.key && parseRetainedKey(nameIn(newest.key))?.source;
+  return source ? places.filter(({ about }) => about.source !== source) : [];
+}
+
+function locationsOf(index: KeyIndex, abouts: readonly About[]): Place[] {
+  return abouts.flatMap((about) => {
+    const offset = index.offsetOf(about);
+    return offset === undefined ? [] : [{ about, offset }];
+  });
+}
+
+/** Removes the retained messages of deleted topics. */
+async function sweepTopics(options: SweepOptions): Promise<void> {
+  const { storage, index, sources, copyTo } = options;
+  const gone = new Set([...sources].filter((source) => storage.topicById(sourceIn(source).topicId) === undefined));
+  if (gone.size === 0) return;
+  for await (const abouts of index.namesOf((source) => gone.has(source)))
+    await remove(options, locationsOf(index, abouts));
+  for (const source of gone) {
+    const id = sourceIn(source);
+    await copyTo(id)?.remove([{ key: reachedKey(id) }]);
+  }
+}
+
+async function remove({ copyTo }: SweepOptions, places: readonly Place[]): Promise<void> {
+  const byCopy = new Map<RetainedCopy, RemovedKey[]>();
+  for (const place of places) {
+    const id = sourceIn(place.about.source);
+    const copy = copyTo(id);
+    if (copy === undefined) continue;
+    const keys = byCopy.get(copy) ?? [];
+    keys.push({ key: messageKey(Buffer.from(place.about.name, 'latin1'), id), place });
+    byCopy.set(copy, keys);
+  }
+  await Promise.all([...byCopy].map(([copy, keys]) => copy.remove(keys)));
+}

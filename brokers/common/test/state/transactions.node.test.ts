@@ -1,0 +1,154 @@
+import { readHeader, StorageError, silentLogger, systemClock } from '@robustmq/core';
+import { VirtualClock } from '@robustmq/core/testing';
+import { afterEach, expect, it } from 'vitest';
+import { openNode } from '../../../../core/test/storage/harness.ts';
+import { withNotes } from '../../src/state/target-notes.ts';
+import { TransactionalPublisher } from '../../src/state/transactional-publisher.ts';
+import { seen } from './seen.ts';
+
+let node = null;
+afterEach(() => node.close());
+
+/** What an owner writes into the log, as the next one reads it. */
+class Log {
+  #state = withNotes({ create: () => undefined, apply: () => {} });
+  #read = this.#state.create();
+
+  append = async (records) => {
+    for (const record of records) this.#state.apply(this.#read, record);
+  };
+
+  get notes() {
+    return [...this.#read.notes.values()];
+  }
+}
+
+/** `decided` are the messages whose state is in the log. */
+function ownerOf(log, decided, clock = systemClock) {
+  const failures = [];
+  const refused = [];
+  const across = new TransactionalPublisher(
+    {
+      storage: node.storage,
+      clock,
+      logger: silentLogger,
+      store: log.append,
+      decide: async (publications, records) => {
+        await log.append(records);
+        decided.push(...publications.map(({ id }) => id));
+      },
+      refuse: ({ id }) => refused.push(id),
+      failed: (error) => failures.push(error.code),
+    },
+    log.notes,
+  );
+  return { across, failures, refused };
+}
+
+/** The shard, but what is called `name` waits for `gate`. */
+const held = (shard, gate, ...names) =>
+  new Proxy(shard, {
+    get: (target, name) =>
+      names.includes(name) ? (...args) => gate.then(() => target[name](...args)) : Reflect.get(target, name, target),
+  });
+
+const turn = () => new Promise((resolve) => setImmediate(resolve));
+
+const message = (id, shard) => ({
+  id,
+  messages: [{ shard, record: { timestamp: 1, key: Buffer.from(id), value: null } }],
+});
+
+it('what an owner had on its way when another took over is in no shard, and it can write no more', async () => {
+  node = await openNode();
+  const shard = node.storage.shard(await node.storage.createTopic('users'), 0);
+  const log = new Log();
+  const decided = [];
+
+  // the old one falls asleep with its messages on their way, and wakes up when the next has begun
+  const { promise: asleep, resolve: wake } = Promise.withResolvers();
+  const old = ownerOf(log, decided);
+  old.across.add(message('first', shard));
+  await old.across.settle();
+  old.across.add(message('late', held(shard, asleep, 'append')));
+  while (log.notes.length === 0) await turn();
+
+  const next = ownerOf(log, decided);
+  next.across.add(message('second', shard));
+  await next.across.settle();
+  wake();
+  while (old.failures.length === 0) await turn();
+
+  expect(old.failures).toEqual(['PRODUCER_FENCED']);
+  expect(decided).toEqual(['first', 'second']);
+  expect(await seen([shard])).toEqual([decided]);
+});
+
+it('a shard that takes nothing holds up the others once, and is written again when it works', async () => {
+  node = await openNode({ defaults: { shards: 2 } });
+  const [good, bad] = node.storage.shards(await node.storage.createTopic('users'));
+  const { promise: works, resolve: repair } = Promise.withResolvers();
+  const silent = held(bad, works, 'append', 'endTransaction');
+  const clock = new VirtualClock();
+  const decided = [];
+  const { across, refused } = ownerOf(new Log(), decided, clock);
+  /** @returns how long the second one took, in ms */
+  const publish = async (first, second) => {
+    const since = clock.monotonic();
+    across.add(message(first, silent));
+    across.add(message(second, good));
+    for (; !decided.includes(second); await turn()) await clock.advance(10);
+    return clock.monotonic() - since;
+  };
+
+  expect(await publish('a', 'b')).toBeGreaterThanOrEqual(10_000);
+  expect(await publish('c', 'd')).toBeLessThan(5000);
+  expect({ refused, decided }).toEqual({ refused: ['a', 'c'], decided: ['b', 'd'] });
+
+  repair();
+  while (!decided.includes('e')) {
+    across.add(message('e', silent));
+    await clock.advance(1);
+    await across.settle();
+  }
+  expect(await seen([good, bad])).toEqual([['b', 'd'], ['e']]);
+});
+
+it('the log knows a hundred shards at most, and none when all was ended before a stop', async () => {
+  node = await openNode({ defaults: { shards: 120 } });
+  const shards = node.storage.shards(await node.storage.createTopic('users'));
+  const log = new Log();
+  const decided = [];
+  const { across } = ownerOf(log, decided);
+  for (const round of ['a', 'b']) {
+    const before = decided.length;
+    for (const shard of shards) across.add(message(round, shard));
+    while (decided.length < before + shards.length) await turn();
+    expect(log.notes.length).toBeLessThanOrEqual(100);
+  }
+  await across.settle();
+  expect(log.notes).toEqual([]);
+  expect(await seen(shards)).toEqual(shards.map(() => ['a', 'b']));
+});
+
+it('a limited topic gets as many publications as fit, and the rest are refused together', async () => {
+  node = await openNode();
+  const topic = await node.storage.createTopic('t', { overrides: { annotations: { 'robust.guarded': 'true' } } });
+  let room = 7;
+  let tries = 0;
+  node.storage.guardAppends(topic, {
+    async admit(_, [batch], append) {
+      tries++;
+      if (readHeader(batch).recordCount > room) throw new StorageError('QUEUE_FULL', 'no room');
+      room -= readHeader(batch).recordCount;
+      return await append();
+    },
+  });
+  const decided = [];
+  const { across, refused } = ownerOf(new Log(), decided);
+  const ids = Array.from({ length: 500 }, (_, at) => `${at}`);
+  for (const id of ids) across.add(message(id, node.storage.shard(topic, 0)));
+  await across.settle();
+  expect([decided, refused]).toEqual([ids.slice(0, 7), ids.slice(7)]);
+  expect(tries).toBeLessThan(30);
+});
