@@ -52,7 +52,8 @@ async function schedule(messages: number, when: () => object): Promise<void> {
     const length = Math.min(A_REQUEST, messages - from);
     const records = Array.from({ length }, (_, at) => ({ key: `order-${from + at}`, value: VALUE }));
     const answer = await fetch(`http://127.0.0.1:${portOf('admin')}/api/v1/topics/orders/later`, {
-      ...{ method: 'POST', headers: { 'content-type': 'application/json' } },
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
       body: JSON.stringify({ ...when(), records }),
     });
     const text = await answer.text();

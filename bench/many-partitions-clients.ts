@@ -71,15 +71,24 @@ async function ask(port: number, admin: number): Promise<void> {
     return (await many.frame()).length;
   };
   const topic = (name: string, numPartitions: number) => ({
-    ...{ name, numPartitions, replicationFactor: -1, assignments: [], configs: [] },
+    name,
+    numPartitions,
+    replicationFactor: -1,
+    assignments: [],
+    configs: [],
   });
   const each = <T>(of: (partition: number) => T): T[] => Array.from({ length: partitions }, (_, i) => of(i));
   const offsets = {
-    ...{ replicaId: -1, isolationLevel: 0 },
+    replicaId: -1,
+    isolationLevel: 0,
     topics: [{ name: 'many', partitions: each((partitionIndex) => ({ partitionIndex, timestamp: -1 })) }],
   };
   const fetch = {
-    ...{ maxWaitMs: 500, minBytes: 1, maxBytes: 50_000_000, isolationLevel: 0, forgottenTopicsData: [] },
+    maxWaitMs: 500,
+    minBytes: 1,
+    maxBytes: 50_000_000,
+    isolationLevel: 0,
+    forgottenTopicsData: [],
     topics: [
       {
         topic: 'many',
@@ -89,11 +98,16 @@ async function ask(port: number, admin: number): Promise<void> {
   };
   const record = encodeBatch([{ timestamp: 1, key: null, value: Buffer.from('v') }]);
   const produce = {
-    ...{ transactionalId: null, acks: -1, timeoutMs: 30_000 },
+    transactionalId: null,
+    acks: -1,
+    timeoutMs: 30_000,
     topicData: [{ name: 'many', partitionData: each((index) => ({ index, records: [record] })) }],
   };
   const commit = {
-    ...{ groupId: 'many', generationIdOrMemberEpoch: -1, memberId: '', groupInstanceId: null },
+    groupId: 'many',
+    generationIdOrMemberEpoch: -1,
+    memberId: '',
+    groupInstanceId: null,
     topics: [
       {
         name: 'many',

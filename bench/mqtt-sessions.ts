@@ -269,8 +269,12 @@ async function memoryOf(count: number): Promise<void> {
   for (let at = 0; at < count; at++)
     shards[at % 16]?.apply(
       sessionRecord(`device-${at}`, {
-        ...{ due: 1_800_000_000_000 + at, expiry: 2_592_000, away: 1_797_408_000_000 + at },
-        ...{ next: [[topicId, 0, 1_000_000 + at]], sent: [], filters: [{ filter: `device/${at}/#`, qos: 1 }] },
+        due: 1_800_000_000_000 + at,
+        expiry: 2_592_000,
+        away: 1_797_408_000_000 + at,
+        next: [[topicId, 0, 1_000_000 + at]],
+        sent: [],
+        filters: [{ filter: `device/${at}/#`, qos: 1 }],
       }),
     );
   const seconds = ((performance.now() - since) / 1000).toFixed(1);

@@ -91,7 +91,8 @@ async function compare(own: readonly Row[], protocol: Row['protocol']): Promise<
         }
       }
       const results = kinds.map(({ name }, at) => ({
-        ...{ broker: name, latencies: latencies[at] ?? new Latencies() },
+        broker: name,
+        latencies: latencies[at] ?? new Latencies(),
         ...medians(rounds[at] ?? []),
       }));
       report(row, results);

@@ -20,7 +20,8 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   storage: { what: 'local-file and memory beside the raw disk', file: 'storage.ts' },
   engine: { what: 'any engines, named behind it, on the same work', file: 'engine.ts' },
   engines: {
-    ...{ what: 'all engines of the house on the same work', file: 'engines.ts' },
+    what: 'all engines of the house on the same work',
+    file: 'engines.ts',
     needs: ['s3-servers minio', 'hdfs'],
   },
   objects: { what: 'S3 and HDFS beside plain requests', file: 'objects.ts' },

@@ -16,7 +16,9 @@ export interface Shape {
 
 export function batchOf({ records, headers = 0, valueBytes = 0, codec = 'zstd' }: Shape): Uint8Array {
   const record = {
-    ...{ timestamp: Date.now(), key: null, value: Buffer.alloc(valueBytes, 'v') },
+    timestamp: Date.now(),
+    key: null,
+    value: Buffer.alloc(valueBytes, 'v'),
     headers: new Array(headers).fill({ key: '', value: Buffer.alloc(0) }),
   };
   return encodeBatch(

@@ -18,7 +18,11 @@ export const kafka: Cases = {
   'Produce, 64 MiB in lz4': produce({ records: 64, valueBytes: MIB - 100, codec: 'lz4' }),
   'Produce, 64 MiB in snappy': produce({ records: 64, valueBytes: MIB - 100, codec: 'snappy' }),
   'Fetch, 100,000 partitions': request(1, 11, () => ({
-    ...{ maxWaitMs: 0, minBytes: 1, maxBytes: 50 * MIB, isolationLevel: 0, forgottenTopicsData: [] },
+    maxWaitMs: 0,
+    minBytes: 1,
+    maxBytes: 50 * MIB,
+    isolationLevel: 0,
+    forgottenTopicsData: [],
     topics: [
       {
         topic: TOPIC,
@@ -27,10 +31,12 @@ export const kafka: Cases = {
     ],
   })),
   'Metadata, 100,000 topics': request(3, 9, () => ({
-    ...{ topics: names().map((name) => ({ name })), allowAutoTopicCreation: false },
+    topics: names().map((name) => ({ name })),
+    allowAutoTopicCreation: false,
   })),
   'OffsetFetch, 100,000 partitions': request(9, 5, () => ({
-    ...{ groupId: 'g', topics: [{ name: TOPIC, partitionIndexes: times(ELEMENTS, (at) => at) }] },
+    groupId: 'g',
+    topics: [{ name: TOPIC, partitionIndexes: times(ELEMENTS, (at) => at) }],
   })),
   'DescribeGroups, 100,000 groups': request(15, 4, () => ({ groups: names() })),
   'DescribeConfigs, 20,000 resources': request(32, 2, () => ({

@@ -43,8 +43,16 @@ const READERS: Readonly<Record<string, (ports: Ports, records: number) => Promis
     const subscription = `${'a = 1 OR '.repeat(1800)}a = 2`;
     return () =>
       wire.ask(Request.PULL_MESSAGE, {
-        ...{ consumerGroup: 'g', topic: TOPIC, queueId: 0, queueOffset: Math.max(0, records - 5000), maxMsgNums: 32 },
-        ...{ commitOffset: 0, sysFlag: 4, subscription, subVersion: 0, expressionType: 'SQL92' },
+        consumerGroup: 'g',
+        topic: TOPIC,
+        queueId: 0,
+        queueOffset: Math.max(0, records - 5000),
+        maxMsgNums: 32,
+        commitOffset: 0,
+        sysFlag: 4,
+        subscription,
+        subVersion: 0,
+        expressionType: 'SQL92',
       });
   },
 

@@ -54,8 +54,10 @@ function grpc(messages: () => Written<'Message'>[]): Case {
       const session = connect(`http://127.0.0.1:${ports.rocketmq}`).on('error', () => {});
       const send = async (request: Buffer): Promise<void> => {
         const stream = session.request({
-          ...{ ':method': 'POST', ':path': '/apache.rocketmq.v2.MessagingService/SendMessage' },
-          ...{ 'content-type': 'application/grpc', 'x-mq-client-id': 'heavy' },
+          ':method': 'POST',
+          ':path': '/apache.rocketmq.v2.MessagingService/SendMessage',
+          'content-type': 'application/grpc',
+          'x-mq-client-id': 'heavy',
         });
         stream.end(request);
         await once(stream, 'response');

@@ -31,7 +31,10 @@ export interface Row {
 export const PACED_RATE = 1000;
 
 const mqtt = (name: string, what: string, shape: MqttShape): Row => ({
-  ...{ name, what, protocol: 'mqtt', isPaced: shape.rate !== undefined },
+  name,
+  what,
+  protocol: 'mqtt',
+  isPaced: shape.rate !== undefined,
   run: (port, seconds) => mqttLoad(port, shape, seconds),
 });
 
@@ -53,20 +56,22 @@ const rocketmq = (name: string, what: string, shape: RocketShape): Row => ({
 
 export const ROWS: readonly Row[] = [
   {
-    ...{ name: 'kafka-produce', protocol: 'kafka', what: 'Kafka produce, batches of 16 KB, acks=all' },
+    name: 'kafka-produce',
+    protocol: 'kafka',
+    what: 'Kafka produce, batches of 16 KB, acks=all',
     run: (port, seconds) => produce(port, 16, seconds),
   },
   {
-    ...{ name: 'kafka-produce-large', protocol: 'kafka', what: 'Kafka produce, batches of 256 KB, acks=all' },
+    name: 'kafka-produce-large',
+    protocol: 'kafka',
+    what: 'Kafka produce, batches of 256 KB, acks=all',
     run: (port, seconds) => produce(port, 256, seconds),
   },
   {
-    ...{
-      name: 'kafka-latency',
-      protocol: 'kafka',
-      what: 'Kafka produce, 1,000 records a second, each alone',
-      isPaced: true,
-    },
+    name: 'kafka-latency',
+    protocol: 'kafka',
+    what: 'Kafka produce, 1,000 records a second, each alone',
+    isPaced: true,
     run: (port, seconds) => produceAlone(port, PACED_RATE, seconds),
   },
   { name: 'kafka-read', protocol: 'kafka', what: 'Kafka read, from the beginning', run: consume },
@@ -83,7 +88,9 @@ export const ROWS: readonly Row[] = [
   mqtt('mqtt-fan-out', 'MQTT QoS 1, one to 200', { qos: 1, publishers: 1, subscribers: 200 }),
   mqtt('mqtt-latency', 'MQTT QoS 1, 1,000 a second', { qos: 1, publishers: 1, subscribers: 1, rate: PACED_RATE }),
   {
-    ...{ name: 'mqtt-crowd', protocol: 'mqtt', isPaced: true },
+    name: 'mqtt-crowd',
+    protocol: 'mqtt',
+    isPaced: true,
     what: 'MQTT QoS 0, 10,000 clients with 10 subscriptions each, 1,000 messages a second',
     run: (port, seconds) => mqttCrowd(port, PACED_RATE, seconds),
   },

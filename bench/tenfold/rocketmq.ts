@@ -19,8 +19,15 @@ export const rocketmq: Job = {
         const consumer = { groupName: group, messageModel: 'CLUSTERING', subscriptionDataSet };
         await wire.must(Request.HEART_BEAT, {}, { clientID: `client-of-${group}`, consumerDataSet: [consumer] });
         const { body } = await wire.must(Request.PULL_MESSAGE, {
-          ...{ ...place, queueOffset: 0, maxMsgNums: 32, commitOffset: 0, sysFlag: 4, subscription: '*' },
-          ...{ subVersion: 0, expressionType: 'TAG', suspendTimeoutMillis: 0 },
+          ...place,
+          queueOffset: 0,
+          maxMsgNums: 32,
+          commitOffset: 0,
+          sysFlag: 4,
+          subscription: '*',
+          subVersion: 0,
+          expressionType: 'TAG',
+          suspendTimeoutMillis: 0,
         });
         assert.equal(messagesOf(body).length, 1);
         const commit = () => wire.ask(Request.UPDATE_CONSUMER_OFFSET, { ...place, commitOffset: 1 });

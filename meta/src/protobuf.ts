@@ -22,7 +22,12 @@ interface Field {
 /** `int64` is a number, exact up to 2^53; `uint64` a bigint. */
 const NUMBERS = new Set(['bool', 'int32', 'int64', 'uint64']);
 const DEFAULTS: Readonly<Record<string, Value>> = {
-  ...{ bool: false, int32: 0, int64: 0, uint64: 0n, string: '', bytes: Buffer.alloc(0) },
+  bool: false,
+  int32: 0,
+  int64: 0,
+  uint64: 0n,
+  string: '',
+  bytes: Buffer.alloc(0),
 };
 
 export class Protobuf {

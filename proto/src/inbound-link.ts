@@ -88,7 +88,8 @@ export class InboundLink {
     }
     const greet = (more: Pick<Hello, 'nonce' | 'proof'>): void =>
       this.#connection.send({
-        ...{ kind: KIND.hello, correlation: 0 },
+        kind: KIND.hello,
+        correlation: 0,
         body: encodeHello(self, { credit: CREDIT_BYTES, ...more }),
       });
     if (self.secret === undefined) {
@@ -111,7 +112,8 @@ export class InboundLink {
   #refuse(refusal: Refusal): void {
     const { message, hint } = refusal;
     this.#connection.close(new Error(`${message}. ${hint}`), {
-      ...{ kind: KIND.refusal, correlation: 0 },
+      kind: KIND.refusal,
+      correlation: 0,
       body: encodeRefusal(refusal),
     });
   }

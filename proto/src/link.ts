@@ -260,7 +260,8 @@ export class Link {
     this.#connection = connection;
     stream.once(context === undefined ? 'connect' : 'secureConnect', () =>
       connection.send({
-        ...{ kind: KIND.hello, correlation: 0 },
+        kind: KIND.hello,
+        correlation: 0,
         body: encodeHello(self, { ...nonce, ...(to !== undefined && { to }) }),
       }),
     );

@@ -78,7 +78,10 @@ export class NodeLinks implements Nodes {
     const { self, clock, random, http2 } = this.#options;
     const acceptLink = (socket: Socket): void => {
       new InboundLink(socket, `${socket.remoteAddress}:${socket.remotePort}`, {
-        ...{ self, clock, random, services: this.#services },
+        self,
+        clock,
+        random,
+        services: this.#services,
         called: (hello) => this.#options.called?.(hello),
         refused: (peer, why) => this.#refused(peer, why),
       });

@@ -66,7 +66,12 @@ describe('Nodes', () => {
     });
     const { code, message, offsets, hint, outcome, retryable } = error;
     await expect(one.call(2, 'fails', bytes(''))).rejects.toMatchObject({
-      ...{ code, message, offsets, hint, outcome, retryable },
+      code,
+      message,
+      offsets,
+      hint,
+      outcome,
+      retryable,
     });
     await expect(one.call(2, 'breaks', bytes(''))).rejects.toMatchObject({ code: 'IO_ERROR', outcome: 'unknown' });
     await expect(one.call(2, 'other', bytes(''))).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });

@@ -85,7 +85,8 @@ test('the Admin HTTP of each node writes to all shards, and reads them', async (
 
 test('each node lists the clients of both, and ends the connection of any', async () => {
   const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${portOf(nodes[1], 'mqtt')}`, {
-    ...{ clientId: 'there', reconnectPeriod: 0 },
+    clientId: 'there',
+    reconnectPeriod: 0,
   });
   clients.push(client);
   const list = async () => {

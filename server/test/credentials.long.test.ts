@@ -41,10 +41,14 @@ const DOORS = {
     const bearer = { mechanism: 'oauthbearer', oauthBearerProvider: async () => ({ value }) };
     const sasl = value ? bearer : user && { mechanism: 'plain', username: user, password };
     const admin = new Kafka({
-      ...{ brokers: [`127.0.0.1:${port}`], logLevel: logLevel.NOTHING, retry: { retries: 0 } },
+      brokers: [`127.0.0.1:${port}`],
+      logLevel: logLevel.NOTHING,
+      retry: { retries: 0 },
       // its own are a second and ten
-      ...{ connectionTimeout: 60_000, authenticationTimeout: 60_000 },
-      ...{ sasl, ssl: isSecure && { ca, ...own(credentials) } },
+      connectionTimeout: 60_000,
+      authenticationTimeout: 60_000,
+      sasl,
+      ssl: isSecure && { ca, ...own(credentials) },
     }).admin();
     try {
       await admin.connect();
@@ -72,7 +76,10 @@ async function ask(port, credentials, method, route, body) {
   const authorization = value ? `Bearer ${value}` : basic;
   const headers = { ...(authorization && { authorization }), ...(body && { 'content-type': 'application/json' }) };
   const asked = request(`https://localhost:${port}/api/v1/${route}`, {
-    ...{ method, headers, ca, agent: false },
+    method,
+    headers,
+    ca,
+    agent: false,
     ...own(credentials),
   });
   asked.end(body && JSON.stringify(body));

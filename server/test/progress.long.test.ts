@@ -19,15 +19,13 @@ test.each([
 test('a thousand shards are a total, and those that fail or are furthest behind', () => {
   const none = { segments: 0, bytes: 0 };
   const shards = Array.from({ length: 1000 }, (_, shard) => ({
-    ...{
-      topic: 't',
-      shard,
-      to: 'cold',
-      lagMs: 0,
-      waiting: { segments: 2, bytes: shard },
-      archived: none,
-      copies: none,
-    },
+    topic: 't',
+    shard,
+    to: 'cold',
+    lagMs: 0,
+    waiting: { segments: 2, bytes: shard },
+    archived: none,
+    copies: none,
     ...(shard === 5 && { failed: { code: 'IO_ERROR', message: 'no', retryInMs: 1 } }),
   }));
   const text = (isAll) => describeStatus({ shards, shardsNotOpen: 0, manifests: [] }, isAll);

@@ -23,7 +23,8 @@ test('each route of queues and dead letters needs all of its permissions and no 
   withNode({ sets: ['access.anonymous=refused', 'access.adminPassword=a-secret-word'] }, async (node) => {
     const ask = (user, method, path, body) =>
       fetch(`${urlOf(node)}/api/v1/${path}`, {
-        ...{ method, body: JSON.stringify(body) },
+        method,
+        body: JSON.stringify(body),
         headers: {
           authorization: `Basic ${btoa(`${user}:a-secret-word`)}`,
           ...(body && { 'content-type': 'application/json' }),

@@ -18,7 +18,9 @@ function withJobs(run) {
     };
     expect(await cli('topic create jobs --dead-letter-topic failed --max-deliveries 2')).toMatchObject({ code: 0 });
     await run({
-      ...{ node, cli, post },
+      node,
+      cli,
+      post,
       publish: (...records) => post('topics/jobs/records', { records }),
       receive: async (more = {}) => (await post('queues/work/receive', { topic: 'jobs', max: 10, ...more })).messages,
       settle: (messages, outcome, delayMs) =>
@@ -95,13 +97,11 @@ test('a shared subscription gives up what is refused, and what members keep dyin
     const got = [];
     const member = () => {
       const client = mqtt.connect(`mqtt://127.0.0.1:${portOf(node, 'mqtt')}`, {
-        ...{
-          protocolVersion: 5,
-          clientId: 'm',
-          clean: false,
-          reconnectPeriod: 0,
-          properties: { sessionExpiryInterval: 60 },
-        },
+        protocolVersion: 5,
+        clientId: 'm',
+        clean: false,
+        reconnectPeriod: 0,
+        properties: { sessionExpiryInterval: 60 },
         customHandleAcks(_topic, payload, _packet, answer) {
           if (client.stream.destroyed) return;
           got.push(`${payload}`);

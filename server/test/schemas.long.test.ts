@@ -42,7 +42,8 @@ function cli(words, stdin) {
 
 async function ask(method, path, body, user, headers) {
   const answer = await fetch(urlOf(nodes[1]) + path, {
-    ...{ method, body: JSON.stringify(body) },
+    method,
+    body: JSON.stringify(body),
     headers: {
       ...headers,
       'content-type': path.startsWith('/api') ? 'application/json' : 'application/vnd.schemaregistry.v1+json',

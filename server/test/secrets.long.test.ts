@@ -37,7 +37,8 @@ test.each([200, 500])('a node whose services answer %i with nonsense shows no se
     const at = await failingService(status);
     const settings = {
       access: {
-        ...{ anonymous: 'refused', adminPassword: 's3cr3t-admin' },
+        anonymous: 'refused',
+        adminPassword: 's3cr3t-admin',
         hook: { url: `http://u:s3cr3t-hook@${await failingService(200)}/s3cr3t-path?key=s3cr3t-query` },
         tokens: { keys: `http://${status === 200 ? '' : 'u:s3cr3t-keys@'}${at}/keys?key=s3cr3t-query` },
       },

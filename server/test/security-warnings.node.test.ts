@@ -66,7 +66,10 @@ test('/readyz tells only codes to those who may not describe the cluster', () =>
     );
     for (const login of [undefined, 'admin:wrong'])
       expect(await (await readyz('/readyz?verbose', login)).json()).toMatchObject({
-        ...{ ready: true, listeners: [], engines: [], loops: [] },
+        ready: true,
+        listeners: [],
+        engines: [],
+        loops: [],
         warnings: [{ code: 'TOKENS_UNRESTRICTED', where: 'node' }],
       });
     expect(await (await readyz('/readyz?verbose', 'admin:secret')).json()).toMatchObject({

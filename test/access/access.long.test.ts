@@ -29,7 +29,8 @@ const COLUMNS = [
   { name: 'revoked on another node', permissions: (needs) => needs, change: revokeAt(OTHER_NODE) },
   {
     name: 'password changed on another node',
-    ...{ endsLogin: true, keepsUser: true },
+    endsLogin: true,
+    keepsUser: true,
     change: (user) => site.api('PUT', `users/${user}`, { password: `new-${PASSWORD}` }, OTHER_NODE),
   },
   {

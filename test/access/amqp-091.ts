@@ -48,7 +48,9 @@ const deadLettering = (a) => ({ deadLetterExchange: '', deadLetterRoutingKey: `d
 
 const rows = [
   {
-    ...{ way: 'connection.open', needs: ['read topic amqp-shop.*'], given: IN_HOST },
+    way: 'connection.open',
+    needs: ['read topic amqp-shop.*'],
+    given: IN_HOST,
     use: (a) => a.site.connect(amqp091, a.login, { vhost: 'shop' }),
   },
   method(
@@ -81,12 +83,10 @@ const rows = [
   method('queue.declare, passive', ['describe topic'], (c) => c.checkQueue('t-queue')),
   {
     way: 'queue.declare, a dead-letter route',
-    ...{
-      needs: ['write topic d-*'],
-      given: ['create topic', 'read topic', 'write topic amq.default'],
-      survivesPassword: true,
-      audit: 't-new-',
-    },
+    needs: ['write topic d-*'],
+    given: ['create topic', 'read topic', 'write topic amq.default'],
+    survivesPassword: true,
+    audit: 't-new-',
     prepare: (a) => a.site.api('PUT', `/api/queues/%2F/d-${a.id}`, { durable: true }),
     async start(a) {
       await a.client.run((channel) => channel.assertQueue(a.newTopic, deadLettering(a)));
@@ -111,7 +111,9 @@ const rows = [
     { effect: isEnqueued },
   ),
   {
-    ...{ way: 'basic.publish, delayed', needs: ['write topic'], given: ['write topic e-*'] },
+    way: 'basic.publish, delayed',
+    needs: ['write topic'],
+    given: ['write topic e-*'],
     ...delayed((a, seconds) =>
       a.client.run((c) => publish(c, exchangeOf(a), 'key', a, { headers: { 'x-delay': 1000 * seconds } })),
     ),
@@ -124,7 +126,10 @@ const rows = [
     },
   },
   {
-    ...{ way: 'basic.consume', needs: ['read topic'], given: IN_HOST, prepare: ownQueue },
+    way: 'basic.consume',
+    needs: ['read topic'],
+    given: IN_HOST,
+    prepare: ownQueue,
     async start(a) {
       // a consumer that is cancelled gets null
       const first = Promise.withResolvers();

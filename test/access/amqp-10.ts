@@ -31,7 +31,9 @@ function errorOf({ condition, description }) {
 
 /** The link is attached first, and the message sent after the change of rights. */
 const sender = (way, needs, target, to) => ({
-  ...{ way, needs, given: IN_HOST },
+  way,
+  needs,
+  given: IN_HOST,
   async start(a) {
     const { link, event } = a.client.attach('sender', { target });
     await event('sendable');
@@ -50,11 +52,17 @@ const rows = [
   sender('a sender to an exchange', ['write topic', 'write topic e-*'], '/exchanges/e-shared/key'),
   sender('an anonymous sender', ['write topic'], {}, '/queues/t-queue'),
   {
-    ...{ way: 'a sender that declares its queue', needs: ['create topic'], given: ['write topic'], ...DECLARE_QUEUE },
+    way: 'a sender that declares its queue',
+    needs: ['create topic'],
+    given: ['write topic'],
+    ...DECLARE_QUEUE,
     use: (a) => a.client.attach('sender', { target: a.newTopic }).event('sendable'),
   },
   {
-    ...{ way: 'a receiver', needs: ['read topic'], given: IN_HOST, prepare: ownQueue },
+    way: 'a receiver',
+    needs: ['read topic'],
+    given: IN_HOST,
+    prepare: ownQueue,
     async start(a) {
       const { event } = a.client.attach('receiver', { source: `/queues/${a.topic}` });
       await event('receiver_open');

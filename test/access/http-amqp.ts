@@ -31,7 +31,8 @@ export const managementRows = [
   ...['vhosts', 'aliveness-test'].map((path) => managed(`GET ${path}/{vhost}`, QUEUE)),
   managed('PUT vhosts/{vhost}', ALTER, { params: (a) => a.id, effect: hasHost, audit: ' i' }),
   managed('DELETE vhosts/{vhost}', ALTER, {
-    ...{ params: (a) => a.id, audit: ' i' },
+    params: (a) => a.id,
+    audit: ' i',
     prepare: (a) => a.site.api('PUT', `/api/vhosts/${a.id}`),
     effect: async (a) => !(await hasHost(a)),
   }),
@@ -84,7 +85,9 @@ export const managementRows = [
     names: exchangeOf,
   }),
   managed('POST exchanges/{vhost}/{name}/publish', ['write topic', 'write topic e-*'], {
-    ...{ names: 'e-shared', body: (a) => ({ routing_key: 'key', payload: a.id }), effect: objects.isEnqueued },
+    names: 'e-shared',
+    body: (a) => ({ routing_key: 'key', payload: a.id }),
+    effect: objects.isEnqueued,
   }),
   ...['', '/{key}'].flatMap((one) => [
     managed(`GET ${TO_QUEUE}${one}`, BOTH, { names: ['e-shared', 't-queue', 'key'] }),
@@ -102,6 +105,8 @@ export const managementRows = [
     body: key,
   }),
   managed(`DELETE ${TO_EXCHANGE}/{key}`, BIND_EXCHANGE, {
-    ...{ ...objects.EXCHANGE_UNBINDING, given: EXCHANGE, names: (a) => ['e-shared', exchangeOf(a), a.id] },
+    ...objects.EXCHANGE_UNBINDING,
+    given: EXCHANGE,
+    names: (a) => ['e-shared', exchangeOf(a), a.id],
   }),
 ];

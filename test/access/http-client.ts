@@ -29,7 +29,9 @@ export function connectHttp(ports, login) {
 export function route(way, needs, { params, query = '', body, shows, status, refusals, ...rest } = {}) {
   const [method, template] = way.split(',')[0].split(' ');
   return {
-    ...{ way, needs, ...rest },
+    way,
+    needs,
+    ...rest,
     async use(attempt) {
       const of = (value) => (typeof value === 'function' ? value(attempt) : value);
       const values = [of(params)].flat();

@@ -18,11 +18,14 @@ const settingRows = (path, body, audit) => [
   route(`DELETE /${path}`, ['alter-configs cluster'], { audit: path }),
   route(`GET /${path}/{subject}`, DESCRIBE, { params: SHARED, query: '?defaultToGlobal=true' }),
   route(`PUT /${path}/{subject}`, ['alter-configs topic'], {
-    ...{ params: subject, body, audit },
+    params: subject,
+    body,
+    audit,
     effect: (a) => a.exists(`/${path}/${subject(a)}`),
   }),
   route(`DELETE /${path}/{subject}`, ['alter-configs topic'], {
-    ...{ params: subject, audit: '-value' },
+    params: subject,
+    audit: '-value',
     prepare: (a) => a.site.api('PUT', `/${path}/${subject(a)}`, body),
     effect: async (a) => !(await a.exists(`/${path}/${subject(a)}`)),
   }),
@@ -49,7 +52,11 @@ export const registryRows = [
     audit: '-value',
   }),
   route('POST /subjects/{subject}/versions, for a topic that checks its records', ['alter topic'], {
-    ...{ given: ['write topic'], params: subject, body: SCHEMA, effect: hasSubject, audit: '-value' },
+    given: ['write topic'],
+    params: subject,
+    body: SCHEMA,
+    effect: hasSubject,
+    audit: '-value',
     prepare: (a) => a.ownTopic({ valueSchema: subject(a) }),
   }),
   route('DELETE /subjects/{subject}', ['delete topic'], { ...removal, params: subject }),
@@ -64,7 +71,8 @@ export const registryRows = [
 
 export async function prepareRegistry(site) {
   const answer = await fetch(`http://127.0.0.1:${site.ports.admin}/subjects/${SHARED}/versions`, {
-    ...{ method: 'POST', body: JSON.stringify(SCHEMA) },
+    method: 'POST',
+    body: JSON.stringify(SCHEMA),
     headers: { 'confluent-accept-unknown-properties': 'true' },
   });
   Object.assign(known, await answer.json());

@@ -49,22 +49,27 @@ const access = [
   ...['users', 'rules', 'quotas'].map((path) => route(`GET /api/v1/${path}`, ALTER)),
   route('GET /api/v1/rules/explain', ALTER, { query: '?name=other' }),
   route('PUT /api/v1/users/{name}', ALTER, {
-    ...{ params: (a) => a.id, body: { role: 'read', password: 'secret-of-another' }, audit: '"role":"read"' },
+    params: (a) => a.id,
+    body: { role: 'read', password: 'secret-of-another' },
+    audit: '"role":"read"',
     effect: (a) => a.shows('users', a.id),
   }),
   route('DELETE /api/v1/users/{name}', ALTER, {
-    ...{ params: (a) => a.id, audit: 'DELETE /api/v1/users/i' },
+    params: (a) => a.id,
+    audit: 'DELETE /api/v1/users/i',
     prepare: (a) => a.site.api('PUT', `users/${a.id}`, { role: 'none' }),
     effect: async (a) => !(await a.shows('users', a.id)),
   }),
   route('POST /api/v1/rules', ALTER, { body: ruleOf, effect: hasRule, audit: '"name":"other"' }),
   route('DELETE /api/v1/rules', ALTER, {
-    ...{ body: ruleOf, audit: '"name":"other"' },
+    body: ruleOf,
+    audit: '"name":"other"',
     prepare: (a) => a.site.api('POST', 'rules', ruleOf(a)),
     effect: async (a) => !(await hasRule(a)),
   }),
   route('PUT /api/v1/quotas', ALTER, {
-    ...{ body: (a) => ({ user: a.id, bytesIn: 1000 }), audit: '"bytesIn":1000' },
+    body: (a) => ({ user: a.id, bytesIn: 1000 }),
+    audit: '"bytesIn":1000',
     effect: (a) => a.shows('quotas', a.id),
   }),
 ];
@@ -82,11 +87,15 @@ const topics = [
     body: (a) => ({ name: a.newTopic, validateOnly: true }),
   }),
   route('PATCH /api/v1/topics/{name}', ['alter topic'], {
-    ...{ prepare: ownTopic, params: topic, body: { settings: { maxMessageBytes: 54_321 } }, audit: '54321' },
+    prepare: ownTopic,
+    params: topic,
+    body: { settings: { maxMessageBytes: 54_321 } },
+    audit: '54321',
     effect: (a) => a.shows(`topics/${a.topic}`, '"maxMessageBytes":54321'),
   }),
   route('PATCH /api/v1/topics/{name}, validating', ['alter topic'], {
-    ...{ params: topic, body: { settings: { shards: 2 }, validateOnly: true } },
+    params: topic,
+    body: { settings: { shards: 2 }, validateOnly: true },
   }),
   route('POST /api/v1/topics/{name}/recover', ['alter topic'], {
     params: topic,
@@ -132,7 +141,10 @@ const writing = [
     effect: isWritten,
   }),
   route('POST /api/v1/topics/{name}/records, to a new topic', ['create topic', 'write topic'], {
-    ...{ params: (a) => a.newTopic, body: records, effect: isCreated, audit: 't-new-' },
+    params: (a) => a.newTopic,
+    body: records,
+    effect: isCreated,
+    audit: 't-new-',
   }),
   {
     way: 'POST /api/v1/topics/{name}/later',
@@ -142,11 +154,16 @@ const writing = [
     ),
   },
   route('POST /api/v1/topics/{name}/later, to a new topic', ['create topic', 'write topic'], {
-    ...{ params: (a) => a.newTopic, body: (a) => ({ delay: '1d', ...records(a) }), effect: isCreated, audit: 't-new-' },
+    params: (a) => a.newTopic,
+    body: (a) => ({ delay: '1d', ...records(a) }),
+    effect: isCreated,
+    audit: 't-new-',
   }),
   route('GET /api/v1/later', ['read topic'], { query: '?cron', shows: 't-sink' }),
   route('DELETE /api/v1/topics/{name}/later/{id}', ['delete topic'], {
-    ...{ given: ['write topic'], params: (a) => [a.sink, a.messageId], audit: '/later/' },
+    given: ['write topic'],
+    params: (a) => [a.sink, a.messageId],
+    audit: '/later/',
     async prepare(a) {
       a.messageId = (
         await a.site.api('POST', `topics/${a.sink}/later`, { delay: '1d', ...records(a) })
@@ -159,14 +176,20 @@ const groups = [
   route('GET /api/v1/groups', ['describe group'], { shows: 'g-shared' }),
   route('GET /api/v1/groups/{name}', ['describe group'], { params: 'g-shared' }),
   route('POST /api/v1/groups/{name}/reset', ['alter group', 'describe topic'], {
-    ...{ prepare: ownOffset, params: group, body: { topic: 't-shared', to: 'latest' }, audit: '"to":"latest"' },
+    prepare: ownOffset,
+    params: group,
+    body: { topic: 't-shared', to: 'latest' },
+    audit: '"to":"latest"',
     effect: (a) => a.shows(`groups/${a.group}`, '"offset":1'),
   }),
   route('POST /api/v1/groups/{name}/reset, validating', ['alter group', 'describe topic'], {
-    ...{ params: 'g-shared', body: { topic: 't-shared', to: 'latest', validateOnly: true } },
+    params: 'g-shared',
+    body: { topic: 't-shared', to: 'latest', validateOnly: true },
   }),
   route('DELETE /api/v1/groups/{name}', ['delete group'], {
-    ...{ prepare: ownOffset, params: group, audit: 'DELETE' },
+    prepare: ownOffset,
+    params: group,
+    audit: 'DELETE',
     effect: async (a) => !(await a.exists(`groups/${a.group}`)),
   }),
 ];
@@ -175,18 +198,27 @@ const queues = [
   route('GET /api/v1/queues', ['describe group'], { shows: 'g-queue' }),
   route('GET /api/v1/queues/{name}', ['describe group'], { params: 'g-queue' }),
   route('PATCH /api/v1/queues/{name}', ['alter-configs group'], {
-    ...{ params: group, body: { maxDeliveries: 7 }, audit: '"maxDeliveries":7' },
+    params: group,
+    body: { maxDeliveries: 7 },
+    audit: '"maxDeliveries":7',
     effect: (a) => a.exists(`queues/${a.group}`),
   }),
   route('DELETE /api/v1/queues/{name}', ['delete group'], {
-    ...{ prepare: ownQueue, params: group, audit: 'DELETE' },
+    prepare: ownQueue,
+    params: group,
+    audit: 'DELETE',
     effect: async (a) => !(await a.exists(`queues/${a.group}`)),
   }),
   route('POST /api/v1/queues/{name}/reset', CONSUME, {
-    ...{ prepare: ownQueue, params: group, body: { topic: 't-shared', to: 'latest' }, audit: '"to":"latest"' },
+    prepare: ownQueue,
+    params: group,
+    body: { topic: 't-shared', to: 'latest' },
+    audit: '"to":"latest"',
   }),
   route('POST /api/v1/queues/{name}/settle', CONSUME, {
-    ...{ params: group, body: (a) => ({ receipts: [a.receipt] }), shows: '"notHeld":[]' },
+    params: group,
+    body: (a) => ({ receipts: [a.receipt] }),
+    shows: '"notHeld":[]',
     async prepare(a) {
       await a.ownQueue();
       a.receipt = await a.receive();
@@ -218,7 +250,10 @@ const takenLetters = new Set(['0:0']);
 const LETTERS = 30;
 const USE_LETTERS = ['write topic d-*', 'read topic d-*'];
 const handledLetter = {
-  ...{ prepare: ownDeadLetter, params: 'd-letters', body: (a) => ({ ids: [a.letter] }), audit: '"ids":["0:' },
+  prepare: ownDeadLetter,
+  params: 'd-letters',
+  body: (a) => ({ ids: [a.letter] }),
+  audit: '"ids":["0:',
   effect: async (a) => !(await a.exists(`dead-letters/d-letters/${a.letter}`)),
 };
 
@@ -229,12 +264,17 @@ const deadLetters = [
   route('POST /api/v1/dead-letters/{name}/retry', ['write topic', ...USE_LETTERS], handledLetter),
   route('POST /api/v1/dead-letters/{name}/drop', USE_LETTERS, handledLetter),
   route('POST /api/v1/topics, with a new dead-letter topic', ['write topic d-*', 'create topic d-*'], {
-    ...{ given: ['create topic'], effect: isCreated, audit: 'deadLetterTopic' },
+    given: ['create topic'],
+    effect: isCreated,
+    audit: 'deadLetterTopic',
     body: (a) => ({ name: a.newTopic, settings: { deadLetterTopic: 'd-new' } }),
   }),
   {
     way: 'PATCH /api/v1/topics/{name}, a dead-letter route',
-    ...{ needs: ['write topic d-*'], given: ['alter topic'], survivesPassword: true, audit: 'deadLetterTopic' },
+    needs: ['write topic d-*'],
+    given: ['alter topic'],
+    survivesPassword: true,
+    audit: 'deadLetterTopic',
     prepare: (a) => Promise.all([a.ownTopic(), a.site.createTopic(`d-${a.id}`)]),
     async start({ client, topic, id }) {
       const target = `d-${id}`;

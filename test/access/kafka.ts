@@ -25,7 +25,9 @@ const BY_NAME = { version: 12 };
 /** A row for one request. `shows` is for listings. */
 function api(way, needs, request, { shows, version, tolerated, ...rest } = {}) {
   return {
-    ...{ way, needs, ...rest },
+    way,
+    needs,
+    ...rest,
     async use(a) {
       const answer = await a.client.call(way.split(',')[0], request(a), { version, tolerated });
       if (shows !== undefined) mustShow(answer, shows);
@@ -44,7 +46,9 @@ export const ownOffset = (a) => asAdmin(a, 'OffsetCommit', commit(a));
 
 function produce(topic, { id }, headers = {}) {
   const record = {
-    ...{ timestamp: Date.now(), key: null, value: Buffer.from(id) },
+    timestamp: Date.now(),
+    key: null,
+    value: Buffer.from(id),
     headers: Object.entries(headers).map(([key, value]) => ({ key, value: Buffer.from(value) })),
   };
   return produceTo(topic, { batch: Buffer.from(encodeBatch([record])) });
@@ -58,7 +62,10 @@ const recordsIn = ({ responses }) =>
 
 /** Without the permission to create it, the topic stays unknown. */
 const creating = (way, needs, request) => ({
-  ...{ way, needs, effect: isCreated, audit: 't-new-' },
+  way,
+  needs,
+  effect: isCreated,
+  audit: 't-new-',
   async use(a) {
     await a.client.call(way.split(',')[0], request(a), { tolerated: [UNKNOWN_TOPIC] });
     if (!(await isCreated(a))) throw new Refused();
@@ -69,7 +76,8 @@ const records = [
   api('Produce', ['write topic'], (a) => produce(a.sink, a), { ...BY_NAME, effect: isWritten }),
   {
     way: 'Produce, delayed',
-    ...{ needs: ['write topic'], given: ['write topic later'] },
+    needs: ['write topic'],
+    given: ['write topic later'],
     ...delayed((a, seconds) =>
       a.client.call('Produce', produce('later', a, { 'robust.to': a.topic, 'robust.delay': `${seconds}s` }), BY_NAME),
     ),
@@ -96,7 +104,8 @@ const records = [
     topics: [{ topic, partitions: [{ partition: 0 }] }],
   })),
   api('DeleteRecords', ['delete topic'], (a) => ({ topics: partition(a.topic, { offset: 1 }) }), {
-    ...{ prepare: ownTopicWithRecord, audit: 'DeleteRecords {' },
+    prepare: ownTopicWithRecord,
+    audit: 'DeleteRecords {',
     effect: async (a) => !(await a.isIn(a.topic)),
   }),
 ];
@@ -122,7 +131,8 @@ const topics = [
     audit: 'DeleteTopics',
   }),
   api('CreatePartitions', ['alter topic'], twoPartitions, {
-    ...{ prepare: ownTopic, audit: '"count":2' },
+    prepare: ownTopic,
+    audit: '"count":2',
     effect: (a) => a.shows(`topics/${a.topic}`, '"shardCount":2'),
   }),
   api('CreatePartitions, validating', ['alter topic'], validating(twoPartitions)),
@@ -131,7 +141,8 @@ const topics = [
   api('DescribeConfigs, of a group', ['describe-configs group'], () => resource(GROUP, 'g-queue')),
   ...['AlterConfigs', 'IncrementalAlterConfigs'].flatMap((name) => [
     api(name, ['alter-configs topic'], (a) => resource(TOPIC, a.topic, SIZE), {
-      ...{ prepare: ownTopic, audit: '54321' },
+      prepare: ownTopic,
+      audit: '54321',
       effect: (a) => a.shows(`topics/${a.topic}`, '"maxMessageBytes":54321'),
     }),
     api(
@@ -145,7 +156,8 @@ const topics = [
     ['alter-configs group'],
     (a) => resource(GROUP, a.group, [{ name: 'robust.order', value: 'key' }]),
     {
-      ...{ audit: 'robust.order', effect: (a) => a.exists(`queues/${a.group}`) },
+      audit: 'robust.order',
+      effect: (a) => a.exists(`queues/${a.group}`),
     },
   ),
   api('ListConfigResources', [...DESCRIBE, 'describe topic t-shared'], () => ({ resourceTypes: [TOPIC] }), {
@@ -165,7 +177,8 @@ const topics = [
     [...ALTER, 'describe topic'],
     (a) => ({ topics: partition(a.topic, { replicas: [1] }) }),
     {
-      ...{ prepare: ownTopic, audit: '"replicationFactor":1' },
+      prepare: ownTopic,
+      audit: '"replicationFactor":1',
       async effect(a) {
         const { topics } = await asAdmin(a, 'Metadata', { topics: [{ name: a.topic }] });
         return topics[0].partitions[0].replicaNodes.length === 1;
@@ -176,8 +189,12 @@ const topics = [
 ];
 
 const join = (a) => ({
-  ...{ groupId: a.group, groupInstanceId: 'one', sessionTimeoutMs: 120_000, rebalanceTimeoutMs: 0 },
-  ...{ protocolType: 'consumer', protocols: [{ name: 'range' }] },
+  groupId: a.group,
+  groupInstanceId: 'one',
+  sessionTimeoutMs: 120_000,
+  rebalanceTimeoutMs: 0,
+  protocolType: 'consumer',
+  protocols: [{ name: 'range' }],
 });
 const member = (a) => ({ groupId: a.group, ...a.member });
 async function ownMember(a) {
@@ -207,7 +224,8 @@ const groups = [
   api('DescribeGroups', ['describe group'], () => ({ groups: ['g-shared'] })),
   api('ListGroups', ['describe group'], () => ({}), { shows: 'g-shared' }),
   api('DeleteGroups', ['delete group'], (a) => ({ groupsNames: [a.group] }), {
-    ...{ prepare: ownOffset, audit: 'DeleteGroups' },
+    prepare: ownOffset,
+    audit: 'DeleteGroups',
     effect: async (a) => !(await a.exists(`groups/${a.group}`)),
   }),
   api('OffsetDelete', ['delete group', 'read topic'], (a) => ({ groupId: a.group, topics: partition(a.topic) }), {
@@ -254,8 +272,14 @@ const transactions = [
 ];
 
 const shareFetch = (a, more) => ({
-  ...{ groupId: a.group, memberId: a.id, shareSessionEpoch: 0, maxBytes: 100_000, maxRecords: 1, batchSize: 1 },
-  ...{ topics: [{ topicId: a.topicId, partitions: [{ partitionIndex: 0 }] }], ...more },
+  groupId: a.group,
+  memberId: a.id,
+  shareSessionEpoch: 0,
+  maxBytes: 100_000,
+  maxRecords: 1,
+  batchSize: 1,
+  topics: [{ topicId: a.topicId, partitions: [{ partitionIndex: 0 }] }],
+  ...more,
 });
 const ownTopicAndQueue = (a) => Promise.all([a.ownTopic(), a.ownQueue()]);
 const ownQueue = (a) => a.ownQueue();
@@ -309,8 +333,13 @@ const shareGroups = [
 
 const [LITERAL, READ, ALLOW, SHA_256] = [3, 3, 3, 1];
 const acl = (a) => ({
-  ...{ resourceType: TOPIC, resourceName: 'other', resourcePatternType: LITERAL },
-  ...{ principal: `User:${a.id}`, host: '*', operation: READ, permissionType: ALLOW },
+  resourceType: TOPIC,
+  resourceName: 'other',
+  resourcePatternType: LITERAL,
+  principal: `User:${a.id}`,
+  host: '*',
+  operation: READ,
+  permissionType: ALLOW,
 });
 const aclFilter = (a) => ({
   resourceTypeFilter: TOPIC,
@@ -340,7 +369,8 @@ const access = [
   api('CreateAcls', ALTER, (a) => ({ creations: [acl(a)] }), { effect: hasAcl, audit: '"name":"other"' }),
   api('DeleteAcls', ALTER, (a) => ({ filters: [aclFilter(a)] }), {
     prepare: (a) => asAdmin(a, 'CreateAcls', { creations: [acl(a)] }),
-    ...{ effect: async (a) => !(await hasAcl(a)), audit: '"name":"other"' },
+    effect: async (a) => !(await hasAcl(a)),
+    audit: '"name":"other"',
   }),
   api('DescribeClientQuotas', DESCRIBE, () => ({})),
   api('AlterClientQuotas', ALTER, quota, { effect: (a) => a.shows('quotas', a.id), audit: 'producer_byte_rate' }),

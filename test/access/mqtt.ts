@@ -8,8 +8,14 @@ const [READ, WRITE] = [['read mqtt-topic'], ['write mqtt-topic']];
 
 async function connectMqtt(ports, login, options) {
   const client = connect({
-    ...{ host: '127.0.0.1', port: ports.mqtt, protocolVersion: 5, reconnectPeriod: 0, keepalive: 0 },
-    ...{ username: login?.user, password: login?.password, ...options },
+    host: '127.0.0.1',
+    port: ports.mqtt,
+    protocolVersion: 5,
+    reconnectPeriod: 0,
+    keepalive: 0,
+    username: login?.user,
+    password: login?.password,
+    ...options,
   });
   const closed = new Promise((resolve) => client.once('close', resolve));
   const received = [];
@@ -21,7 +27,9 @@ async function connectMqtt(ports, login, options) {
     });
   await answer(new Promise((resolve, reject) => client.once('connect', resolve).on('error', reject)));
   return {
-    ...{ closed, received, close: () => client.stream.destroy() },
+    closed,
+    received,
+    close: () => client.stream.destroy(),
     publish: (name, payload, more) => answer(client.publishAsync(name, payload, { qos: 1, ...more })),
     subscribe: (filter, more) => answer(client.subscribeAsync(filter, { qos: 1, ...more })),
     message: (name) =>
@@ -42,7 +50,8 @@ const KEPT = { clean: false, properties: { sessionExpiryInterval: 600 } };
 
 /** The node disconnects a subscriber that loses its right. */
 const subscription = (way, needs, filter, name = nameOf) => ({
-  ...{ way, needs },
+  way,
+  needs,
   async start(a) {
     await a.client.subscribe(filter(a));
     return async () => {
@@ -54,7 +63,9 @@ const subscription = (way, needs, filter, name = nameOf) => ({
 });
 
 const will = (way, options) => ({
-  ...{ way, needs: WRITE, survivesPassword: true },
+  way,
+  needs: WRITE,
+  survivesPassword: true,
   async start(a) {
     const message = { topic: nameOf(a), payload: a.id, qos: 1 };
     const client = await a.site.connect(mqtt, a.login, { clientId: a.id, will: message, ...options });
@@ -70,27 +81,34 @@ const will = (way, options) => ({
 
 const rows = [
   ...[1, 2].map((qos) => ({
-    ...{ way: `PUBLISH, QoS ${qos}`, needs: WRITE, effect: isPublished },
+    way: `PUBLISH, QoS ${qos}`,
+    needs: WRITE,
+    effect: isPublished,
     use: (a) => a.client.publish(nameOf(a), a.id, { qos }),
   })),
   {
-    ...{ way: 'PUBLISH, retained', needs: WRITE, effect: isPublished },
+    way: 'PUBLISH, retained',
+    needs: WRITE,
+    effect: isPublished,
     use: (a) => a.client.publish(nameOf(a), a.id, { retain: true }),
   },
   { way: 'PUBLISH, to a topic', needs: ['write topic'], effect: isWritten, use: (a) => a.client.publish(a.sink, a.id) },
   {
-    ...{ way: 'PUBLISH, to $delayed', needs: ['write topic'] },
+    way: 'PUBLISH, to $delayed',
+    needs: ['write topic'],
     ...delayed((a, seconds) => a.client.publish(`$delayed/${seconds}/${a.topic}`, a.id)),
   },
   {
-    ...{ way: 'PUBLISH, with robust.delay', needs: ['write topic'] },
+    way: 'PUBLISH, with robust.delay',
+    needs: ['write topic'],
     ...delayed((a, seconds) =>
       a.client.publish(a.topic, a.id, { properties: { userProperties: { 'robust.delay': `${seconds}s` } } }),
     ),
   },
   subscription('SUBSCRIBE', READ, nameOf),
   {
-    ...{ way: 'SUBSCRIBE, with a wildcard', needs: READ },
+    way: 'SUBSCRIBE, with a wildcard',
+    needs: READ,
     // it is accepted without the right, and its messages are left out
     async start(a) {
       const open = `open/${a.id}`;
@@ -115,12 +133,14 @@ const rows = [
     prepare: (a) => a.ownTopic(),
   },
   {
-    ...{ way: 'SUBSCRIBE, to a retained message', needs: READ },
+    way: 'SUBSCRIBE, to a retained message',
+    needs: READ,
     prepare: (a) => publish(a, nameOf(a), { retain: true }),
     use: (a) => a.client.subscribe(nameOf(a)).then(() => a.client.message(nameOf(a))),
   },
   {
-    ...{ way: 'SUBSCRIBE, from the beginning', needs: READ },
+    way: 'SUBSCRIBE, from the beginning',
+    needs: READ,
     prepare: (a) => publish(a, nameOf(a)),
     async use(a) {
       await a.client.subscribe(nameOf(a), { properties: { userProperties: { from: 'beginning' } } });

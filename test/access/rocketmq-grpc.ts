@@ -10,7 +10,8 @@ let clients = 0;
 
 function connectGrpc(ports, login) {
   const client = new MessagingService(`127.0.0.1:${ports.rocketmq}`, credentials.createInsecure(), {
-    ...{ 'grpc.enable_http_proxy': 0, 'grpc.use_local_subchannel_pool': 1 },
+    'grpc.enable_http_proxy': 0,
+    'grpc.use_local_subchannel_pool': 1,
   });
   const metadata = new Metadata();
   metadata.set('x-mq-client-id', `client-${clients++}`);
@@ -53,8 +54,11 @@ const message = (name, { id }, more) => ({
   messages: [{ topic: { name }, body: Buffer.from(id), systemProperties: { messageId: id, ...more } }],
 });
 const receiving = (a) => ({
-  ...{ group: { name: a.group }, messageQueue: { topic: { name: a.topic } }, batchSize: 1 },
-  ...{ invisibleDuration: { seconds: 600 }, longPollingTimeout: { seconds: 20 } },
+  group: { name: a.group },
+  messageQueue: { topic: { name: a.topic } },
+  batchSize: 1,
+  invisibleDuration: { seconds: 600 },
+  longPollingTimeout: { seconds: 20 },
 });
 const handle = (a) => ({ ...names(a), receiptHandle: a.receiptHandle });
 const CREATES = { refusals: ['TOPIC_NOT_FOUND'], effect: isCreated, audit: 't-new-' };
@@ -76,7 +80,8 @@ const rows = [
   call('SendMessage', ['write topic'], (a) => message(a.sink, a), { effect: isWritten }),
   call('SendMessage, to a new topic', ['create topic', 'write topic'], (a) => message(a.newTopic, a), CREATES),
   {
-    ...{ way: 'SendMessage, delayed', needs: ['write topic'] },
+    way: 'SendMessage, delayed',
+    needs: ['write topic'],
     ...delayed((a, seconds) => {
       const deliveryTimestamp = { seconds: Math.floor(Date.now() / 1000) + 1 + seconds };
       return a.client.call('SendMessage', message(a.topic, a, { deliveryTimestamp }));
@@ -91,7 +96,9 @@ const rows = [
     },
   }),
   {
-    ...{ way: 'ReceiveMessage', needs: CONSUME, prepare: ownTopic },
+    way: 'ReceiveMessage',
+    needs: CONSUME,
+    prepare: ownTopic,
     start: (a) => longPoll(async () => (await a.client.receive(receiving(a))).map(({ body }) => `${body}`)),
   },
   call('AckMessage', CONSUME, (a) => ({ ...names(a), entries: [handle(a)] }), { prepare: ownDelivery }),
@@ -100,7 +107,8 @@ const rows = [
   }),
   call('ForwardMessageToDeadLetterQueue', CONSUME, handle, { prepare: ownDelivery }),
   {
-    ...{ way: 'Telemetry', needs: ['describe group'] },
+    way: 'Telemetry',
+    needs: ['describe group'],
     use: (a) => a.client.settings({ clientType: 'SIMPLE_CONSUMER', subscription: { group: { name: a.group } } }),
   },
 ];

@@ -35,7 +35,9 @@ function connectRemoting(ports, login) {
 /** A row for one request. `shows` is for listings; `refusals` are other statuses that mean one. */
 function request(way, needs, fields, { body, shows, refusals, ...rest } = {}) {
   return {
-    ...{ way, needs, ...rest },
+    way,
+    needs,
+    ...rest,
     async use(a) {
       const answer = await a.client.ask(way.split(',')[0], fields(a), body?.(a), refusals);
       if (shows !== undefined) mustShow(`${answer.body}`, shows);
@@ -57,7 +59,9 @@ const properties = (all) =>
     .join('');
 const id = (a) => a.id;
 const half = (a) => ({
-  ...{ topic: a.topic, producerGroup: a.group, sysFlag: PREPARED },
+  topic: a.topic,
+  producerGroup: a.group,
+  sysFlag: PREPARED,
   properties: properties({ TRAN_MSG: true, PGROUP: a.group, UNIQ_KEY: a.id }),
 });
 
@@ -88,7 +92,8 @@ const replying = [
     }),
   ),
   {
-    ...{ way: 'PUSH_REPLY_MESSAGE_TO_CLIENT', needs: ['write topic'] },
+    way: 'PUSH_REPLY_MESSAGE_TO_CLIENT',
+    needs: ['write topic'],
     async start(a) {
       const pushed = new Promise((resolve) => {
         a.client.wire.onRequest = resolve;
@@ -108,10 +113,14 @@ const producing = [
   request('SEND_MESSAGE_V2', ['write topic'], (a) => ({ b: a.sink }), { body: id, effect: isWritten }),
   request('SEND_BATCH_MESSAGE', ['write topic'], (a) => ({ b: a.sink }), { body: batchOf, effect: isWritten }),
   request('SEND_MESSAGE, to a new topic', ['create topic', 'write topic'], (a) => ({ topic: a.newTopic }), {
-    ...{ body: id, refusals: [Status.TOPIC_NOT_EXIST], effect: isCreated, audit: 't-new-' },
+    body: id,
+    refusals: [Status.TOPIC_NOT_EXIST],
+    effect: isCreated,
+    audit: 't-new-',
   }),
   {
-    ...{ way: 'SEND_MESSAGE, delayed', needs: ['write topic'] },
+    way: 'SEND_MESSAGE, delayed',
+    needs: ['write topic'],
     ...delayed((a, seconds) =>
       a.client.ask('SEND_MESSAGE', { topic: a.topic, properties: properties({ TIMER_DELAY_SEC: seconds }) }, a.id),
     ),
@@ -125,14 +134,17 @@ const producing = [
 ];
 
 const heartbeat = (groupName) => ({
-  ...{ clientID: groupName, producerDataSet: [{ groupName }] },
+  clientID: groupName,
+  producerDataSet: [{ groupName }],
   consumerDataSet: [{ groupName, subscriptionDataSet: [{ topic: 't-shared' }] }],
 });
 const lock = (a) => ({ consumerGroup: a.group, clientId: a.id, mqSet: [{ topic: a.topic, queueId: 0 }] });
 
 const consuming = [
   ...['PULL_MESSAGE', 'LITE_PULL_MESSAGE'].map((way) => ({
-    ...{ way, needs: CONSUME, prepare: ownTopic },
+    way,
+    needs: CONSUME,
+    prepare: ownTopic,
     start(a) {
       const fields = { ...queue(a), queueOffset: 0, maxMsgNums: 1, sysFlag: PULL_WAITS, suspendTimeoutMillis: 60_000 };
       return longPoll(async () => `${(await a.client.ask(way, fields)).body}`);
@@ -171,7 +183,8 @@ const administration = [
     audit: '1 queues',
   }),
   request('UPDATE_AND_CREATE_TOPIC, with more queues', ['alter topic'], (a) => queues(a.topic, 2), {
-    ...{ prepare: ownTopic, audit: '2 queues' },
+    prepare: ownTopic,
+    audit: '2 queues',
     effect: (a) => a.shows(`topics/${a.topic}`, '"shardCount":2'),
   }),
   request('DELETE_TOPIC_IN_BROKER', ['delete topic'], queue, {
@@ -191,11 +204,13 @@ const administration = [
   ),
   request('GET_CONSUME_STATS', ['describe group', 'describe topic'], known, { shows: 't-shared' }),
   request('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', ['alter-configs group'], none, {
-    ...{ body: (a) => ({ groupName: a.group, retryMaxTimes: 7 }), audit: '"maxRetries":7' },
+    body: (a) => ({ groupName: a.group, retryMaxTimes: 7 }),
+    audit: '"maxRetries":7',
     effect: (a) => a.exists(`queues/${a.group}`),
   }),
   request('DELETE_SUBSCRIPTIONGROUP', ['delete group'], (a) => ({ groupName: a.group }), {
-    ...{ prepare: (a) => a.ownQueue(), audit: 'deleteSubGroup' },
+    prepare: (a) => a.ownQueue(),
+    audit: 'deleteSubGroup',
     effect: async (a) => !(await a.exists(`queues/${a.group}`)),
   }),
   request('INVOKE_BROKER_TO_RESET_OFFSET', CONSUME, (a) => ({ group: a.group, topic: a.topic }), { audit: 't-shared' }),

@@ -24,7 +24,9 @@ export class Site {
   async start() {
     this.#folder = await mkdtemp(join(tmpdir(), 'robust-access-'));
     this.#nodes = new ClusterNodes({
-      ...{ folder: this.#folder, amqp: true, rocketmq: true },
+      folder: this.#folder,
+      amqp: true,
+      rocketmq: true,
       sets: [
         `access.auditFile=${join(this.#folder, 'audit')}`,
         `access.rules=${JSON.stringify([OPEN_TO_ALL])}`,

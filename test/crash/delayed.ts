@@ -129,8 +129,12 @@ export class DelayedLoad {
 
   async #byMqtt(): Promise<void> {
     const client = new mqtt.MqttClient(() => dial(this.#ports.mqtt(), ANSWER_MS), {
-      ...{ clientId: 'delaying', protocolVersion: 5, clean: false, properties: { sessionExpiryInterval: 3600 } },
-      ...{ reconnectPeriod: 50, reconnectOnConnackError: true },
+      clientId: 'delaying',
+      protocolVersion: 5,
+      clean: false,
+      properties: { sessionExpiryInterval: 3600 },
+      reconnectPeriod: 50,
+      reconnectOnConnackError: true,
     });
     client.on('error', () => {}); // it connects again
     while (!this.#isStopping && !this.#isOver) {
@@ -212,7 +216,8 @@ export class DelayedLoad {
 
   async #ask(method: string, path: string, body?: object): Promise<string> {
     const answer = await fetch(`http://127.0.0.1:${this.#ports.admin()}/api/v1/${path}`, {
-      ...{ method, signal: AbortSignal.timeout(ANSWER_MS) },
+      method,
+      signal: AbortSignal.timeout(ANSWER_MS),
       ...(body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }),
     });
     const text = await answer.text();

@@ -229,7 +229,8 @@ export class QueueLoad {
 
   async #send(method: string, path: string, body?: object): Promise<{ status: number; text: string }> {
     const answer = await fetch(`http://127.0.0.1:${this.#port()}/api/v1/${path}`, {
-      ...{ method, signal: AbortSignal.timeout(STUCK_MS) },
+      method,
+      signal: AbortSignal.timeout(STUCK_MS),
       ...(body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }),
     });
     return { status: answer.status, text: await answer.text() };

@@ -114,8 +114,13 @@ export class RocketLoad {
   async #produceByRemoting(wire: RemotingWire): Promise<void> {
     const end = ({ id, kind }: Fate, fromTransactionCheck: boolean): void =>
       wire.tell(CODES.endTransaction, {
-        ...{ producerGroup: PRODUCERS, msgId: id, transactionId: id, tranStateTableOffset: 0, commitLogOffset: 0 },
-        ...{ commitOrRollback: kind === 'commit' ? COMMIT : ROLLBACK, fromTransactionCheck },
+        producerGroup: PRODUCERS,
+        msgId: id,
+        transactionId: id,
+        tranStateTableOffset: 0,
+        commitLogOffset: 0,
+        commitOrRollback: kind === 'commit' ? COMMIT : ROLLBACK,
+        fromTransactionCheck,
       });
     wire.onRequest = ({ code, body }) => {
       const fate = code === CODES.checkTransaction ? this.#fateOf(messagesOf(body)[0]?.body ?? '') : undefined;
@@ -128,8 +133,14 @@ export class RocketLoad {
       const isHalf = fate.kind !== 'plain';
       const properties = { UNIQ_KEY: fate.id, ...(isHalf && { TRAN_MSG: true, PGROUP: PRODUCERS }) };
       const fields = {
-        ...{ producerGroup: PRODUCERS, topic: ROCKET_TOPIC, defaultTopic: 'TBW102', defaultTopicQueueNums: 4 },
-        ...{ queueId: this.#below(QUEUES.length), sysFlag: isHalf ? HALF : 0, bornTimestamp: Date.now(), flag: 0 },
+        producerGroup: PRODUCERS,
+        topic: ROCKET_TOPIC,
+        defaultTopic: 'TBW102',
+        defaultTopicQueueNums: 4,
+        queueId: this.#below(QUEUES.length),
+        sysFlag: isHalf ? HALF : 0,
+        bornTimestamp: Date.now(),
+        flag: 0,
         properties: Object.entries(properties)
           .map(([name, value]) => `${name}\x01${value}\x02`)
           .join(''),
@@ -188,8 +199,17 @@ export class RocketLoad {
   async #pullFrom(wire: RemotingWire, queueId: number): Promise<boolean> {
     const queueOffset = this.#next[queueId] ?? 0;
     const { code, extFields, body } = await wire.ask(CODES.pull, {
-      ...{ consumerGroup: PULLERS, topic: ROCKET_TOPIC, queueId, queueOffset, maxMsgNums: 32, commitOffset: 0 },
-      ...{ sysFlag: 4, subscription: '*', subVersion: 0, expressionType: 'TAG', suspendTimeoutMillis: 0 },
+      consumerGroup: PULLERS,
+      topic: ROCKET_TOPIC,
+      queueId,
+      queueOffset,
+      maxMsgNums: 32,
+      commitOffset: 0,
+      sysFlag: 4,
+      subscription: '*',
+      subVersion: 0,
+      expressionType: 'TAG',
+      suspendTimeoutMillis: 0,
     });
     for (const message of code === 0 ? messagesOf(body) : []) {
       const fate = this.#visible(message.body);

@@ -174,7 +174,10 @@ async function readKafka({ ports }: ServerProcess): Promise<Set<string>> {
     for (let next = 0n; next < end; ) {
       const wanted = { partition: 0, currentLeaderEpoch: -1, fetchOffset: next, lastFetchedEpoch: -1 };
       const response = await consumer.fetch({
-        ...{ node, minBytes: 1, maxBytes: FETCH_BYTES, maxWaitTime: 1000 },
+        node,
+        minBytes: 1,
+        maxBytes: FETCH_BYTES,
+        maxWaitTime: 1000,
         topics: [{ topicId, partitions: [{ ...wanted, partitionMaxBytes: FETCH_BYTES }] }],
       });
       const found = response.responses[0]?.partitions[0];

@@ -67,14 +67,24 @@ test("Confluent's serializers for Python write and read Avro, JSON Schema and Pr
   expect(JSON.parse(stdout)).toEqual({
     avro: {
       first: back({ price: { cents: 2 ** 40 } }),
-      ...{ second: noted, incompatible: [409, 409], latest: noted, header: noted },
+      second: noted,
+      incompatible: [409, 409],
+      latest: noted,
+      header: noted,
     },
     json: { first: back({ at: 'roof' }), unchecked: 'INVALID_RECORD' },
     protobuf: { 'found as text': back(true), 'latest as text': back(true), registered: back(true), header: back(true) },
     client: {
-      ...{ compatible: false, rule: ['BACKWARD', { compatibility: 'NONE' }], 'next id': 1, versions: [1, 2] },
-      ...{ subjects: ['a/b c'], deleted: [2, [1]], 'still read': '"int"', 'for good': [1, 2] },
-      ...{ gone: [404, 40_403], stranger: [401, 40_101] },
+      compatible: false,
+      rule: ['BACKWARD', { compatibility: 'NONE' }],
+      'next id': 1,
+      versions: [1, 2],
+      subjects: ['a/b c'],
+      deleted: [2, [1]],
+      'still read': '"int"',
+      'for good': [1, 2],
+      gone: [404, 40_403],
+      stranger: [401, 40_101],
     },
   });
   expect(await ask('GET', '/subjects/proto-value/versions/1/schema')).toContain('map<string, int32> tags = 3;');

@@ -56,8 +56,10 @@ test('Connect copies each line of a file once, and on to a file, through kill -9
   await application.restart();
   await addConnector(url, 'FileStreamSink', { file: sink, topics: 'copied' });
   await addConnector(url, 'FileStreamSource', {
-    ...{ file: source, topic: 'copied' },
-    ...{ 'exactly.once.support': 'required', 'transaction.boundary': 'interval' },
+    file: source,
+    topic: 'copied',
+    'exactly.once.support': 'required',
+    'transaction.boundary': 'interval',
   });
   const expected: string[] = [];
   await throughKills('copied', async (round) => {

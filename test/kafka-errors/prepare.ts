@@ -55,7 +55,10 @@ export async function prepare(broker: AskedBroker, internalTopic: string): Promi
 
 function topic(name: string, numPartitions: number, configs: Record<string, string> = {}): Message {
   return {
-    ...{ name, numPartitions, replicationFactor: 1, assignments: [] },
+    name,
+    numPartitions,
+    replicationFactor: 1,
+    assignments: [],
     configs: Object.entries(configs).map(([key, value]) => ({ name: key, value })),
   };
 }

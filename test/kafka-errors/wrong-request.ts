@@ -17,7 +17,10 @@ export function rowsOf(
   api: string,
 ): (version: number, about: string, request: WrongRequest['request'], differs?: string) => WrongRequest {
   return (version, about, request, differs) => ({
-    ...{ api, version, about, request },
+    api,
+    version,
+    about,
+    request,
     ...(differs === undefined ? {} : { differs }),
   });
 }

@@ -35,7 +35,12 @@ export function clientOf(nameNodes: readonly Pick<PairedNameNode, 'httpAddress'>
   return new WebHdfs({
     nameNodes: checkSettings(settingsOf({ nameNodes: nameNodes.map(({ httpAddress }) => httpAddress) })),
     path: '/',
-    ...{ user: 'root', token: undefined, authorize: undefined, tls: {} },
-    ...{ nameNodeTimeoutMs: 5000, requestTimeoutMs: 5000, clock: systemClock },
+    user: 'root',
+    token: undefined,
+    authorize: undefined,
+    tls: {},
+    nameNodeTimeoutMs: 5000,
+    requestTimeoutMs: 5000,
+    clock: systemClock,
   });
 }

@@ -36,7 +36,10 @@ export class NumberedLoad {
     this.#publisher = await mqtt.connectAsync(`mqtt://127.0.0.1:${publish}`);
     this.#ends.push(() => this.#publisher.endAsync(true));
     const consumer = new Kafka({ brokers: [`127.0.0.1:${kafka}`], logLevel: logLevel.NOTHING }).consumer({
-      ...{ groupId: 'group', maxWaitTimeInMs: 50, sessionTimeout: 6000, heartbeatInterval: 500 },
+      groupId: 'group',
+      maxWaitTimeInMs: 50,
+      sessionTimeout: 6000,
+      heartbeatInterval: 500,
     });
     this.#ends.push(() => consumer.disconnect());
     await consumer.subscribe({ topic: 'numbers', fromBeginning: true });

@@ -34,7 +34,9 @@ async function start(id, flags = []) {
   const { endpoint, accessKeyId, secretAccessKey } = minio;
   const s3 = { use: 's3', bucket: BUCKET, endpoint, accessKeyId, secretAccessKey, flushIntervalMs: 20 };
   const node = new ServerProcess({
-    ...{ flags, data: join(folder, `${id}`), ports: nodes.get(id)?.ports },
+    flags,
+    data: join(folder, `${id}`),
+    ports: nodes.get(id)?.ports,
     sets: [
       ...[`node.id=${id}`, `meta.port=${metaPorts.get(id)}`],
       ...[`engines.s3=${JSON.stringify(s3)}`, 'defaults.engine=s3', 'defaults.shards=6'],

@@ -55,16 +55,16 @@ const COMMON = ['fields', 'tags', 'sql', 'dead', 'fifo', 'delay', 'transactions'
 
 export const CLIENTS: readonly Client[] = [
   {
-    ...{ name: 'node', protocol: 'grpc', scenarios: [...COMMON, 'invisible'] },
+    name: 'node',
+    protocol: 'grpc',
+    scenarios: [...COMMON, 'invisible'],
     command: () => [process.execPath, join(import.meta.dirname, 'node.ts')],
   },
   { name: 'java5', protocol: 'grpc', scenarios: [...COMMON, 'invisible'], command: (home) => java('Java5', home) },
   {
-    ...{
-      name: 'java4',
-      protocol: 'remoting',
-      scenarios: [...COMMON, 'system', 'sends', 'pull', 'rebalance', 'request', 'lookup', 'create', 'mqadmin'],
-    },
+    name: 'java4',
+    protocol: 'remoting',
+    scenarios: [...COMMON, 'system', 'sends', 'pull', 'rebalance', 'request', 'lookup', 'create', 'mqadmin'],
     command: (home) => java('Java4', home),
   },
   { name: 'go', protocol: 'remoting', scenarios: [...COMMON, 'pull'], command: () => [join(BUILT, 'go')] },

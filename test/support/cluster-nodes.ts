@@ -93,7 +93,13 @@ export class ClusterNodes {
     const { folder, sets, gidOf, amqp = false, rocketmq = false } = this.#options;
     const ports = this.portsOf(id);
     const server = new ServerProcess({
-      ...{ flags, ports, amqp, rocketmq, data: this.dataOf(id), gid: gidOf?.(id), logFile: join(folder, `${id}.log`) },
+      flags,
+      ports,
+      amqp,
+      rocketmq,
+      data: this.dataOf(id),
+      gid: gidOf?.(id),
+      logFile: join(folder, `${id}.log`),
       bin: this.#binOf(id),
       sets: [`node.id=${id}`, `meta.port=${ports.meta}`, `cluster.port=${ports.cluster}`, ...sets],
     });
@@ -162,7 +168,8 @@ export class ClusterNodes {
   /** @param path below `/api/v1/`, unless it begins with `/` */
   async admin(id: number, method: string, path: string, body?: object): Promise<string> {
     const answer = await fetch(new URL(path, `http://127.0.0.1:${this.portsOf(id).admin}/api/v1/`), {
-      ...{ method, signal: AbortSignal.timeout(ANSWER_MS) },
+      method,
+      signal: AbortSignal.timeout(ANSWER_MS),
       ...(body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }),
     });
     const text = await answer.text();

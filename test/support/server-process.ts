@@ -107,7 +107,10 @@ export class ServerProcess {
     // `kafka-tls` is one of Kafka, too
     const portOf = (name: string) => this.#port(({ protocol }) => protocol.split('-')[0] === name);
     return {
-      ...{ kafka: portOf('kafka'), mqtt: portOf('mqtt'), amqp: portOf('amqp'), admin: portOf('admin') },
+      kafka: portOf('kafka'),
+      mqtt: portOf('mqtt'),
+      amqp: portOf('amqp'),
+      admin: portOf('admin'),
       rocketmq: this.#port(({ protocol }) => /^rocketmq(-tls)?$/.test(protocol)),
       remoting: this.#port(({ protocol }) => protocol.startsWith('rocketmq-remoting')),
     };

@@ -70,7 +70,13 @@ export class AmqpBroker implements Broker {
     );
     metrics.gauge('robust_amqp_connections', 'Open connections', () => this.#connections.size);
     this.#services = {
-      ...{ settings, hosts, clock, random, logger, memory, clusterId: ctx.node.clusterId },
+      settings,
+      hosts,
+      clock,
+      random,
+      logger,
+      memory,
+      clusterId: ctx.node.clusterId,
       uncommitted: new MemoryShare('uncommitted', FULL_TRANSACTIONS * settings.maxTransactionBytes),
       sweep: new DeadlineSweep(clock, SWEEP_MS),
       reading: new FewATurn(BYTES_PER_TICK),
@@ -107,7 +113,12 @@ export class AmqpBroker implements Broker {
     try {
       ctx.authenticator?.onChange(() => void new Pace(clock).map(broker.#connections, (each) => each.checkRights()));
       broker.#listeners = await openListeners({
-        ...{ protocol: PROTOCOL, settings: config, setting: `brokers.${ctx.instance}`, clock, logger, metrics },
+        protocol: PROTOCOL,
+        settings: config,
+        setting: `brokers.${ctx.instance}`,
+        clock,
+        logger,
+        metrics,
         connection: (stream, peer) => broker.#accept(stream, peer),
       });
     } catch (error) {

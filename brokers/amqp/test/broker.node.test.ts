@@ -22,8 +22,12 @@ async function start(anonymous = 'refused', listener = {}) {
   const host = new ScriptedHost();
   const broker = await AmqpBroker.open(
     {
-      ...{ ...world, instance: 'amqp', node: { id: 1, clusterId: 'test' } },
-      ...{ authorizer: access, authenticator: access, accessControl: access },
+      ...world,
+      instance: 'amqp',
+      node: { id: 1, clusterId: 'test' },
+      authorizer: access,
+      authenticator: access,
+      accessControl: access,
       config: { ...SETTINGS, listeners: [{ host: '127.0.0.1', port: 0, ...listener }] },
       storage: {},
       memory: new MemoryShare('inflight', 2 ** 26),

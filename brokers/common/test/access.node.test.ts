@@ -12,7 +12,9 @@ async function openAccess(settings = {}, meta = new MemoryMeta(), clock = system
   const access = new Access(
     {
       settings: { anonymous: 'admin', external: 'write', rules: [], ...settings },
-      ...{ clock, random: systemRandom, logger: silentLogger },
+      clock,
+      random: systemRandom,
+      logger: silentLogger,
     },
     externals,
   );

@@ -35,21 +35,25 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
   const coordinators = Coordinators.acquire({ ...ctx, settings: config });
   const { groups, transactions, queues } = coordinators;
   const services: ConnectionServices = {
-    ...{
-      apis,
-      storage: ctx.storage,
-      authorizer: ctx.authorizer,
-      accessControl: ctx.accessControl,
-      later: ctx.later,
-      schemas: ctx.schemas,
-      node: ctx.node,
-      memory: ctx.memory,
-      output,
-      frames,
-      readAhead,
-      filtered,
-    },
-    ...{ settings: config, clock: ctx.clock, random: ctx.random, logger: ctx.logger, groups, transactions, queues },
+    apis,
+    storage: ctx.storage,
+    authorizer: ctx.authorizer,
+    accessControl: ctx.accessControl,
+    later: ctx.later,
+    schemas: ctx.schemas,
+    node: ctx.node,
+    memory: ctx.memory,
+    output,
+    frames,
+    readAhead,
+    filtered,
+    settings: config,
+    clock: ctx.clock,
+    random: ctx.random,
+    logger: ctx.logger,
+    groups,
+    transactions,
+    queues,
     metrics: createMetrics(ctx.metrics, { connections: () => open.size, outputBytes: () => output.held }),
   };
   const writer = new TurnWriter();
@@ -114,8 +118,12 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
   });
 
   const listeners = await openListeners({
-    ...{ protocol: 'kafka', settings: config, setting: `brokers.${ctx.instance}` },
-    ...{ clock: ctx.clock, logger: ctx.logger, metrics: ctx.metrics },
+    protocol: 'kafka',
+    settings: config,
+    setting: `brokers.${ctx.instance}`,
+    clock: ctx.clock,
+    logger: ctx.logger,
+    metrics: ctx.metrics,
     // Kafka listeners never use WebSocket
     connection: (stream, peer) => accept(stream as Socket, peer),
   }).catch(async (error: unknown) => {

@@ -113,7 +113,11 @@ export class Connection implements Receiver {
     this.#port = port;
     this.#log = peer.log;
     this.#host = {
-      ...{ services, identity: peer.identity, endpoint: peer.endpoint, listener: peer.listener, logger: peer.log },
+      services,
+      identity: peer.identity,
+      endpoint: peer.endpoint,
+      listener: peer.listener,
+      logger: peer.log,
       clientHost: peer.host ?? '',
       signal: () => this.#signal(),
       hold: () => this.#hold(),

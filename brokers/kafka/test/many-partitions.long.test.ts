@@ -57,7 +57,9 @@ it('Metadata of 10,000 partitions opens none of them, and gives way to others', 
     partitionIndex: 9999,
     leaderId: 1,
     leaderEpoch: 0,
-    ...{ replicaNodes: [1], isrNodes: [1], offlineReplicas: [] },
+    replicaNodes: [1],
+    isrNodes: [1],
+    offlineReplicas: [],
   });
   expect(meta.reads).toBe(before);
   // the clock is looked at after 32 partitions
@@ -96,7 +98,9 @@ it.each([
     'responses',
     'partitionResponses',
     {
-      ...{ transactionalId: null, acks: -1, timeoutMs: 1000 },
+      transactionalId: null,
+      acks: -1,
+      timeoutMs: 1000,
       topicData: [{ name: 't', partitionData: each(SOME, (index) => ({ index, records: [makeBatch()] })) }],
     },
   ],
@@ -107,7 +111,11 @@ it.each([
     'responses',
     'partitions',
     {
-      ...{ maxWaitMs: 0, minBytes: 1, maxBytes: 1_000_000, isolationLevel: 0, forgottenTopicsData: [] },
+      maxWaitMs: 0,
+      minBytes: 1,
+      maxBytes: 1_000_000,
+      isolationLevel: 0,
+      forgottenTopicsData: [],
       topics: [
         {
           topic: 't',
@@ -123,7 +131,8 @@ it.each([
     'topics',
     'partitions',
     {
-      ...{ replicaId: -1, isolationLevel: 0 },
+      replicaId: -1,
+      isolationLevel: 0,
       topics: [{ name: 't', partitions: each(MANY, (partitionIndex) => ({ partitionIndex, timestamp: -1 })) }],
     },
   ],
@@ -166,7 +175,9 @@ it('OffsetCommit and OffsetFetch of thousands of partitions give way to others',
   await storage.createTopic('t', { overrides: { shards: MANY } });
   const member = { groupId: 'g', generationIdOrMemberEpoch: -1, memberId: '', groupInstanceId: null };
   const offsets = each(MANY, (partitionIndex) => ({
-    ...{ partitionIndex, committedOffset: partitionIndex, committedMetadata: null },
+    partitionIndex,
+    committedOffset: partitionIndex,
+    committedMetadata: null,
   }));
   const turns = await turnsDuring(() => client.call(8, 7, { ...member, topics: [{ name: 't', partitions: offsets }] }));
   // a step's records are decided, applied and written in one go: some hundred of them

@@ -24,7 +24,9 @@ async function broker() {
   onTestFinished(() => stop().then(close));
   const call = (...request) => client.call(...request);
   return {
-    ...{ call, topic, shard: storage.shard(topic, 0) },
+    call,
+    topic,
+    shard: storage.shard(topic, 0),
     begin: (group) => client.services.queues.begin(group, [topic]),
     produce: (records, index = 0) => call(0, 9, produceTo('t', { batch: makeBatch({ records }), index })),
     async restart() {
@@ -39,7 +41,13 @@ describe('offsets in a transaction', () => {
   const to = { answered() {}, failed() {} };
   const send = (script, producerId, offset) =>
     script.run({
-      ...{ type: 'commit', group: 'g', generation: -1, memberId: '', instanceId: null, retentionMs: -1, to },
+      type: 'commit',
+      group: 'g',
+      generation: -1,
+      memberId: '',
+      instanceId: null,
+      retentionMs: -1,
+      to,
       transaction: { producerId, number: 1 },
       offsets: [{ ...position, offset, leaderEpoch: -1, metadata: '' }],
     });
@@ -134,7 +142,11 @@ describe('a share group', () => {
       async fetch(maxRecords) {
         const { responses } = await call(78, 1, {
           ...about(...[0, 1].map((partitionIndex) => ({ partitionIndex, acknowledgementBatches: [] }))),
-          ...{ shareSessionEpoch: epoch++, maxWaitMs: 30_000, minBytes: 0, maxRecords, batchSize: maxRecords },
+          shareSessionEpoch: epoch++,
+          maxWaitMs: 30_000,
+          minBytes: 0,
+          maxRecords,
+          batchSize: maxRecords,
           forgottenTopicsData: [],
         });
         return responses[0].partitions.flatMap(({ partitionIndex, acquiredRecords }) =>

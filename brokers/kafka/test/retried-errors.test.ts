@@ -59,8 +59,14 @@ it.each([
   async (_, key, survived) => {
     const client = new CoreClient();
     const request = {
-      ...{ groupId: 'g', memberId: 'm', generationId: 1, sessionTimeoutMs: 10_000, protocolType: 'consumer' },
-      ...{ topics: [], protocols: [], assignments: [] },
+      groupId: 'g',
+      memberId: 'm',
+      generationId: 1,
+      sessionTimeoutMs: 10_000,
+      protocolType: 'consumer',
+      topics: [],
+      protocols: [],
+      assignments: [],
     };
     const moving = ['NOT_COORDINATOR', 'COORDINATOR_LOADING'].map((code) => new RobustError(code, 'for now'));
     for (const error of [...TRANSIENT, ...moving]) {

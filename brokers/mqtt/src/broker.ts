@@ -129,7 +129,11 @@ export class MqttBroker implements Broker {
     const wills = new Wills(publishing, sys);
     const isDeleted = (user: string): boolean => ctx.authenticator?.isDeleted?.(user) ?? false;
     const sessions = new SessionHost({
-      ...{ storage, clock, random: ctx.random, logger, metrics },
+      storage,
+      clock,
+      random: ctx.random,
+      logger,
+      metrics,
       cluster,
       wills: {
         mayPublish,
@@ -142,7 +146,13 @@ export class MqttBroker implements Broker {
     const groups = new SharedGroups(this.#feed, clock, queues);
     if (cluster !== undefined)
       this.#clusterGroups = new ClusterGroups({
-        ...{ groups, storage, clock, random: ctx.random, logger, nodes: cluster.nodes, node: cluster.node },
+        groups,
+        storage,
+        clock,
+        random: ctx.random,
+        logger,
+        nodes: cluster.nodes,
+        node: cluster.node,
         service: `${cluster.broker}.share`,
       });
     const resourceOf = (principal: Principal, name: string): Resource => ({
@@ -208,7 +218,12 @@ export class MqttBroker implements Broker {
     try {
       ctx.authenticator?.onChange(() => void broker.#checkRights());
       broker.#listeners = await openListeners({
-        ...{ protocol: PROTOCOL, settings: config, setting: `brokers.${ctx.instance}`, clock, logger, metrics },
+        protocol: PROTOCOL,
+        settings: config,
+        setting: `brokers.${ctx.instance}`,
+        clock,
+        logger,
+        metrics,
         subprotocols: ['mqtt', 'mqttv3.1'],
         maxPacketBytes: config.maxPacketBytes,
         connection: (stream, peer) => broker.#accept(stream, peer),

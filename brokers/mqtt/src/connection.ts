@@ -185,7 +185,9 @@ export class Connection implements SessionPort, Deadline {
     const { clientId, user, password } = request;
     this.#log.clientId = clientId;
     const found = this.#services.identify({
-      ...{ protocol: 'mqtt', clientId, host: this.#peer.host },
+      protocol: 'mqtt',
+      clientId,
+      host: this.#peer.host,
       ...(user !== undefined && { user }),
       ...(password !== undefined && { password }),
       ...(this.#peer.certificate !== undefined && { certificate: this.#peer.certificate }),
@@ -394,7 +396,9 @@ export class Connection implements SessionPort, Deadline {
     const left = found && { ...found, filters: found.filters.filter(({ filter }) => maySubscribe(this, filter)) };
     this.#subscriber.resumeFrom = left ?? { next: [], sent: [] };
     const own = {
-      ...{ host: sessions, way, client: clientId },
+      host: sessions,
+      way,
+      client: clientId,
       failed: (failure: RobustError) => this.#lostSession(failure),
     };
     if (isStored) {

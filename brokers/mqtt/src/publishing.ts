@@ -237,7 +237,9 @@ export function asStorageError(error: unknown, name: string): StorageError {
   if (isStorageError(error)) return error;
   const why = error instanceof Error ? `: ${error.message}` : '';
   return new StorageError('IO_ERROR', `the topic could not be created${why}`, {
-    ...{ cause: error, where: name, outcome: 'none' as const },
+    cause: error,
+    where: name,
+    outcome: 'none' as const,
   });
 }
 

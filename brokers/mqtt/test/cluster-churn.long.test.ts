@@ -16,7 +16,9 @@ const AT_ONCE = 5;
 async function startPair(name, nodes) {
   const connect = (clientId, first) => {
     const servers = [...nodes.slice(first), ...nodes.slice(0, first)].map(({ port }) => ({
-      ...{ host: '127.0.0.1', port, protocol: 'mqtt' },
+      host: '127.0.0.1',
+      port,
+      protocol: 'mqtt',
     }));
     const session = { clean: false, properties: { sessionExpiryInterval: 600 } };
     return mqtt.connectAsync({ ...session, servers, clientId, protocolVersion: 5, reconnectPeriod: 20 });

@@ -104,7 +104,9 @@ describe('a record that has expired', () => {
     const topic = await storage.alterTopic('t', { messageTtlMs: 60_000 });
     const timestamp = systemClock.wall() - 120_000;
     const record = (value, key, text) => ({
-      ...{ timestamp, key: null, value: Buffer.from(value) },
+      timestamp,
+      key: null,
+      value: Buffer.from(value),
       headers: key === undefined ? [] : [{ key, value: Buffer.from(text) }],
     });
     const gone = [

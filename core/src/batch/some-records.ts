@@ -52,7 +52,10 @@ export async function someRecords(
   const some = Buffer.allocUnsafe(BATCH_HEADER_BYTES + stored.length);
   some.set(stored, BATCH_HEADER_BYTES);
   writeHeader(some, {
-    ...{ ...header, recordCount, bytes: some.length, lastOffsetDelta: last - header.baseOffset },
+    ...header,
+    recordCount,
+    bytes: some.length,
+    lastOffsetDelta: last - header.baseOffset,
     attributes: staysPlain ? header.attributes & ~CODEC_BITS : header.attributes,
     maxTimestamp: isLogAppendTime(header) || !Number.isSafeInteger(newest) ? header.maxTimestamp : newest,
   });

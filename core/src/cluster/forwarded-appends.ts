@@ -132,7 +132,10 @@ export class ForwardedAppends {
         by: isNumbered ? 'caller' : batches.length === 1 ? 'us' : 'nobody',
         since: clock.monotonic(),
         order: this.#order++,
-        ...{ producer: undefined, wasSent: false, isAlone: false, isOutcomeUnknown: false },
+        producer: undefined,
+        wasSent: false,
+        isAlone: false,
+        isOutcomeUnknown: false,
         resolve,
         reject,
       };

@@ -76,10 +76,18 @@ async function skipAhead(
   const isOpen = rows.some(isUnsealed);
   const end = liveSegments(rows).reduce((highest, row) => Math.max(highest, row.end), head.logStart);
   const lost: SegmentRow = {
-    ...{ seq: head.nextSeq, id: segmentId(topicId, shard, head.nextSeq), state: 'LOST' },
-    ...{ instance: last.instance, incarnation: last.incarnation, epoch: last.epoch },
+    seq: head.nextSeq,
+    id: segmentId(topicId, shard, head.nextSeq),
+    state: 'LOST',
+    instance: last.instance,
+    incarnation: last.incarnation,
+    epoch: last.epoch,
     ...(isOpen ? { base: -1, end: -1 } : { base: end, end: reserved }),
-    ...{ bytes: 0, crc: 0, minTs: -1, maxTs: -1, appendMaxTs: last.appendMaxTs },
+    bytes: 0,
+    crc: 0,
+    minTs: -1,
+    maxTs: -1,
+    appendMaxTs: last.appendMaxTs,
   };
   return {
     puts: [

@@ -89,7 +89,10 @@ export class Member {
     const { meta, clock, random, logger } = options;
     const health = new NodeHealth(options);
     const beats = await FollowedRows.open({
-      ...{ meta, clock, random, logger },
+      meta,
+      clock,
+      random,
+      logger,
       prefix: HEARTBEATS,
       codec: heartbeatCodec,
       took: (node, known) => {

@@ -101,7 +101,11 @@ export class RoutedShard extends LogShard {
     if (this.#isLocal && this.#appends?.isIdle !== false) return super.append(batches, options);
     const { clock, counters, signal, tuning } = this.log.environment;
     this.#appends ??= new ForwardedAppends({
-      ...{ where: this.log.where, clock, counters, signal, timeoutMs: tuning.recoverTimeoutMs },
+      where: this.log.where,
+      clock,
+      counters,
+      signal,
+      timeoutMs: tuning.recoverTimeoutMs,
       route: () => this.#route(),
       allocateProducerId: this.#allocateProducerId,
     });

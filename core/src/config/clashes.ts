@@ -58,7 +58,9 @@ function unauthenticated(draft: Draft, brokers: readonly ConfiguredBroker[]): Co
       const path: Path = [...own, 'listeners', at];
       return [
         {
-          ...{ code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path) },
+          code: 'CONFIG_VALUE',
+          origin: draft.origin(path),
+          path: dotted(path),
           message: `anyone who reaches ${host} could read and write everything without authentication`,
           hint: 'Set access.anonymous to refused and add users, set tls.clientAuthorities, or set insecure: true on a trusted network',
         },

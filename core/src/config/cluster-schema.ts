@@ -55,7 +55,9 @@ export function clusterIssues(draft: Draft, { host, advertised }: ClusterValues)
   const path: Path = ['cluster', 'host'];
   return [
     {
-      ...{ code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path) },
+      code: 'CONFIG_VALUE',
+      origin: draft.origin(path),
+      path: dotted(path),
       message: `${host} is a wildcard address, which other nodes cannot connect to`,
       hint: 'Also set cluster.advertised to host:port',
     },

@@ -130,9 +130,15 @@ const BLOB: Shape<BlobRef> = {
 };
 
 const MANIFEST: Shape<SnapshotManifest> = {
-  ...{ name: matches(SNAPSHOT_NAME), cluster: isText, server: isText },
+  name: matches(SNAPSHOT_NAME),
+  cluster: isText,
+  server: isText,
   takenAt: (value) => isCount(value) && !Number.isNaN(new Date(value).getTime()),
-  ...{ topicCount: isCount, bytes: isCount, newBytes: isCount, rows: listOf(BLOB), topics: listOf(BLOB) },
+  topicCount: isCount,
+  bytes: isCount,
+  newBytes: isCount,
+  rows: listOf(BLOB),
+  topics: listOf(BLOB),
 };
 
 export const ROW: Shape<SavedRow> = { key: isText, value: isText };
@@ -147,8 +153,14 @@ export const TOPIC: Shape<SavedTopic> = {
 };
 
 export const SEGMENT: Shape<SavedSegment> = {
-  ...{ shard: isCount, id: isText, instance: isText, base: isCount, end: isCount, epoch: isCount },
-  ...{ appendedAt: isCount, chunks: listOf({ ...BLOB, end: isCount }) },
+  shard: isCount,
+  id: isText,
+  instance: isText,
+  base: isCount,
+  end: isCount,
+  epoch: isCount,
+  appendedAt: isCount,
+  chunks: listOf({ ...BLOB, end: isCount }),
 };
 
 /** One line of JSON. @throws SNAPSHOT_DAMAGED */

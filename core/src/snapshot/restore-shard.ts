@@ -178,8 +178,18 @@ class Chain {
     const seq = firstSeq + this.rows.length;
     const { name, engine } = engineFor(instance);
     return {
-      ...{ seq, id: segmentId(topic.id, index, seq), instance: name, incarnation: engine.incarnation },
-      ...{ state: 'LOST', base, end, epoch, bytes: 0, crc: 0, minTs: -1, maxTs: -1 },
+      seq,
+      id: segmentId(topic.id, index, seq),
+      instance: name,
+      incarnation: engine.incarnation,
+      state: 'LOST',
+      base,
+      end,
+      epoch,
+      bytes: 0,
+      crc: 0,
+      minTs: -1,
+      maxTs: -1,
       appendMaxTs: appendedAt === 0 ? now : Math.min(now, appendedAt + elapsedMs),
     };
   }

@@ -147,7 +147,15 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
   await forEachConcurrently([...shards.entries()], SHARD_CONCURRENCY, parts, async ([index, bounds], signal) => {
     if (bounds.end === 0 && bounds.epoch === 0) return; // it was never used
     const { head, rows } = await restoreShard(bounds, segments.get(index) ?? [], {
-      ...{ folder, topic, index, firstSeq: 1 + tries * SEQS_PER_ATTEMPT, now, elapsedMs, random, signal, engineFor },
+      folder,
+      topic,
+      index,
+      firstSeq: 1 + tries * SEQS_PER_ATTEMPT,
+      now,
+      elapsedMs,
+      random,
+      signal,
+      engineFor,
       amend: parts.amend?.get(name),
       restored: parts.restored,
     });

@@ -241,7 +241,10 @@ class Attempt {
       storage.shard(topic, index),
       { logStart, end, epoch },
       {
-        ...{ blobs, signal, earlier: (await copy.earlier).get(index) ?? [], beforeCut: this.#beforeCut.get(key) },
+        blobs,
+        signal,
+        earlier: (await copy.earlier).get(index) ?? [],
+        beforeCut: this.#beforeCut.get(key),
         withRetries: (ask) => this.#withRetries(`${topic.name}/${index}`, ask),
         saved: (bytes) => this.#reportProgress(bytes),
       },

@@ -47,7 +47,12 @@ export function topicOf({ id, name, shards, overrides }: TopicRow, policy: Topic
   const { settings, origins } = resolveSettings(name, overrides, policy);
   const { annotations } = overrides;
   return {
-    ...{ id, name, shards, internal: isInternal(name), settings: { ...settings, shards }, origins },
+    id,
+    name,
+    shards,
+    internal: isInternal(name),
+    settings: { ...settings, shards },
+    origins,
     // merged annotations contain no null
     ...(annotations !== undefined && { annotations: annotations as Record<string, string> }),
   };
@@ -74,7 +79,12 @@ export class TopicTable {
   async start(): Promise<void> {
     const { meta, clock, random, logger } = this.#options;
     this.#rows = await FollowedRows.open({
-      ...{ meta, clock, random, logger, prefix: TOPICS, codec: topicCodec },
+      meta,
+      clock,
+      random,
+      logger,
+      prefix: TOPICS,
+      codec: topicCodec,
       took: (name, known) => this.#take(name, known),
     });
   }

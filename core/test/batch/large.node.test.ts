@@ -5,7 +5,9 @@ import { compress } from '../../src/batch/codec/codec.ts';
 import { decodeRecords, encodeBatch, encodeBatchPaced, Pace } from '../../src/index.ts';
 
 const withHeaders = (count) => ({
-  ...{ timestamp: 1, key: null, value: Buffer.from('v') },
+  timestamp: 1,
+  key: null,
+  value: Buffer.from('v'),
   headers: Array.from({ length: count }, (_, at) => ({ key: `${at}`, value: null })),
 });
 

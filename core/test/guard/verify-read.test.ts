@@ -3,7 +3,11 @@ import { type ReadClaim, verifyRead } from '../../src/guard/verify-read.ts';
 import { batch } from './scripted-engine.ts';
 
 const claim = (from: number, dense: boolean, committed = 10): ReadClaim => ({
-  ...{ segment: 's', base: 2, from, committed, dense },
+  segment: 's',
+  base: 2,
+  from,
+  committed,
+  dense,
 });
 const read = (given: readonly Uint8Array[], from: number, dense = true) =>
   verifyRead(Buffer.concat(given), claim(from, dense));

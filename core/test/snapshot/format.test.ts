@@ -5,8 +5,15 @@ import { SeededRandom } from '../../src/testing.ts';
 
 const page = { sha256: 'ab'.repeat(32), bytes: 7 };
 const MANIFEST = {
-  ...{ name: 'one', cluster: 'c', server: '0.1.0', takenAt: 1000, topicCount: 1, bytes: 9, newBytes: 9 },
-  ...{ rows: [page], topics: [page] },
+  name: 'one',
+  cluster: 'c',
+  server: '0.1.0',
+  takenAt: 1000,
+  topicCount: 1,
+  bytes: 9,
+  newBytes: 9,
+  rows: [page],
+  topics: [page],
 };
 
 /** With a checksum that fits, as the manual describes it. */

@@ -10,7 +10,10 @@ const NEVER = Number.POSITIVE_INFINITY;
 const headersOf = (texts: Record<string, string>) =>
   Object.entries(texts).map(([key, value]) => ({ key, value: Buffer.from(value) }));
 const record = (key: string, value: string, timestamp: number, headers: Record<string, string> = {}) => ({
-  ...{ key: Buffer.from(key), value: Buffer.from(value), timestamp, headers: headersOf(headers) },
+  key: Buffer.from(key),
+  value: Buffer.from(value),
+  timestamp,
+  headers: headersOf(headers),
 });
 
 let node: Node | undefined;

@@ -155,8 +155,15 @@ export class JournalEngine implements StorageEngine {
       members.of(node).create({ copy, storage }, { base, state });
     const { replicas, quorum, wanted } = await placeSegment(this.#parts, { id, copy, config, make });
     const row: SegmentRow = {
-      ...{ copy, base, epoch, replicas, quorum, wanted },
-      ...{ state: 'OPEN', end: -1, term: 1 },
+      copy,
+      base,
+      epoch,
+      replicas,
+      quorum,
+      wanted,
+      state: 'OPEN',
+      end: -1,
+      term: 1,
     };
     // the copies already exist, so any reader of the row can ask each replica for its end offset
     const revision = await rows.put(id, row, 0);
@@ -167,7 +174,15 @@ export class JournalEngine implements StorageEngine {
     const { self } = members;
     const local = isAmong(self, replicas) ? await replica.writer({ copy, storage: self.storage }, row.term) : undefined;
     const writer = new JournalWriter({
-      ...{ id, row, revision, local, members, rows, clock, logger, leftOut: counters.leftOut },
+      id,
+      row,
+      revision,
+      local,
+      members,
+      rows,
+      clock,
+      logger,
+      leftOut: counters.leftOut,
       sealed: (sealed) => this.#sealed(id, sealed).then(() => this.#readerOf(id, sealed)),
       over: () => {
         if (this.#writers.get(id) === writer) this.#writers.delete(id);

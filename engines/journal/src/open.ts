@@ -26,7 +26,8 @@ export async function openJournal(ctx: EngineContext<Partial<JournalSettings>>):
     if (ctx.nodes === undefined || !isStorageError(cause, 'CORRUPT')) throw cause;
     // the store's own hint assumes that there is no other replica, and following it loses records
     throw new StorageError('CORRUPT', cause.message, {
-      ...{ cause, outcome: 'none' },
+      cause,
+      outcome: 'none',
       hint: `Move ${ctx.config.dir ?? ctx.dir} away, and start the node: it restores its copies from the other nodes`,
     });
   });
@@ -80,7 +81,12 @@ export async function openOn(
   const meta = new RetryingMeta(ctx.meta, clock);
   const rows = new SegmentRows(meta, random);
   const members = new Members({
-    ...{ instance, nodes, meta, clock, random, logger },
+    instance,
+    nodes,
+    meta,
+    clock,
+    random,
+    logger,
     self: { node, storage: store.incarnation },
     traits: ctx.traits ?? {},
     replaceAfterMs: settings.replaceAfterMs,
@@ -109,8 +115,18 @@ export async function openOn(
   const end = nodes === undefined ? undefined : serveReplica(nodes, members.service, replica);
   const probeDisk = async (): Promise<void> => void (await Promise.all([probe(), store.copies.synced()]));
   return new JournalEngine({
-    ...{ incarnation, meta, rows, members, replica, store, clock, random, logger },
-    ...{ settings, upkeep, counters },
+    incarnation,
+    meta,
+    rows,
+    members,
+    replica,
+    store,
+    clock,
+    random,
+    logger,
+    settings,
+    upkeep,
+    counters,
     replication: describeReplication({ settings, rows, members, probeDisk }),
     leave: () => end?.(),
     closeDisk: close,

@@ -46,8 +46,16 @@ export class Nodes {
     await nodeFileSystem.mkdir(dir);
     const warn = (_fields, message) => void this.logged.push(message);
     const engine = await journal.open({
-      ...{ instance: 'journal', node, dir, config: { ...SMALL, ...config }, fs, lock: lockDirectory },
-      ...{ clock, random: systemRandom, metrics: unreadMetrics, meta: this.meta },
+      instance: 'journal',
+      node,
+      dir,
+      config: { ...SMALL, ...config },
+      fs,
+      lock: lockDirectory,
+      clock,
+      random: systemRandom,
+      metrics: unreadMetrics,
+      meta: this.meta,
       logger: { ...silentLogger, warn, error: warn },
       ...(!isAlone && { nodes: this.network.of(node) }),
       traits,

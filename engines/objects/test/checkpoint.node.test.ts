@@ -18,8 +18,16 @@ async function world() {
   const open = async (node) => {
     const engine = await openObjects(
       {
-        ...{ instance: 'cold', node, dir: '/nowhere', clock: systemClock, random, meta },
-        ...{ logger: silentLogger, metrics: unreadMetrics, health: () => {}, usage: () => {} },
+        instance: 'cold',
+        node,
+        dir: '/nowhere',
+        clock: systemClock,
+        random,
+        meta,
+        logger: silentLogger,
+        metrics: unreadMetrics,
+        health: () => {},
+        usage: () => {},
         config: settingsOf({ flushIntervalMs: 1, idleFlushMs: 1 }),
         signal: new AbortController().signal,
       },

@@ -30,8 +30,14 @@ test('an image of version 1 is read', async () => {
   const reader = await world.open({ key: 'k', at: 0, bytes: bytes.length, objectBytes: bytes.length });
   expect(decodeHeader(bytes)).toEqual({ uid: UID, base: BASE, epoch: 0x7fffffff });
   expect(reader.footer).toMatchObject({
-    ...{ uid: UID, base: BASE, end: BASE + 9, epoch: 0x7fffffff, blocks: 2 },
-    ...{ batchBytes: 213, minTs: -5, maxTs: 1_700_000_000_000 },
+    uid: UID,
+    base: BASE,
+    end: BASE + 9,
+    epoch: 0x7fffffff,
+    blocks: 2,
+    batchBytes: 213,
+    minTs: -5,
+    maxTs: 1_700_000_000_000,
   });
   expect(Buffer.from(await reader.state()).toString()).toBe('a fold of then');
   expect(await readAll(reader, BASE, 1)).toEqual(Buffer.concat(BATCHES));

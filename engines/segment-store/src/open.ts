@@ -165,22 +165,20 @@ async function openLocked(
     },
   });
   const engine = new SegmentStoreEngine({
-    ...{
-      ctx,
-      dir,
-      settings,
-      paths,
-      lock,
-      incarnation,
-      table,
-      cache,
-      space,
-      writeBack,
-      wal,
-      checkpointer,
-      logReads,
-      onGroup,
-    },
+    ctx,
+    dir,
+    settings,
+    paths,
+    lock,
+    incarnation,
+    table,
+    cache,
+    space,
+    writeBack,
+    wal,
+    checkpointer,
+    logReads,
+    onGroup,
   });
   services.engine = engine;
   try {

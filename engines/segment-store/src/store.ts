@@ -86,7 +86,9 @@ export class SegmentStoreEngine implements SegmentStore {
     this.incarnation = parts.incarnation;
     this.#services = { ...parts, state: (segment) => this.#state(segment) };
     this.copies = new SegmentCopies({
-      ...{ parts, services: this.#services, locks: this.#locks },
+      parts,
+      services: this.#services,
+      locks: this.#locks,
       sealed: (id) => this.openReader(id),
     });
   }

@@ -218,8 +218,16 @@ describe('frames of the log', () => {
   test('an entry says what was written at its own position only, and nothing when a bit of it is flipped', () => {
     const bytes = entry(KIND.append, 0x123456, Buffer.alloc(0), 0xabcdef01);
     const header = {
-      ...{ kind: KIND.append, parts: 0x123456, generation: 2, position: 2 ** 40, number: 5, epoch: 6 },
-      ...{ offset: 2 ** 41, count: 3, bodyBytes: 0, bodyCrc: 0xabcdef01 },
+      kind: KIND.append,
+      parts: 0x123456,
+      generation: 2,
+      position: 2 ** 40,
+      number: 5,
+      epoch: 6,
+      offset: 2 ** 41,
+      count: 3,
+      bodyBytes: 0,
+      bodyCrc: 0xabcdef01,
     };
     expect(readEntryHeader(bytes, 0, 2 ** 40, 2)).toEqual(header);
     expect(readEntryHeader(bytes, 0, 2 ** 40 + 1, 2)).toBeUndefined();

@@ -36,8 +36,11 @@ async function expectRefused(dir: string, what: RegExp): Promise<void> {
   for (let round = 0; round < 2; round++) {
     const refusal = open(dir).then(({ engine }) => engine.close());
     await expect(refusal).rejects.toMatchObject({
-      ...{ code: 'CORRUPT', outcome: 'none', message: expect.stringMatching(what) },
-      ...{ where: expect.stringContaining(dir), hint: expect.stringContaining(join(dir, 'checkpoint')) },
+      code: 'CORRUPT',
+      outcome: 'none',
+      message: expect.stringMatching(what),
+      where: expect.stringContaining(dir),
+      hint: expect.stringContaining(join(dir, 'checkpoint')),
     });
   }
   expect(contents(dir)).toEqual(before);

@@ -57,8 +57,17 @@ describe('a whole segment', () => {
     const footer = await readFooter(disk.fs, paths, 'a');
     if (footer === undefined) throw new Error('it has one');
     expect(footer).toMatchObject({
-      ...{ number: 0, nonce: 77, sealed: true, ingested: true, base: 10, end: 30, epoch: 4, fencedEpoch: 4 },
-      ...{ bytes: all.length, maxTimestamp: 99_999, digest: crc },
+      number: 0,
+      nonce: 77,
+      sealed: true,
+      ingested: true,
+      base: 10,
+      end: 30,
+      epoch: 4,
+      fencedEpoch: 4,
+      bytes: all.length,
+      maxTimestamp: 99_999,
+      digest: crc,
     });
     expect(await bodyOf(disk.fs, paths, 'a')).toEqual({ uid: 'one attempt', state: Buffer.from('a fold') });
     const index = new SparseIndex(INTERVAL);

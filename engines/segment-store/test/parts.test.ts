@@ -29,7 +29,10 @@ describe('room on the disk', () => {
       },
     } as unknown as FileSystem; // all that is asked for here
     const space = new DiskSpace({
-      ...{ fs, dir: 'dir', clock, reserveBytes },
+      fs,
+      dir: 'dir',
+      clock,
+      reserveBytes,
       owedBytes: () => disk.owed,
       onFull: (detail) => told.push(detail),
       onRoom: () => told.push('room'),

@@ -12,19 +12,26 @@ import type { LogFile } from '../src/wal/log-reads.ts';
 import { batch } from './batches.ts';
 
 const ROW: SegmentRow = {
-  ...{
-    id: 'a',
-    number: 3,
-    nonce: 33,
-    base: 10,
-    epoch: 2,
-    fencedEpoch: 4,
-    state: Buffer.from('fold').toString('base64'),
-  },
-  ...{ end: 12, bytes: 300, maxTimestamp: 1011, indexCount: 0, lastIndexed: 0 },
+  id: 'a',
+  number: 3,
+  nonce: 33,
+  base: 10,
+  epoch: 2,
+  fencedEpoch: 4,
+  state: Buffer.from('fold').toString('base64'),
+  end: 12,
+  bytes: 300,
+  maxTimestamp: 1011,
+  indexCount: 0,
+  lastIndexed: 0,
 };
 const CHECKPOINT: Checkpoint = {
-  ...{ generation: 1, nextSequence: 2, nextNumber: 4, maxGroupBytes: 100, suspect: false, segments: [ROW] },
+  generation: 1,
+  nextSequence: 2,
+  nextNumber: 4,
+  maxGroupBytes: 100,
+  suspect: false,
+  segments: [ROW],
   place: { position: 0, sequence: 1, offset: 0 },
 };
 
@@ -37,18 +44,16 @@ function rebuilding(checkpoint: Partial<Checkpoint> = {}) {
   const options = { table, paths: new SegmentPaths('dir'), cache, indexInterval: 4096 };
   const rebuild = new Rebuild(options, { ...CHECKPOINT, ...checkpoint });
   const header = (kind: number, fields: Partial<EntryHeader>): EntryHeader => ({
-    ...{
-      kind,
-      parts: 1,
-      generation: 1,
-      position: 0,
-      number: 3,
-      epoch: 1,
-      offset: 0,
-      count: 1,
-      bodyBytes: 7,
-      bodyCrc: 0,
-    },
+    kind,
+    parts: 1,
+    generation: 1,
+    position: 0,
+    number: 3,
+    epoch: 1,
+    offset: 0,
+    count: 1,
+    bodyBytes: 7,
+    bodyCrc: 0,
     ...fields,
   });
   return {
@@ -83,8 +88,17 @@ describe('the table after a start', () => {
     expect(table.nextNumber).toBe(4);
     expect(table.get('a')).toBe(table.byNumber(3));
     expect(table.get('a')).toMatchObject({
-      ...{ id: 'a', number: 3, nonce: 33, base: 10, epoch: 2, fencedEpoch: 4, dispatched: 12, sealed: false },
-      ...{ corrupt: undefined, dirty: false, state: Buffer.from('fold') },
+      id: 'a',
+      number: 3,
+      nonce: 33,
+      base: 10,
+      epoch: 2,
+      fencedEpoch: 4,
+      dispatched: 12,
+      sealed: false,
+      corrupt: undefined,
+      dirty: false,
+      state: Buffer.from('fold'),
       synced: { end: 12, bytes: 300, indexCount: 0, lastIndexed: 0, maxTimestamp: 1011 },
     });
   });
@@ -129,7 +143,13 @@ describe('the table after a start', () => {
     create(9, 'b', 100);
     rebuild.finish();
     expect(table.get('b')).toMatchObject({
-      ...{ number: 9, nonce: 9, base: 100, epoch: 5, fencedEpoch: 5, state: Buffer.from('new'), dirty: true },
+      number: 9,
+      nonce: 9,
+      base: 100,
+      epoch: 5,
+      fencedEpoch: 5,
+      state: Buffer.from('new'),
+      dirty: true,
       log: { end: 101, index: { maxTimestamp: 1100 } },
     });
     expect(table.nextNumber).toBe(10);

@@ -15,8 +15,19 @@ import { coded, MemoryDisk } from './memory-disk.ts';
 
 const paths = new SegmentPaths('/r');
 const FACTS: Descriptor = {
-  ...{ number: 3, nonce: 77, sealed: true, ingested: true, base: 10, end: 30, epoch: 4, fencedEpoch: 6 },
-  ...{ bytes: 500, maxTimestamp: 1234, indexCount: 5, lastIndexed: 400, digest: 99 },
+  number: 3,
+  nonce: 77,
+  sealed: true,
+  ingested: true,
+  base: 10,
+  end: 30,
+  epoch: 4,
+  fencedEpoch: 6,
+  bytes: 500,
+  maxTimestamp: 1234,
+  indexCount: 5,
+  lastIndexed: 400,
+  digest: 99,
 };
 const FOOTER = encodeDescriptor(FACTS, 'a uid', Buffer.from('a fold'));
 
@@ -111,17 +122,35 @@ describe('a segment that is sealed', () => {
     expect(index.count).toBeGreaterThan(2);
     expect(footer).toEqual({
       ...FACTS,
-      ...{ end: 25, bytes, maxTimestamp: 1019, indexCount: index.count, lastIndexed: index.lastPosition },
+      end: 25,
+      bytes,
+      maxTimestamp: 1019,
+      indexCount: index.count,
+      lastIndexed: index.lastPosition,
     });
     const again = await openStored(disk.fs, paths, cache, 'a', footer, 300);
     expect(again).toMatchObject({
-      ...{ id: 'a', number: 3, nonce: 77, base: 10, epoch: 4, fencedEpoch: 6, sealed: true, hasFooter: true },
-      ...{ ingested: true, digest: 99, uid: 'a uid', state: Buffer.from('a fold'), dispatched: 25 },
+      id: 'a',
+      number: 3,
+      nonce: 77,
+      base: 10,
+      epoch: 4,
+      fencedEpoch: 6,
+      sealed: true,
+      hasFooter: true,
+      ingested: true,
+      digest: 99,
+      uid: 'a uid',
+      state: Buffer.from('a fold'),
+      dispatched: 25,
     });
     expect(again.log).toMatchObject({ base: 10, end: 25, bytes });
     expect(again.log.index).toMatchObject({
-      ...{ interval: 300, count: index.count, unloaded: index.count },
-      ...{ lastPosition: index.lastPosition, maxTimestamp: 1019 },
+      interval: 300,
+      count: index.count,
+      unloaded: index.count,
+      lastPosition: index.lastPosition,
+      maxTimestamp: 1019,
     });
     // written again with another epoch it says the same but for that
     again.fencedEpoch = 8;

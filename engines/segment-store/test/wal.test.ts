@@ -112,7 +112,12 @@ function begin({ ringBytes = 4096, limit = 4, prepares = true }: Options = {}) {
   };
   const files = new WalFiles({} as FileSystem, 'wal', limit, [], { generation: GENERATION, nextSequence: 1 });
   const wal = new Wal({
-    ...{ ring, files, clock, generation: GENERATION, position: START, markIdleMs: MARK_MS },
+    ring,
+    files,
+    clock,
+    generation: GENERATION,
+    position: START,
+    markIdleMs: MARK_MS,
     worker: thread as unknown as WalWorker,
     preparer: preparer as unknown as FilePreparer,
     onFailure: (code, detail) => {

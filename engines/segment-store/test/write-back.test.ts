@@ -25,7 +25,10 @@ function world(options: { readonly segmentBytes?: number; readonly totalBytes?: 
   const cache = new FileCache(disk.fs, 16);
   const full: string[] = [];
   const writeBack = new WriteBack({
-    ...{ cache, segmentBytes: 5 * BATCH, totalBytes: 20 * BATCH, onFull: (detail: string) => full.push(detail) },
+    cache,
+    segmentBytes: 5 * BATCH,
+    totalBytes: 20 * BATCH,
+    onFull: (detail: string) => full.push(detail),
     ...options,
   });
   const segments: OpenSegment[] = [];

@@ -49,7 +49,8 @@ export function etcdError(cause: ServiceError, where: string): StorageError {
     case GRPC.invalidArgument:
       if (!/user|password|auth/.test(reason))
         return new StorageError('META_LIMIT', `etcd refused a request: ${reason}`, {
-          ...{ where, cause },
+          where,
+          cause,
           hint: 'Leave --max-txn-ops and --max-request-bytes of etcd at their defaults or above',
         });
       return unavailable(`etcd refused the user: ${reason}`, 'Check meta.user and meta.password');

@@ -138,7 +138,10 @@ export class MemberHost {
       lost: (id) => this.#member?.peerDisconnected(id),
       self,
       http2: (socket) => this.#grpc.accept(socket),
-      ...{ clock, random, logger, ...(tls && { tls }) },
+      clock,
+      random,
+      logger,
+      ...(tls && { tls }),
     });
     this.#links.receive(RAFT, (bytes, from) => this.#receive(from, 'raft', bytes));
     this.#links.receive(PROPOSE, (bytes, from) => this.#receive(from, 'propose', bytes));
@@ -241,7 +244,12 @@ export class MemberHost {
     try {
       if (this.#hasDamagedRows) await this.#fetchRows(log);
       const member = await Member.open({
-        ...{ id: this.#identity.id, session, log, clock, random, logger },
+        id: this.#identity.id,
+        session,
+        log,
+        clock,
+        random,
+        logger,
         directory: directory.rows,
         marker: this.#marker,
         peers: {

@@ -29,7 +29,10 @@ function loggerTo(port: MessagePort, more: object = {}): Logger {
     (fields: object, text: string): void =>
       port.postMessage({ kind: 'log', level, fields: { ...more, ...fields }, text } satisfies FromMember);
   return {
-    ...{ debug: logAt('debug'), info: logAt('info'), warn: logAt('warn'), error: logAt('error') },
+    debug: logAt('debug'),
+    info: logAt('info'),
+    warn: logAt('warn'),
+    error: logAt('error'),
     child: (fields) => loggerTo(port, { ...more, ...fields }),
   };
 }
@@ -43,7 +46,9 @@ try {
   const host = await MemberHost.open({
     ...start,
     directory: new MemberDirectory(dir, alone),
-    ...{ clock: systemClock, random: systemRandom, logger: loggerTo(start.port) },
+    clock: systemClock,
+    random: systemRandom,
+    logger: loggerTo(start.port),
   });
   parentPort?.on('message', (message: ToThread) => {
     if (message.kind === 'tls') {

@@ -36,8 +36,14 @@ it('a member whose disk has failed is opened again from what is on it: whoever w
   const client = new RaftClient(port1, '1-a', silentLogger);
   const port = await freePort();
   const host = await MemberHost.open({
-    ...{ directory, listen: { host: '127.0.0.1', port }, address: `127.0.0.1:${port}`, session: '1-a', port: port2 },
-    ...{ clock: systemClock, random: systemRandom, logger: silentLogger },
+    directory,
+    listen: { host: '127.0.0.1', port },
+    address: `127.0.0.1:${port}`,
+    session: '1-a',
+    port: port2,
+    clock: systemClock,
+    random: systemRandom,
+    logger: silentLogger,
   });
   const { revision } = await client.list({ prefix: '' });
   const seen = [];

@@ -55,8 +55,15 @@ export class LocalMembers {
       },
     };
     one.member = await Member.open({
-      ...{ id, session, peers, directory: one.directory, log: one.log },
-      ...{ clock: systemClock, random: systemRandom, logger: silentLogger, tickMs: 10 },
+      id,
+      session,
+      peers,
+      directory: one.directory,
+      log: one.log,
+      clock: systemClock,
+      random: systemRandom,
+      logger: silentLogger,
+      tickMs: 10,
       committed: (commits) => one.service.committed(commits),
       skipped: (revision) => one.service.tell({ kind: 'skipped', revision }),
       failed: (error) => {

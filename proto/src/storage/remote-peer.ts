@@ -40,7 +40,8 @@ export class RemotePeer implements Peer {
   async wait(positions: Wait[0], { maxWaitMs, signal }: Wait[1]): Promise<void> {
     const asked = positions.map(({ shard, from, isolation }) => ({
       ...(shard as RemoteShard).name, // created by `ownShard`
-      ...{ from, isolation },
+      from,
+      isolation,
     }));
     const timeoutMs = maxWaitMs + GRACE_MS;
     await this.#links.call(this.#node, WAIT, encodeNodeMessage({ positions: asked, maxWaitMs }), {

@@ -14,8 +14,13 @@ export const SET_QUOTA: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   properties: {
-    ...{ user: name, clientId: name, protocol: name },
-    ...{ bytesIn: rate, bytesOut: rate, messagesIn: rate, messagesOut: rate },
+    user: name,
+    clientId: name,
+    protocol: name,
+    bytesIn: rate,
+    bytesOut: rate,
+    messagesIn: rate,
+    messagesOut: rate,
   },
 };
 

@@ -24,7 +24,8 @@ export function accessRoutes(app: FastifyInstance, { access }: AdminContext): vo
   app.get(USERS, async (request): Promise<{ users: readonly UserJson[] }> => {
     allow(request, 'alter');
     const users = [...access.users()].map(({ name, role, scram }) => ({
-      ...{ name, role },
+      name,
+      role,
       hasPassword: Object.keys(scram).length > 0,
     }));
     return { users: users.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };

@@ -30,7 +30,9 @@ const RECEIVE_BYTES = 4 * 1024 * 1024;
 const SETTLE_CONCURRENCY = 32;
 
 const object = (properties: Record<string, JsonSchema>, ...required: string[]): JsonSchema => ({
-  ...{ type: 'object', additionalProperties: false, properties },
+  type: 'object',
+  additionalProperties: false,
+  properties,
   ...(required.length > 0 && { required }),
 });
 const visibilityMs = { type: 'integer', minimum: 100, maximum: MAX_VISIBILITY_MS };
@@ -156,7 +158,8 @@ export function queueRoutes(app: FastifyInstance, context: AdminContext): void {
     const messages = received.flatMap(({ shard: { topic, index }, messages }) =>
       messages.map(
         ({ record, deliveries }): QueueMessageJson => ({
-          ...{ ...toJson(record, index), deliveries },
+          ...toJson(record, index),
+          deliveries,
           receipt: [topic.id, index, record.offset, consumer].join('.'),
         }),
       ),

@@ -108,7 +108,8 @@ export function schemaIn({ body }: FastifyRequest): Schema {
   if (Number(rest.id) > 0 || Number(rest.version) > 0)
     throw invalidRequest('ids and versions are assigned by the registry', 'Omit id and version');
   return {
-    ...{ type: schemaType || 'AVRO', schema },
+    type: schemaType || 'AVRO',
+    schema,
     references: (references ?? []).map(({ name, subject, version }) => ({ name, subject, version })),
   };
 }

@@ -197,7 +197,12 @@ function describeTopic(topic: Topic): TopicJson {
   const requested = requestedMessageBytes(topic);
   const hold = holdOn(topic);
   return {
-    ...{ name, id, shardCount: shards, internal, settings, origins },
+    name,
+    id,
+    shardCount: shards,
+    internal,
+    settings,
+    origins,
     ...(requested !== undefined && { requestedMaxMessageBytes: requested }),
     ...(hold !== undefined && { heldBy: hold.name }),
   };

@@ -6,7 +6,9 @@ export function brokerMeta(meta: Meta, broker: string): Meta {
   const inner = <T extends { readonly key: string }>(row: T): T => ({ ...row, key: row.key.slice(scope.length) });
   const outer = <T extends { readonly key: string }>(row: T): T => ({ ...row, key: scope + row.key });
   const scoped = ({ id, guards = [], puts = [], deletes = [] }: MetaMutation): MetaMutation => ({
-    ...{ id, guards: guards.map(outer), puts: puts.map(outer) },
+    id,
+    guards: guards.map(outer),
+    puts: puts.map(outer),
     deletes: deletes.map((key) => scope + key),
   });
   const answer = (result: MetaCommitResult): MetaCommitResult => (result.ok ? result : inner(result));
@@ -17,7 +19,8 @@ export function brokerMeta(meta: Meta, broker: string): Meta {
     },
     list: async ({ prefix, after, ...rest }) => {
       const page = await meta.list({
-        ...{ ...rest, prefix: scope + prefix },
+        ...rest,
+        prefix: scope + prefix,
         ...(after !== undefined && { after: scope + after }),
       });
       return { ...page, entries: page.entries.map(inner) };

@@ -18,8 +18,14 @@ export interface Fill {
 
 /** A load large enough that one-time costs and small-object overhead are negligible. */
 const REFERENCE_LOAD = {
-  ...{ topics: 1, bytesPerSecond: 1e6, recordBytes: 1000, retentionMs: 365 * 86_400_000 },
-  ...{ segmentBytes: 2 ** 28, segmentMs: 3_600_000, archived: true, manifestIntervalMs: 60_000 },
+  topics: 1,
+  bytesPerSecond: 1e6,
+  recordBytes: 1000,
+  retentionMs: 365 * 86_400_000,
+  segmentBytes: 2 ** 28,
+  segmentMs: 3_600_000,
+  archived: true,
+  manifestIntervalMs: 60_000,
 };
 
 /** The monthly cost of a GB of records, including all copies, according to the engine's forecast. */

@@ -25,7 +25,10 @@ export function createLogger(options: LogOptions, sink: { write(line: string): u
         if (LEVELS.indexOf(level) >= minLevel) inner[level](fields, message);
       };
     return {
-      ...{ debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') },
+      debug: at('debug'),
+      info: at('info'),
+      warn: at('warn'),
+      error: at('error'),
       child: (fields) => levelled(inner.child(fields)),
     };
   };

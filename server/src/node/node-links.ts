@@ -34,7 +34,9 @@ export async function openLinks({ cluster }: Pick<Config, 'cluster'>, world: Lin
     self: { cluster: node.clusterId, node: node.id, session: random.uuid(), secret },
     address: (other) => storage?.nodes?.().find(({ id }) => id === other)?.listeners[SETTING],
     ...(tls !== undefined && { tls: readTlsFiles(tls, 'cluster.tls') }),
-    ...{ clock, random, logger },
+    clock,
+    random,
+    logger,
   });
   const bound = await nodes.listen({ host, port, setting: 'cluster' });
   const unwatch =

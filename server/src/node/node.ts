@@ -164,7 +164,9 @@ export async function startNode(
     const data = await steps.take(`data directory ${config.data}`, () => openDataDirectory(config.data));
     shutdown.add('data directory', () => data.release());
     const deletion = await DeletionWatch.open({
-      ...{ dataDir: config.data, clock: machineClock, logger },
+      dataDir: config.data,
+      clock: machineClock,
+      logger,
       maxStepMs: config.storage.maxClockStepMs ?? DAY_MS,
     });
     const { clock } = deletion;
@@ -221,7 +223,12 @@ export async function startNode(
     );
     const opened = await steps.take('meta', () =>
       openMeta(config, {
-        ...{ data, clock, random, logger, signal: expedite.signal, begin: world.begin },
+        data,
+        clock,
+        random,
+        logger,
+        signal: expedite.signal,
+        begin: world.begin,
         opening: (waiting) => {
           readiness.meta = waiting;
         },

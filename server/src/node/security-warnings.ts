@@ -30,8 +30,11 @@ export function securityWarnings(config: Config, open?: OpenPorts): Problem[] {
 function plugInPorts({ brokers }: Config, open: OpenPorts | undefined): ClientPort[] {
   return brokers.flatMap(({ name, config }) =>
     (open?.ofPlugIns.get(name) ?? []).map(({ host, knowsClients = false }) => ({
-      ...{ section: `brokers.${name}`, host, knowsClients },
-      ...{ insecure: config.insecure === true, webSocket: false },
+      section: `brokers.${name}`,
+      host,
+      knowsClients,
+      insecure: config.insecure === true,
+      webSocket: false,
     })),
   );
 }

@@ -37,7 +37,10 @@ export async function restoreData(
       const common = { ...world, meta, metrics: unreadMetrics, signal: options.signal, node: config.node.id };
       const usage = new TopicUsage(unreadMetrics, () => []);
       return await restoreSnapshot({
-        ...{ ...options, ...world, meta, policy: config.policy },
+        ...options,
+        ...world,
+        meta,
+        policy: config.policy,
         amend: new Map([['__transactions', abortIfOngoing]]),
         async openEngines(own) {
           for (const engine of config.engines) if (!own.includes(engine.name)) await refuseUsedDirectory(engine);

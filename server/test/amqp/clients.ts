@@ -33,7 +33,8 @@ export async function texts(channel, queue) {
 export async function http(node, request, body, user) {
   const [method, path] = request.split(' ');
   const answer = await fetch(`${urlOf(node)}/api/${path}`, {
-    ...{ method, body: JSON.stringify(body) },
+    method,
+    body: JSON.stringify(body),
     headers: {
       'content-type': 'application/json',
       ...(user && { authorization: `Basic ${btoa(`${user}:${PASSWORD}`)}` }),

@@ -81,9 +81,20 @@ async function next(channel, queue) {
 test('a message comes back to a receiver as it was sent, whatever its body', () =>
   withClients(async ({ connection }) => {
     const fields = {
-      ...{ durable: true, priority: 3, ttl: 600_000, message_id: 7, correlation_id: Buffer.alloc(16, 1), to: 'them' },
-      ...{ subject: 'süß', reply_to: '/queues/r', content_type: 'a/b', group_id: 'g', group_sequence: 2 },
-      ...{ creation_time: new Date(1_700_000_000_123), absolute_expiry_time: new Date(4e12), reply_to_group_id: 'h' },
+      durable: true,
+      priority: 3,
+      ttl: 600_000,
+      message_id: 7,
+      correlation_id: Buffer.alloc(16, 1),
+      to: 'them',
+      subject: 'süß',
+      reply_to: '/queues/r',
+      content_type: 'a/b',
+      group_id: 'g',
+      group_sequence: 2,
+      creation_time: new Date(1_700_000_000_123),
+      absolute_expiry_time: new Date(4e12),
+      reply_to_group_id: 'h',
       application_properties: { n: -5, at: new Date(1234), bytes: Buffer.from([0, 255]), none: null, CC: 'ann' },
       footer: { sum: 'abc' },
     };
@@ -113,8 +124,14 @@ test('messages are converted between 1.0 and 0-9-1, both ways', () =>
   withClients(async ({ connection, channel }) => {
     const uuid = '550e8400-e29b-41d4-a716-446655440000';
     await send(connection, 'down', {
-      ...{ durable: true, priority: 2, ttl: 600_000, message_id: rhea.string_to_uuid(uuid), group_id: 'app' },
-      ...{ correlation_id: 'c'.repeat(300), creation_time: new Date(1_700_000_000_999), content_type: 'text/plain' },
+      durable: true,
+      priority: 2,
+      ttl: 600_000,
+      message_id: rhea.string_to_uuid(uuid),
+      group_id: 'app',
+      correlation_id: 'c'.repeat(300),
+      creation_time: new Date(1_700_000_000_999),
+      content_type: 'text/plain',
       application_properties: { n: -1, word: 'é' },
       message_annotations: { 'x-list': [true], other: 1 },
       body: data(Buffer.from('hello')),
@@ -123,8 +140,13 @@ test('messages are converted between 1.0 and 0-9-1, both ways', () =>
     expect([down.content.toString(), down.properties]).toEqual([
       'hello',
       {
-        ...{ deliveryMode: 2, priority: 2, expiration: '600000', messageId: `urn:uuid:${uuid}`, appId: 'app' },
-        ...{ timestamp: 1_700_000_000, contentType: 'text/plain' },
+        deliveryMode: 2,
+        priority: 2,
+        expiration: '600000',
+        messageId: `urn:uuid:${uuid}`,
+        appId: 'app',
+        timestamp: 1_700_000_000,
+        contentType: 'text/plain',
         headers: { n: -1, word: 'é', 'x-list': [true], 'x-correlation-id': 'c'.repeat(300) },
       },
     ]);
@@ -139,7 +161,10 @@ test('messages are converted between 1.0 and 0-9-1, both ways', () =>
     channel.sendToQueue('up', value.content, value.properties);
     const [up, again] = await receive(connection, '/queues/up').first(2);
     expect({ ...up.message }).toEqual({
-      ...{ durable: true, first_acquirer: true, message_id: rhea.string_to_uuid(uuid), reply_to: 'r' },
+      durable: true,
+      first_acquirer: true,
+      message_id: rhea.string_to_uuid(uuid),
+      reply_to: 'r',
       creation_time: new Date(17_000),
       application_properties: { n: 2 ** 40, word: 'é' },
       message_annotations: { 'x-table': { kept: 1 }, 'x-basic-type': 'order', 'x-exchange': '', 'x-routing-key': 'up' },

@@ -33,8 +33,15 @@ function take(
     await store.put(name, bytes);
   };
   return takeSnapshot({
-    ...{ storage, meta, cluster, store: { ...store, put }, name: 'one', server: 'test' },
-    ...{ clock: systemClock, random: systemRandom, signal: new AbortController().signal },
+    storage,
+    meta,
+    cluster,
+    store: { ...store, put },
+    name: 'one',
+    server: 'test',
+    clock: systemClock,
+    random: systemRandom,
+    signal: new AbortController().signal,
     ask: async (request) => [storage.pauseForSnapshot(request)],
     ...own,
   });

@@ -2,15 +2,18 @@ import { isDeepStrictEqual } from 'node:util';
 import { type Row, shown } from '../asker.ts';
 
 const PROPERTIES = {
-  ...{
-    contentType: 'text/plain',
-    contentEncoding: 'utf-8',
-    deliveryMode: 2,
-    priority: 4,
-    correlationId: 'c',
-    replyTo: 'r',
-  },
-  ...{ expiration: '600000', messageId: 'm', timestamp: 1_700_000_000, type: 't', userId: 'guest', appId: 'app' },
+  contentType: 'text/plain',
+  contentEncoding: 'utf-8',
+  deliveryMode: 2,
+  priority: 4,
+  correlationId: 'c',
+  replyTo: 'r',
+  expiration: '600000',
+  messageId: 'm',
+  timestamp: 1_700_000_000,
+  type: 't',
+  userId: 'guest',
+  appId: 'app',
   headers: {
     text: 'ü',
     small: -1,

@@ -21,12 +21,18 @@ interface Target {
 
 const SEGMENTS: Target = { what: "the journal's segment files", dir: `${JOURNAL}/segments`, files: /./, count: 10 };
 const JOURNAL_LOG: Target = {
-  ...{ what: "the journal's write-ahead log or checkpoint", dir: JOURNAL, files: /^(wal\/.|checkpoint$)/, count: 1 },
+  what: "the journal's write-ahead log or checkpoint",
+  dir: JOURNAL,
+  files: /^(wal\/.|checkpoint$)/,
+  count: 1,
   refusal: { says: /CORRUPT[\s\S]*restores its copies/, follow: startWithEmptyJournal },
 };
 const META_STATE: Target = { what: "Meta's state", dir: 'raft/rows', files: /\.(ldb|log)$|^MANIFEST/, count: 2 };
 const RAFT_LOG: Target = {
-  ...{ what: 'the Raft log', dir: 'raft/log', files: /\.log$/, count: 1 },
+  what: 'the Raft log',
+  dir: 'raft/log',
+  files: /\.log$/,
+  count: 1,
   refusal: { says: /CORRUPT[\s\S]*Remove this member/, follow: ({ nodes }, id) => nodes.replace(id) },
 };
 

@@ -16,7 +16,9 @@ export async function expectRestored(load: ExactlyOnce, restored: Network): Prom
   for (const [index, { name, groupId, results }] of load.processors.entries()) {
     const client = new Client(restored);
     const { topics } = await client.ask<{ topics: [{ partitions: [{ committedOffset: number }] }] }>('OffsetFetch', {
-      ...{ groupId, requireStable: true, topics: [{ name: TOPICS.input, partitionIndexes: [index] }] },
+      groupId,
+      requireStable: true,
+      topics: [{ name: TOPICS.input, partitionIndexes: [index] }],
     });
     client.close();
     const position = Math.max(0, topics[0].partitions[0].committedOffset);

@@ -7,7 +7,9 @@ const commitRow = rowsOf('OffsetCommit');
 function commit(groupId: string, member: Member = NOBODY, offset: Message = {}, rest: Message = {}): Message {
   const { name = 'known', ...partition } = offset;
   return {
-    ...{ groupId, memberId: member.memberId, generationIdOrMemberEpoch: member.generationId },
+    groupId,
+    memberId: member.memberId,
+    generationIdOrMemberEpoch: member.generationId,
     topics: [{ name, partitions: [{ partitionIndex: 0, committedOffset: 1, committedMetadata: '', ...partition }] }],
     ...rest,
   };

@@ -8,7 +8,8 @@ function create(name: string, rest: Message = {}, request: Message = {}): Messag
 }
 const config = (name: string, value: string | null): Message => ({ configs: [{ name, value }] });
 const assigned = (...brokers: number[][]): Message => ({
-  ...{ numPartitions: -1, replicationFactor: -1 },
+  numPartitions: -1,
+  replicationFactor: -1,
   assignments: brokers.map((brokerIds, partitionIndex) => ({ partitionIndex, brokerIds })),
 });
 

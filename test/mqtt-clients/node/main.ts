@@ -36,7 +36,10 @@ function at(id: string): Connection {
 const steps: Record<string, (words: Words) => unknown> = {
   connect: async ({ id, version, clean, will }) => {
     const client = mqtt.connect(`mqtt://${broker}`, {
-      ...{ clientId: id, protocolVersion: version, clean, reconnectPeriod: 0 },
+      clientId: id,
+      protocolVersion: version,
+      clean,
+      reconnectPeriod: 0,
       ...(will && { will: { ...will, payload: Buffer.from(will.payload) } }),
       ...(version === 5 && !clean && { properties: { sessionExpiryInterval: 600 } }),
     });

@@ -42,15 +42,27 @@ export async function startApacheRocketMq({ settings, flags }: Options): Promise
   };
   await write('namesrv.conf', { listenPort: remoting });
   await write('broker.conf', {
-    ...{ namesrvAddr, listenPort: brokerPort, brokerName: 'broker-a', brokerIP1: '127.0.0.1', brokerIP2: '127.0.0.1' },
-    ...{ flushDiskType: 'SYNC_FLUSH', mappedFileSizeCommitLog: 2 ** 28, enablePropertyFilter: true },
+    namesrvAddr,
+    listenPort: brokerPort,
+    brokerName: 'broker-a',
+    brokerIP1: '127.0.0.1',
+    brokerIP2: '127.0.0.1',
+    flushDiskType: 'SYNC_FLUSH',
+    mappedFileSizeCommitLog: 2 ** 28,
+    enablePropertyFilter: true,
     diskMaxUsedSpaceRatio: 95,
     ...settings,
   });
   const proxy = {
-    ...{ proxyMode: 'local', rocketMQClusterName: 'DefaultCluster', namesrvAddr, grpcServerPort: grpc },
-    ...{ localServeAddr: '127.0.0.1', useEndpointPortFromRequest: true, enableTopicMessageTypeCheck: false },
-    ...{ minInvisibleTimeMillsForRecv: 1000, grpcClientConsumerMinLongPollingTimeoutMillis: 500 },
+    proxyMode: 'local',
+    rocketMQClusterName: 'DefaultCluster',
+    namesrvAddr,
+    grpcServerPort: grpc,
+    localServeAddr: '127.0.0.1',
+    useEndpointPortFromRequest: true,
+    enableTopicMessageTypeCheck: false,
+    minInvisibleTimeMillsForRecv: 1000,
+    grpcClientConsumerMinLongPollingTimeoutMillis: 500,
   };
   await writeFile(join(home, 'proxy.json'), JSON.stringify(proxy));
   const words = [

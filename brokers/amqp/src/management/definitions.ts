@@ -15,7 +15,9 @@ const exportAll: Endpoint['handle'] = async (call) => {
   const { catalog } = call.topology;
   const bindings = [...queues, ...visibleExchanges(call)].flatMap(({ id }) => [...catalog.bindingsTo(id)]);
   return ok({
-    ...{ product_name: 'RobustMQ', rabbit_version: RABBITMQ_VERSION, rabbitmq_version: RABBITMQ_VERSION },
+    product_name: 'RobustMQ',
+    rabbit_version: RABBITMQ_VERSION,
+    rabbitmq_version: RABBITMQ_VERSION,
     vhosts: call.hosts.map(({ name }) => ({ name })),
     policies: call.hosts.flatMap(({ name }) => [
       ...policiesOut(

@@ -30,8 +30,13 @@ export async function listing<T extends { readonly name: string }>(
     throw badRequest(`page must be at least 1, and page_size must be 1 to ${MAX_PAGE_SIZE}`);
   const items = await mapInBatches(call, filtered.slice((page - 1) * size, page * size), narrow);
   return ok({
-    ...{ items, item_count: items.length, filtered_count: filtered.length, total_count: all.length },
-    ...{ page, page_size: size, page_count: Math.ceil(filtered.length / size) },
+    items,
+    item_count: items.length,
+    filtered_count: filtered.length,
+    total_count: all.length,
+    page,
+    page_size: size,
+    page_count: Math.ceil(filtered.length / size),
   });
 }
 

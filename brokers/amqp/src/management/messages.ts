@@ -77,9 +77,14 @@ export const messageEndpoints: readonly Endpoint[] = [
         const shown = Buffer.from(message.body.subarray(0, Number(truncate)));
         const isText = encoding !== 'base64' && isUtf8(shown);
         return {
-          ...{ payload_bytes: message.body.length, redelivered, exchange: message.exchange },
-          ...{ routing_key: message.routingKey, message_count: left, properties: propertiesOut(message.properties) },
-          ...{ payload: shown.toString(isText ? 'utf8' : 'base64'), payload_encoding: isText ? 'string' : 'base64' },
+          payload_bytes: message.body.length,
+          redelivered,
+          exchange: message.exchange,
+          routing_key: message.routingKey,
+          message_count: left,
+          properties: propertiesOut(message.properties),
+          payload: shown.toString(isText ? 'utf8' : 'base64'),
+          payload_encoding: isText ? 'string' : 'base64',
         };
       });
       for (const { delivery } of taken) delivery.settle(outcome);

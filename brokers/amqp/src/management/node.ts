@@ -17,17 +17,19 @@ export const nodeEndpoints: readonly Endpoint[] = [
     const sum = (name: string): number => queues.reduce((total, queue) => total + Number(queue[name] ?? 0), 0);
     const counts = ['messages', 'messages_ready', 'messages_unacknowledged'];
     return ok({
-      ...{ product_name: 'RobustMQ', rabbitmq_version: RABBITMQ_VERSION, management_version: RABBITMQ_VERSION },
-      ...{
-        cluster_name: call.managed.ctx.node.clusterId,
-        node: nodeName(call),
-        message_stats: {},
-        disable_stats: false,
-      },
+      product_name: 'RobustMQ',
+      rabbitmq_version: RABBITMQ_VERSION,
+      management_version: RABBITMQ_VERSION,
+      cluster_name: call.managed.ctx.node.clusterId,
+      node: nodeName(call),
+      message_stats: {},
+      disable_stats: false,
       queue_totals: Object.fromEntries(counts.map((name) => [name, sum(name)])),
       object_totals: {
-        ...{ queues: queues.length, exchanges: visibleExchanges(call).length },
-        ...{ consumers: sum('consumers'), connections: connectionsOf(call).length },
+        queues: queues.length,
+        exchanges: visibleExchanges(call).length,
+        consumers: sum('consumers'),
+        connections: connectionsOf(call).length,
       },
     });
   }),
@@ -120,8 +122,13 @@ function connectionsOf(call: Call): Listed[] {
     const { peer, user, clientId, connectedMs } = client;
     const [name, colon] = [`${peer} -> ${node}`, peer.lastIndexOf(':')];
     const json = {
-      ...{ name, node, user, state: 'running', connected_at: Math.round(now - connectedMs) },
-      ...{ peer_host: peer.slice(0, colon), peer_port: Number(peer.slice(colon + 1)) },
+      name,
+      node,
+      user,
+      state: 'running',
+      connected_at: Math.round(now - connectedMs),
+      peer_host: peer.slice(0, colon),
+      peer_port: Number(peer.slice(colon + 1)),
       client_properties: { connection_name: clientId },
     };
     return { name, json, connection };

@@ -81,7 +81,11 @@ export function policiesOut(
     group.names.push(name.replaceAll(/[\\^$.*+?()[\]{}|]/g, '\\$&'));
   }
   return [...groups.values()].map(({ policy, names }, i) => ({
-    ...{ vhost, name: `${kind}-${i + 1}`, pattern: `^(${names.join('|')})$`, 'apply-to': kind, priority: 0 },
+    vhost,
+    name: `${kind}-${i + 1}`,
+    pattern: `^(${names.join('|')})$`,
+    'apply-to': kind,
+    priority: 0,
     definition: tableOut(new Map([...policy].map(([name, field]) => [name.replace(/^x-/, ''), field]))),
   }));
 }

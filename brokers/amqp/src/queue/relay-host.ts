@@ -181,7 +181,11 @@ class RelaySession {
   async #consume({ id, exclusive, arguments: table }: RelayCommand & { readonly type: 'consume' }): Promise<void> {
     const remote: RemoteConsumer = { limit: 0, sent: 0 };
     remote.subscription = await this.#queue.consume({
-      ...{ tag: '', noAck: false, exclusive, arguments: decodeTable(table), cancelled() {} },
+      tag: '',
+      noAck: false,
+      exclusive,
+      arguments: decodeTable(table),
+      cancelled() {},
       credit: () => (this.#eventBytes >= RELAY_BYTES ? 0 : remote.limit - remote.sent),
       deliver: (delivery) => {
         remote.sent++;

@@ -175,8 +175,16 @@ export class Catalog {
     this.#hosts.set(vhost, host);
     for (const [name, type] of Object.entries(PREDECLARED))
       this.#addExchange(host, {
-        ...{ kind: 'exchange', vhost, name, id: `${name}@${vhost}`, type, routing: type },
-        ...{ durable: true, autoDelete: false, internal: false, arguments: [] },
+        kind: 'exchange',
+        vhost,
+        name,
+        id: `${name}@${vhost}`,
+        type,
+        routing: type,
+        durable: true,
+        autoDelete: false,
+        internal: false,
+        arguments: [],
       });
     return host;
   }

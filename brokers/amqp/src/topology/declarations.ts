@@ -18,9 +18,23 @@ const QUEUE_ARGUMENTS = [
 ];
 
 const TYPE_NAMES: Readonly<Record<FieldValue['type'], string>> = {
-  ...{ t: 'bool', b: 'byte', B: 'unsignedbyte', s: 'short', u: 'unsignedshort', I: 'signedint', i: 'unsignedint' },
-  ...{ l: 'long', f: 'float', d: 'double', D: 'decimal', T: 'timestamp', S: 'longstr', x: 'binary' },
-  ...{ A: 'array', F: 'table', V: 'void' },
+  t: 'bool',
+  b: 'byte',
+  B: 'unsignedbyte',
+  s: 'short',
+  u: 'unsignedshort',
+  I: 'signedint',
+  i: 'unsignedint',
+  l: 'long',
+  f: 'float',
+  d: 'double',
+  D: 'decimal',
+  T: 'timestamp',
+  S: 'longstr',
+  x: 'binary',
+  A: 'array',
+  F: 'table',
+  V: 'void',
 };
 
 export function typeNameOf(field: FieldValue): string {

@@ -58,7 +58,12 @@ export class TopologyRows {
     const { clock, random, logger } = this.#world;
     let head = 0;
     this.#rows = await FollowedRows.open({
-      ...{ meta, prefix: '', codec, clock, random, logger },
+      meta,
+      prefix: '',
+      codec,
+      clock,
+      random,
+      logger,
       took: (key, known) => {
         if (known?.row.kind === 'head') head = known.revision;
         else took(key, known?.row);

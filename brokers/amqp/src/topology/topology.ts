@@ -229,8 +229,13 @@ export class Topology {
     const { vhost, routing } = source;
     const key = bindingKeyOf(source.id, destination.id, routingKey, link.arguments);
     const entry: BindingEntry = {
-      ...{ kind: 'binding', vhost, source: source.id, destination: destination.id },
-      ...{ routing, routingKey, arguments: saveTable(link.arguments) },
+      kind: 'binding',
+      vhost,
+      source: source.id,
+      destination: destination.id,
+      routing,
+      routingKey,
+      arguments: saveTable(link.arguments),
     };
     const node = nodeOf(destination);
     while (this.#hasBothEnds(entry)) {

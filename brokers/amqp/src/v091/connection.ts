@@ -107,7 +107,10 @@ export class Connection implements ClientConnection, Transport, Deadline {
     if (client === undefined || hasEnded) return undefined;
     const queues = channels?.all().flatMap(({ consumers }) => [...consumers.values()].map(({ queue }) => queue)) ?? [];
     return {
-      ...{ protocol: 'amqp', clientId: client.id, user: client.principal.name, peer: this.#address },
+      protocol: 'amqp',
+      clientId: client.id,
+      user: client.principal.name,
+      peer: this.#address,
       connectedMs: Math.round(this.#services.clock.monotonic() - this.#since),
       subscriptions: { count: queues.length, filters: queues.slice(0, LISTED_QUEUES) },
     };

@@ -191,7 +191,12 @@ export class Session {
     if (this.hasEnded) return;
     this.vhost = vhost;
     this.channels = new Channels({
-      ...{ host, client, random, uncommitted, budget: this.budget, transport: this.#transport },
+      host,
+      client,
+      random,
+      uncommitted,
+      budget: this.budget,
+      transport: this.#transport,
       limits: { ...settings, maxChannels: this.tuning.channelMax },
       now: () => this.#services.clock.monotonic(),
       fail: (error, cause) => this.fail(error, cause),

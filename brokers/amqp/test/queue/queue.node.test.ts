@@ -350,7 +350,9 @@ test('a backlog in memory leaves room for other queues, and what is lost is coun
   const { storage } = await site();
   const { declare } = storeOn(
     {
-      ...{ storage, node: { id: 1 }, logger: { ...silentLogger, info: log, warn: log } },
+      storage,
+      node: { id: 1 },
+      logger: { ...silentLogger, info: log, warn: log },
       metrics: { ...unreadMetrics, counter: (name) => (counters[name] = { value: 0 }) },
     },
     { maxQueueMemoryBytes: 100_000 },

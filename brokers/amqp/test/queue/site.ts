@@ -32,8 +32,10 @@ export function storeOn(node, config = {}, steps = { crashed: false }) {
   const timer = (ms, run) => systemClock.timer(ms, () => steps.crashed || run());
   const store = openQueueStore(
     {
-      ...{ clock: { monotonic: () => systemClock.monotonic(), wall: () => systemClock.wall(), timer } },
-      ...{ random: systemRandom, logger: silentLogger, metrics: unreadMetrics },
+      clock: { monotonic: () => systemClock.monotonic(), wall: () => systemClock.wall(), timer },
+      random: systemRandom,
+      logger: silentLogger,
+      metrics: unreadMetrics,
       memory: new MemoryShare('test', 1 << 24),
       config: { maxQueueMemoryBytes: 1 << 26, keepAcknowledgedMs: -1, ...config },
       ...node,
@@ -101,7 +103,11 @@ class Client {
     const got = [];
     const seen = { got, limit, isCancelled: false, bodies: () => got.map(bodyOf) };
     const subscription = await this.queue.consume({
-      ...{ tag: 't', noAck: false, exclusive: false, arguments: fields(args), ...more },
+      tag: 't',
+      noAck: false,
+      exclusive: false,
+      arguments: fields(args),
+      ...more,
       credit: () => seen.limit - got.length,
       deliver: (delivery) => {
         got.push(delivery);

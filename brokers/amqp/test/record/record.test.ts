@@ -16,7 +16,9 @@ const texts = 'contentType contentEncoding correlationId replyTo expiration mess
 const properties = fc.record(
   {
     ...Object.fromEntries(texts.split(' ').map((name) => [name, text])),
-    ...{ deliveryMode: fc.nat(255), priority: fc.nat(255), timestamp: fc.bigInt(0n, 2n ** 64n - 1n) },
+    deliveryMode: fc.nat(255),
+    priority: fc.nat(255),
+    timestamp: fc.bigInt(0n, 2n ** 64n - 1n),
     headers: fc.array(fc.tuple(fc.oneof(text, reserved), field), { maxLength: 5 }).map((all) => new Map(all)),
   },
   { requiredKeys: [] },

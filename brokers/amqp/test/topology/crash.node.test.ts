@@ -20,14 +20,12 @@ async function open(meta, topics, step = (write) => write()) {
     close: async () => {},
   };
   const ctx = {
-    ...{
-      config: {},
-      clock: systemClock,
-      random: systemRandom,
-      logger: silentLogger,
-      metrics: unreadMetrics,
-      node: { id: 1 },
-    },
+    config: {},
+    clock: systemClock,
+    random: systemRandom,
+    logger: silentLogger,
+    metrics: unreadMetrics,
+    node: { id: 1 },
     authorizer: { authorize: () => true },
     meta: {
       ...Object.fromEntries(['get', 'list', 'watch'].map((name) => [name, meta[name].bind(meta)])),

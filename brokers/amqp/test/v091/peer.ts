@@ -52,12 +52,24 @@ export const PUBLISH = {
   immediate: false,
 } as const;
 export const CONSUME: Method<'basic.consume'> = {
-  ...{ name: 'basic.consume', queue: 'q', consumerTag: 'c', arguments: NO_FIELDS },
-  ...{ noLocal: false, noAck: false, exclusive: false, noWait: false },
+  name: 'basic.consume',
+  queue: 'q',
+  consumerTag: 'c',
+  arguments: NO_FIELDS,
+  noLocal: false,
+  noAck: false,
+  exclusive: false,
+  noWait: false,
 };
 export const DECLARE: Method<'queue.declare'> = {
-  ...{ name: 'queue.declare', queue: 'q', arguments: NO_FIELDS },
-  ...{ passive: false, durable: false, exclusive: false, autoDelete: false, noWait: false },
+  name: 'queue.declare',
+  queue: 'q',
+  arguments: NO_FIELDS,
+  passive: false,
+  durable: false,
+  exclusive: false,
+  autoDelete: false,
+  noWait: false,
 };
 
 export function framesOf(channel: number, method: Method, content?: Content): Buffer {
@@ -97,7 +109,11 @@ export class Peer {
     const closed = Promise.withResolvers<unknown>();
     this.closed = closed.promise;
     this.services = {
-      ...{ settings: SETTINGS, clusterId: 'test', clock, random: systemRandom, logger: silentLogger },
+      settings: SETTINGS,
+      clusterId: 'test',
+      clock,
+      random: systemRandom,
+      logger: silentLogger,
       hosts: { open: async () => this.host },
       memory: new MemoryShare('inflight', 64 * 2 ** 20),
       uncommitted: new MemoryShare('uncommitted', 64 * 2 ** 20),

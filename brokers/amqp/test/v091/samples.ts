@@ -29,7 +29,18 @@ const VALUES: readonly FieldValue[] = [
 export const EVERY_TYPE: FieldTable = new Map(VALUES.map((field) => [field.type, field]));
 
 export const EVERY_PROPERTY: Required<Properties> = {
-  ...{ contentType: 'text/plain', contentEncoding: 'utf-8', headers: EVERY_TYPE, deliveryMode: 2, priority: 0 },
-  ...{ correlationId: '😀', replyTo: '', expiration: '1000', messageId: 'm', timestamp: 1_700_000_000n },
-  ...{ type: 't', userId: 'guest', appId: 'a', clusterId: 'c' },
+  contentType: 'text/plain',
+  contentEncoding: 'utf-8',
+  headers: EVERY_TYPE,
+  deliveryMode: 2,
+  priority: 0,
+  correlationId: '😀',
+  replyTo: '',
+  expiration: '1000',
+  messageId: 'm',
+  timestamp: 1_700_000_000n,
+  type: 't',
+  userId: 'guest',
+  appId: 'a',
+  clusterId: 'c',
 };

@@ -286,7 +286,10 @@ export class Access implements Authenticator, Authorizer, AccessControl {
     if (principal !== undefined && protocol === 'admin') return;
     const name = principal?.name ?? user;
     this.#options.audit?.({
-      ...{ event: 'login', allowed: principal !== undefined, protocol, host },
+      event: 'login',
+      allowed: principal !== undefined,
+      protocol,
+      host,
       ...(name !== undefined && { user: name }),
       ...(clientId !== undefined && { clientId }),
     });
@@ -434,7 +437,9 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   /** The principal has no role: a user's role is looked up on each request. */
   #principal({ host, clientId }: Login, name: string): Principal {
     return {
-      ...{ name, tenant: DEFAULT_TENANT, host: canonicalHost(host) },
+      name,
+      tenant: DEFAULT_TENANT,
+      host: canonicalHost(host),
       ...(clientId !== undefined && { clientId }),
     };
   }

@@ -24,7 +24,9 @@ export function auditEventOf(
   about: string | undefined = resource.type === 'cluster' ? resource.about : undefined,
 ): AuditEvent {
   return {
-    ...{ event, allowed, user },
+    event,
+    allowed,
+    user,
     ...(host !== undefined && { host }),
     ...(clientId !== undefined && { clientId }),
     resource: resource.type,

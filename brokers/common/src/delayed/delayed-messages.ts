@@ -224,7 +224,8 @@ export class DelayedMessages implements Later {
     const { topic, record, when, by, author, mqttName } = message;
     const shard = message.shard ?? (record.key === null ? turn % topic.shards : undefined);
     const address = {
-      ...{ topic: topic.name, topicId: topic.id },
+      topic: topic.name,
+      topicId: topic.id,
       ...(shard !== undefined && { shard }),
       ...('cron' in when && when),
       ...(by !== undefined && { by }),

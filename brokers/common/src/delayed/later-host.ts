@@ -125,7 +125,10 @@ export class LaterHost {
   async #start(): Promise<void> {
     const { storage, clock, logger, metrics, nodes } = this.#options;
     this.#coordinator = await Coordinator.open<LaterState, LaterCommand, LaterOut>({
-      ...{ storage, clock, logger, metrics },
+      storage,
+      clock,
+      logger,
+      metrics,
       topic: '__later',
       machine: laterMachine,
       followsWallClock: true,

@@ -149,7 +149,10 @@ async function openOne(settings: ListenerSettings, options: ListenersOptions, li
   }
 
   const listener = await TcpListener.bind({
-    ...{ protocol, host, port, setting },
+    protocol,
+    host,
+    port,
+    setting,
     connection: (socket) => {
       if (limiter.admit(socket)) void handshake(socket);
     },

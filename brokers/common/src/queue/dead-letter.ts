@@ -56,9 +56,15 @@ export function historyOf({ headers }: StoredRecord): (History & { readonly retr
   const topic = text('topic');
   if (topic === undefined) return undefined;
   return {
-    ...{ topic, shard: number('shard'), offset: number('offset'), timestamp: number('timestamp') },
-    ...{ kind: text('kind') ?? '', consumer: text('consumer') ?? '', reason: text('reason') ?? '' },
-    ...{ deliveries: number('deliveries'), retries: number('retries') },
+    topic,
+    shard: number('shard'),
+    offset: number('offset'),
+    timestamp: number('timestamp'),
+    kind: text('kind') ?? '',
+    consumer: text('consumer') ?? '',
+    reason: text('reason') ?? '',
+    deliveries: number('deliveries'),
+    retries: number('retries'),
     ...(text('omitted') === 'true' && { omitted: true }),
   };
 }

@@ -59,7 +59,9 @@ export function describe(state: QueueState, command: CommandOf<'describe'>, now:
     .map(({ source }) => source)
     .filter(({ topicId, shard }) => queue.starts.get(topicId)?.[shard] === undefined);
   return answer(command, {
-    ...{ name: partsOf(queue.id).name, settings: queue.settings, own: queue.own },
+    name: partsOf(queue.id).name,
+    settings: queue.settings,
+    own: queue.own,
     members: [...queue.members(now).values()].map(({ until: _, ...member }) => member),
     positions: [...begun, ...later].map((source) => positionOf(queue, source)),
   });
@@ -151,8 +153,12 @@ function positionOf(queue: Queue, source: Source): QueuePosition {
   const inState = (wanted: string): number => entries.filter(({ state }) => state === wanted).length;
   const next = window?.next ?? queue.startOf(source);
   return {
-    ...{ ...source, floor: window?.floor ?? next, next },
-    ...{ taken: inState('taken'), available: inState('available'), dying: inState('dying') },
+    ...source,
+    floor: window?.floor ?? next,
+    next,
+    taken: inState('taken'),
+    available: inState('available'),
+    dying: inState('dying'),
   };
 }
 

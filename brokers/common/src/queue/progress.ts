@@ -37,7 +37,8 @@ export function resume(state: QueueState, command: CommandOf<'resume'>): Step<An
   const unfinished = (window?.entries() ?? []).filter(({ state }) => state !== 'dying');
   const next = window?.next ?? queue.startOf(command);
   return answer(command, {
-    ...{ next, floor: window?.floor ?? next },
+    next,
+    floor: window?.floor ?? next,
     unfinished: unfinished.map(({ offset, deliveries }) => [offset, deliveries] as const),
   });
 }

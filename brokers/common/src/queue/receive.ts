@@ -161,8 +161,12 @@ async function takeFrom(
   }));
   const maxDeliveries = settings.maxDeliveries ?? shard.topic.settings.maxDeliveries ?? DEFAULT_MAX_DELIVERIES;
   const { taken, expired } = await ask(queue, 'take', {
-    ...{ ...sourceOf(shard), stretch: { from, to, messages } },
-    ...{ consumer, max, maxDeliveries, visibilityMs },
+    ...sourceOf(shard),
+    stretch: { from, to, messages },
+    consumer,
+    max,
+    maxDeliveries,
+    visibilityMs,
   });
   counters.expired.value += expired;
   const batches = new Set<Uint8Array>();

@@ -78,7 +78,9 @@ export class SchemaStore {
   static async open(options: StoreOptions): Promise<SchemaStore> {
     const store = new SchemaStore(options);
     store.#rows = await FollowedRows.open({
-      ...{ ...options, prefix: PREFIX, codec },
+      ...options,
+      prefix: PREFIX,
+      codec,
       took: (key, known) => {
         store.#index(key, known?.row);
         if (key === HEAD) store.#headRevision = known?.revision ?? 0;

@@ -71,7 +71,9 @@ export class Lanes<Command extends Asked> {
     const name = `${this.#process}.${++this.#count}`;
     const isClosed = (): boolean => this.#isClosed;
     return new Lane<Command>({
-      ...{ clock, logger, bytesOf },
+      clock,
+      logger,
+      bytesOf,
       get isClosed() {
         return isClosed();
       },

@@ -4,7 +4,8 @@ import { format } from '../../src/schemas/json/format.ts';
 
 const compile = (schema, imports = {}) =>
   format.compile({
-    ...{ type: 'JSON', schema: JSON.stringify(schema) },
+    type: 'JSON',
+    schema: JSON.stringify(schema),
     imports: Object.entries(imports).map(([name, one]) => ({ name, schema: JSON.stringify(one) })),
   });
 const misfit = (schema, value) => format.misfit(schema, Buffer.from(JSON.stringify(value)), false);
@@ -55,12 +56,21 @@ test('a reader that is called compatible takes every document that the writer ta
     const keywords = {
       type: fc.constantFrom('object', 'array', 'string', 'number', 'integer', ['string', 'null']),
       enum: fc.subarray(values, { minLength: 1, maxLength: 3 }),
-      ...{ minimum: fc.nat(1), exclusiveMaximum: fc.nat(2), multipleOf: fc.constantFrom(0.5, 1, 2) },
-      ...{ minLength: fc.nat(2), maxItems: fc.nat(2), uniqueItems: fc.boolean(), required: fc.subarray(['a', 'b']) },
+      minimum: fc.nat(1),
+      exclusiveMaximum: fc.nat(2),
+      multipleOf: fc.constantFrom(0.5, 1, 2),
+      minLength: fc.nat(2),
+      maxItems: fc.nat(2),
+      uniqueItems: fc.boolean(),
+      required: fc.subarray(['a', 'b']),
       properties: fc.record({ a: inner, xa: inner }, { requiredKeys: [] }),
       patternProperties: fc.record({ '^x': inner, a$: inner }, { requiredKeys: [] }),
-      ...{ additionalProperties: inner, additionalItems: inner, items: fc.oneof(inner, fc.tuple(inner)), not: inner },
-      ...{ anyOf: fc.tuple(inner, inner), allOf: fc.tuple(inner, inner) },
+      additionalProperties: inner,
+      additionalItems: inner,
+      items: fc.oneof(inner, fc.tuple(inner)),
+      not: inner,
+      anyOf: fc.tuple(inner, inner),
+      allOf: fc.tuple(inner, inner),
     };
     const one = fc.oneof(...Object.entries(keywords).map(([name, value]) => fc.tuple(fc.constant(name), value)));
     return { schema: fc.array(one, { maxLength: 3 }).map(Object.fromEntries) };

@@ -6,7 +6,8 @@ import { format } from '../../src/schemas/protobuf/format.ts';
 
 const compile = (schema, imports = {}) =>
   format.compile({
-    ...{ type: 'PROTOBUF', schema },
+    type: 'PROTOBUF',
+    schema,
     imports: Object.entries(imports).map(([name, text]) => ({ name, schema: text })),
   });
 const three = (body) => `syntax = "proto3"; message M { ${body} }`;
@@ -107,7 +108,10 @@ test('what protobufjs writes fits; a damaged payload that still fits, protobufjs
   const [ours, theirs] = [compile(RICH), protobuf.parse(RICH).root.lookupType('a.b.M')];
   const inner = fc.record({ d: fc.array(fc.double()) });
   const values = fc.record({
-    ...{ s: fc.string({ unit: 'grapheme' }), n: fc.array(fc.integer()), f: fc.nat(), in: inner },
+    s: fc.string({ unit: 'grapheme' }),
+    n: fc.array(fc.integer()),
+    f: fc.nat(),
+    in: inner,
     byName: fc.dictionary(fc.constantFrom('k', 'l'), inner),
   });
   fc.assert(

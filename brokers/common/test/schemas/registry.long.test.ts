@@ -13,7 +13,9 @@ const codeOf = (promise) => promise.then(() => 'ok').catch(({ code }) => code);
 /** A node's registry. `gate` is waited for by each event of its watch. */
 async function open(meta, { gate = () => {}, ...changed } = {}) {
   const own = {
-    ...{ get: (key) => meta.get(key), list: (page) => meta.list(page), commit: (change) => meta.commit(change) },
+    get: (key) => meta.get(key),
+    list: (page) => meta.list(page),
+    commit: (change) => meta.commit(change),
     async *watch(options) {
       for await (const events of meta.watch(options)) {
         await gate();
@@ -102,8 +104,12 @@ test('rules, references and deletion', async () => {
     verdicts[rule] = tried.map((conflicts) => conflicts.length === 0);
   }
   expect(verdicts).toEqual({
-    ...{ NONE: [true, true], BACKWARD: [true, true], BACKWARD_TRANSITIVE: [false, true] },
-    ...{ FORWARD: [true, false], FULL: [true, false], FULL_TRANSITIVE: [false, false] },
+    NONE: [true, true],
+    BACKWARD: [true, true],
+    BACKWARD_TRANSITIVE: [false, true],
+    FORWARD: [true, false],
+    FULL: [true, false],
+    FULL_TRANSITIVE: [false, false],
   });
 
   const outer = avro(record('Outer', { name: 'r', type: 'R' }), [{ name: 'R', subject: 's', version: -1 }]);

@@ -30,8 +30,14 @@ function twoNodes(isLost = () => false) {
       },
     };
     return new Lanes({
-      ...{ coordinator, node, clock: systemClock, random: systemRandom, logger: silentLogger },
-      ...{ nodes: { ...own, call }, service: 'test', bytesOf: () => 0 },
+      coordinator,
+      node,
+      clock: systemClock,
+      random: systemRandom,
+      logger: silentLogger,
+      nodes: { ...own, call },
+      service: 'test',
+      bytesOf: () => 0,
       pack: ({ text }) => ({ text }),
       unpack: async (packed) => packed,
     });

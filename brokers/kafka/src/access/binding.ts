@@ -60,7 +60,10 @@ export function bindingOf({ effect, user, host, operation, resource, name }: Acc
     resourceType,
     resourceName: resource === 'cluster' ? CLUSTER : isPrefix ? name.slice(0, -1) : name,
     patternType: isPrefix ? PREFIXED : LITERAL,
-    ...{ principal: USER + user, host, operation: code, permissionType },
+    principal: USER + user,
+    host,
+    operation: code,
+    permissionType,
   };
 }
 

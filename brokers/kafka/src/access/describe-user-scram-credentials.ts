@@ -30,7 +30,9 @@ export const describeUserScramCredentials: Api = defineApi({
       const credentialInfos = known.get(user) ?? [];
       const isKnown = credentialInfos.length > 0;
       return {
-        ...{ user, credentialInfos, errorCode: isKnown ? ERRORS.NONE : ERRORS.RESOURCE_NOT_FOUND },
+        user,
+        credentialInfos,
+        errorCode: isKnown ? ERRORS.NONE : ERRORS.RESOURCE_NOT_FOUND,
         errorMessage: isKnown ? null : `${user} has no SCRAM credentials`,
       };
     });

@@ -78,7 +78,8 @@ export class Identity {
     if (this.#authenticator?.meter === undefined || principal === undefined) return 0;
     if (this.#meter?.principal !== principal || this.#meter.clientId !== clientId)
       this.#meter = {
-        ...{ principal, clientId },
+        principal,
+        clientId,
         meter: this.#authenticator.meter(principal, { clientId, protocol: 'kafka' }),
       };
     return this.#meter.meter.take(use);

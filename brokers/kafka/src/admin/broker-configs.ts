@@ -22,8 +22,12 @@ export function brokerConfigs(context: RequestContext): readonly ShownConfig[] {
   return BROKER_CONFIGS.map(({ name, type, about, value }) => {
     const shown = { name, value: value(context) };
     return {
-      ...{ ...shown, readOnly: true, configSource: SOURCES.default, isSensitive: false },
-      ...{ configType: CONFIG_TYPES[type], documentation: about },
+      ...shown,
+      readOnly: true,
+      configSource: SOURCES.default,
+      isSensitive: false,
+      configType: CONFIG_TYPES[type],
+      documentation: about,
       synonyms: [{ ...shown, source: SOURCES.default }],
     };
   });

@@ -139,8 +139,13 @@ export function shownConfigs(topic: Topic, defaults: TopicSettings): readonly Sh
     const byDefault = isSetting(means) ? means.show(defaults) : means.always;
     return [
       {
-        ...{ name, value, readOnly: false, configSource: source, isSensitive: false },
-        ...{ configType: CONFIG_TYPES[type], documentation: about },
+        name,
+        value,
+        readOnly: false,
+        configSource: source,
+        isSensitive: false,
+        configType: CONFIG_TYPES[type],
+        documentation: about,
         synonyms: [...own, { name: broker ?? name, value: byDefault, source: SOURCES.default }],
       },
     ];

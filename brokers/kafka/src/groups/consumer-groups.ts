@@ -57,8 +57,14 @@ export function consumerGroups(groups: GroupCoordinator, storage: StorageAdapter
       });
       const answers = inSteps(id, offsets).map((some) =>
         groups.request<readonly ErrorName[]>(id, (to) => ({
-          ...{ type: 'commit', group: id, generation: -1, memberId: '', instanceId: null, retentionMs: -1 },
-          ...{ offsets: some, to },
+          type: 'commit',
+          group: id,
+          generation: -1,
+          memberId: '',
+          instanceId: null,
+          retentionMs: -1,
+          offsets: some,
+          to,
         })),
       );
       if ((await Promise.all(answers)).flat().some((error) => error !== 'NONE')) throw active(id);
@@ -66,7 +72,9 @@ export function consumerGroups(groups: GroupCoordinator, storage: StorageAdapter
     async delete(id) {
       for (;;) {
         const answer = await groups.request<ErrorName | 'more'>(id, (to) => ({
-          ...{ type: 'delete', group: id, to },
+          type: 'delete',
+          group: id,
+          to,
         }));
         if (answer === 'GROUP_ID_NOT_FOUND') throw unknown(id);
         if (answer === 'NON_EMPTY_GROUP') throw active(id);
@@ -117,7 +125,9 @@ function detailsOf(id: string, group: DescribedGroup): Omit<ConsumerGroupDetails
   const consumers = members.map(({ memberId, clientId, clientHost, assignment }) => {
     const assigned = protocolType === CONSUMER ? (assignedPartitions(assignment) ?? []) : [];
     return {
-      ...{ id: memberId, clientId, host: clientHost },
+      id: memberId,
+      clientId,
+      host: clientHost,
       assigned: assigned.flatMap(({ topic, partitions }) => partitions.map((shard) => ({ topic, shard }))),
     };
   });
@@ -127,7 +137,10 @@ function detailsOf(id: string, group: DescribedGroup): Omit<ConsumerGroupDetails
 /** Returns the sorted committed offsets in topics that still exist. */
 async function positionsOf(groups: GroupCoordinator, storage: StorageAdapter, id: string): Promise<GroupPosition[]> {
   const found = await groups.request<readonly FetchedOffset[]>(id, (to) => ({
-    ...{ type: 'offsets', group: id, positions: null, to },
+    type: 'offsets',
+    group: id,
+    positions: null,
+    to,
   }));
   return found
     .flatMap(({ topicId, partition, committed }) => {

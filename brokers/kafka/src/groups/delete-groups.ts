@@ -31,7 +31,9 @@ async function remove(name: string, context: RequestContext): Promise<ErrorName>
   if (isFailure(group)) return group.error;
   for (;;) {
     const answer = await callGroup<ErrorName | 'more'>(context, group.id, (to) => ({
-      ...{ type: 'delete', group: group.id, to },
+      type: 'delete',
+      group: group.id,
+      to,
     }));
     if (typeof answer === 'object') return answer.error;
     if (answer === 'GROUP_ID_NOT_FOUND') return removeShareGroup(group.id, context);

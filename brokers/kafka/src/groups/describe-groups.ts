@@ -38,12 +38,17 @@ async function describe(name: string, context: RequestContext) {
   if (answer === null) return unknown(failure('GROUP_ID_NOT_FOUND', `Group ${name} not found.`), context);
   if (isFailure(answer)) return refused(answer, '', context);
   return {
-    ...{ errorCode: ERRORS.NONE as number, groupState: answer.phase as string, protocolType: answer.protocolType },
+    errorCode: ERRORS.NONE as number,
+    groupState: answer.phase as string,
+    protocolType: answer.protocolType,
     protocolData: answer.phase === 'Stable' ? (answer.protocol ?? '') : '',
     members: answer.members.map((member) => ({
-      ...{ memberId: member.memberId, groupInstanceId: member.instanceId },
-      ...{ clientId: member.clientId, clientHost: `/${member.clientHost}` },
-      ...{ memberMetadata: member.metadata, memberAssignment: member.assignment },
+      memberId: member.memberId,
+      groupInstanceId: member.instanceId,
+      clientId: member.clientId,
+      clientHost: `/${member.clientHost}`,
+      memberMetadata: member.metadata,
+      memberAssignment: member.assignment,
     })),
   };
 }

@@ -18,7 +18,12 @@ export const heartbeat: Api = defineApi({
     const answer = isFailure(group)
       ? group
       : await callGroup<ErrorName>(context, group.id, (to) => ({
-          ...{ type: 'heartbeat', group: group.id, generation, memberId, instanceId, to },
+          type: 'heartbeat',
+          group: group.id,
+          generation,
+          memberId,
+          instanceId,
+          to,
         }));
     const error = typeof answer === 'string' ? answer : answer.error;
     // timeouts restart once the group is loaded, and clients do not expect this error from a heartbeat

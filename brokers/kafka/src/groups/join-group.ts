@@ -42,13 +42,21 @@ export const joinGroup: Api = defineApi({
     const answer = isFailure(group)
       ? group
       : await callGroupAndWait<JoinAnswer>(context, group.id, (to) => ({
-          ...{ type: 'join', group: group.id, memberId, instanceId, clientId, clientHost: context.clientHost },
-          ...{ sessionTimeoutMs, protocolType },
+          type: 'join',
+          group: group.id,
+          memberId,
+          instanceId,
+          clientId,
+          clientHost: context.clientHost,
+          sessionTimeoutMs,
+          protocolType,
           rebalanceTimeoutMs: request.rebalanceTimeoutMs,
           // copy the metadata, because the request buffer is not retained
           protocols: request.protocols.map(({ name, metadata }) => ({ name, metadata: Buffer.from(metadata) })),
           freshId: `${name}-${services.random.uuid()}`,
-          ...{ takesIdFirst: version >= 4, canSkipAssignment: version >= 9, to },
+          takesIdFirst: version >= 4,
+          canSkipAssignment: version >= 9,
+          to,
         }));
     const result = isFailure(answer) ? notJoined(answer.error, memberId) : answer;
     if (result.error !== 'NONE') services.metrics.error(ERRORS[result.error]);
@@ -66,7 +74,9 @@ export const joinGroup: Api = defineApi({
       skipAssignment: result.skipAssignment,
       memberId: result.memberId,
       members: result.members.map((member) => ({
-        ...{ memberId: member.memberId, groupInstanceId: member.instanceId, metadata: member.metadata },
+        memberId: member.memberId,
+        groupInstanceId: member.instanceId,
+        metadata: member.metadata,
       })),
     };
   },
@@ -161,7 +171,13 @@ function add(group: Group, id: string, command: JoinCommand, turn: StepContext):
   if (group.members.size === 0) group.protocolType = command.protocolType;
   if (group.initialDelay !== undefined) group.initialDelay.grew = true;
   const member: Member = {
-    ...{ id, instanceId, clientId, clientHost, assignment: NOTHING, syncing: undefined, hasSynced: false },
+    id,
+    instanceId,
+    clientId,
+    clientHost,
+    assignment: NOTHING,
+    syncing: undefined,
+    hasSynced: false,
     ...joiningBy(command),
     isNamed: instanceId !== null || command.memberId !== '',
   };

@@ -20,7 +20,9 @@ export const leaveGroup: Api = defineApi({
     const answer = isFailure(group)
       ? group
       : await callGroup<LeaveAnswer>(context, group.id, (to) => ({
-          ...{ type: 'leave', group: group.id, to },
+          type: 'leave',
+          group: group.id,
+          to,
           members: members.map(({ memberId, groupInstanceId: instanceId }) => ({ memberId, instanceId })),
         }));
     const { error, members: errors } = isFailure(answer) ? { error: answer.error, members: [] } : answer;

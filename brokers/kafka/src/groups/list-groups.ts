@@ -32,7 +32,10 @@ export const listGroups: Api = defineApi({
     return {
       errorCode: ERRORS.NONE,
       groups: groups.filter(isShown).map(({ group, protocolType, phase, groupType }) => ({
-        ...{ groupId: clientGroup(principal, group) ?? '', protocolType, groupState: phase, groupType },
+        groupId: clientGroup(principal, group) ?? '',
+        protocolType,
+        groupState: phase,
+        groupType,
       })),
     };
   },
@@ -48,7 +51,11 @@ async function allGroups(context: RequestContext): Promise<readonly TypedGroup[]
   try {
     const classic = await groups.requestAll<ListedGroup>((to) => ({ type: 'list', to }));
     const share = (await queues.list('here')).map(({ name, members }) => ({
-      ...{ group: name, protocolType: 'share', phase: stateOf(members), members, groupType: 'share' },
+      group: name,
+      protocolType: 'share',
+      phase: stateOf(members),
+      members,
+      groupType: 'share',
     }));
     return [...classic.map((group) => ({ ...group, groupType: 'classic' })), ...share];
   } catch (error) {

@@ -180,8 +180,10 @@ export class Group {
   described(): readonly DescribedMember[] {
     const isStable = this.phase === 'Stable';
     return [...this.members.values()].map((member) => ({
-      ...{ memberId: member.id, instanceId: member.instanceId },
-      ...{ clientId: member.clientId, clientHost: member.clientHost },
+      memberId: member.id,
+      instanceId: member.instanceId,
+      clientId: member.clientId,
+      clientHost: member.clientHost,
       metadata: isStable ? metadataOf(member, this.protocol) : NOTHING,
       assignment: member.assignment,
     }));
@@ -209,10 +211,18 @@ export class Group {
       if (stored.generation !== head.generation || head.protocol === null) continue;
       const { instanceId, clientId, clientHost, sessionTimeoutMs, rebalanceTimeoutMs } = stored;
       this.members.set(id, {
-        ...{ id, instanceId, clientId, clientHost, sessionTimeoutMs, rebalanceTimeoutMs },
+        id,
+        instanceId,
+        clientId,
+        clientHost,
+        sessionTimeoutMs,
+        rebalanceTimeoutMs,
         protocols: [{ name: head.protocol, metadata: Buffer.from(stored.metadata, 'base64') }],
         assignment: Buffer.from(stored.assignment, 'base64'),
-        ...{ joining: undefined, syncing: undefined, hasSynced: true, isNamed: true },
+        joining: undefined,
+        syncing: undefined,
+        hasSynced: true,
+        isNamed: true,
         expiresAt: now + sessionTimeoutMs,
       });
       if (instanceId !== null) this.instances.set(instanceId, id);

@@ -66,7 +66,10 @@ async function deleteAll(
   const subscribed = new Set<string>();
   for (let at = 0; at === 0 || at < positions.length; at += MAX_TOMBSTONES) {
     const answer = await callGroup<DeleteOffsetsAnswer>(context, group, (to) => ({
-      ...{ type: 'deleteOffsets', group, positions: positions.slice(at, at + MAX_TOMBSTONES), to },
+      type: 'deleteOffsets',
+      group,
+      positions: positions.slice(at, at + MAX_TOMBSTONES),
+      to,
     }));
     if (isFailure(answer) || answer.error !== 'NONE') return answer;
     for (const topic of answer.subscribed) subscribed.add(topic);

@@ -120,7 +120,10 @@ function asked(
 
 function shownOffset({ partition, isUnstable, committed: { offset, leaderEpoch, metadata } }: FetchedOffset) {
   return {
-    ...{ partitionIndex: partition, committedOffset: offset, committedLeaderEpoch: leaderEpoch, metadata },
+    partitionIndex: partition,
+    committedOffset: offset,
+    committedLeaderEpoch: leaderEpoch,
+    metadata,
     errorCode: ERRORS[isUnstable ? 'UNSTABLE_OFFSET_COMMIT' : 'NONE'] as number,
   };
 }

@@ -101,7 +101,12 @@ function headOf({ id, generation, protocolType, protocol, leader }: Group, since
 function rowOf({ id, generation, protocol }: Group, member: Member): StateRecord {
   const { instanceId, clientId, clientHost, sessionTimeoutMs, rebalanceTimeoutMs } = member;
   return memberRecord(id, member.id, {
-    ...{ generation, instanceId, clientId, clientHost, sessionTimeoutMs, rebalanceTimeoutMs },
+    generation,
+    instanceId,
+    clientId,
+    clientHost,
+    sessionTimeoutMs,
+    rebalanceTimeoutMs,
     metadata: Buffer.from(metadataOf(member, protocol)).toString('base64'),
     assignment: Buffer.from(member.assignment).toString('base64'),
   });
@@ -123,9 +128,16 @@ export function joined(group: Group, memberId: string): JoinAnswer {
   const { generation, protocolType, protocol, leader } = group;
   const others = memberId === leader ? [...group.members.values()] : [];
   return {
-    ...{ error: 'NONE', memberId, generation, protocolType, protocol, leader: leader ?? '', skipAssignment: false },
+    error: 'NONE',
+    memberId,
+    generation,
+    protocolType,
+    protocol,
+    leader: leader ?? '',
+    skipAssignment: false,
     members: others.map((member) => ({
-      ...{ memberId: member.id, instanceId: member.instanceId },
+      memberId: member.id,
+      instanceId: member.instanceId,
       metadata: metadataOf(member, protocol),
     })),
   };

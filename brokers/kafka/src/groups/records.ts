@@ -139,7 +139,10 @@ export function readRecord({ key, value }: StateRecord): ReadRecord {
       return { kind: 'member', group, member: part, stored: value && memberCodec.decode(value, key) };
     case 'o':
       return {
-        ...{ kind: 'offset', group, topicId: part, partition: Number(partition) },
+        kind: 'offset',
+        group,
+        topicId: part,
+        partition: Number(partition),
         committed: value && offsetCodec.decode(value, key),
       };
     case 'x': {

@@ -21,8 +21,13 @@ export const syncGroup: Api = defineApi({
     const answer = isFailure(group)
       ? group
       : await callGroupAndWait<SyncAnswer>(context, group.id, (to) => ({
-          ...{ type: 'sync', group: group.id, generation, memberId, instanceId },
-          ...{ protocolType: protocolType ?? missing, protocol: protocolName ?? missing },
+          type: 'sync',
+          group: group.id,
+          generation,
+          memberId,
+          instanceId,
+          protocolType: protocolType ?? missing,
+          protocol: protocolName ?? missing,
           assignments: new Map(request.assignments.map((one) => [one.memberId, one.assignment])),
           to,
         }));

@@ -81,7 +81,11 @@ export function append(
       const header = readHeader(batch);
       context.countRecords(header.recordCount);
       return {
-        ...{ index, errorCode: 0, baseOffset: base, errorMessage: null, recordErrors: NONE },
+        index,
+        errorCode: 0,
+        baseOffset: base,
+        errorMessage: null,
+        recordErrors: NONE,
         logAppendTimeMs: isLogAppendTime(header) ? header.maxTimestamp : -1,
         logStartOffset: await logStartOf(target),
       };

@@ -29,10 +29,14 @@ export function groupConfigs(name: string, context: RequestContext): Promise<rea
   return withQueue(context, 'describe-configs', name, async (queue) => {
     const own = (await context.services.queues.describe(queue))?.own ?? {};
     return [...CONFIGS].map(([config, setting]) => ({
-      ...{ name: config, value: String(own[setting] ?? DEFAULTS[setting]), readOnly: false, isSensitive: false },
+      name: config,
+      value: String(own[setting] ?? DEFAULTS[setting]),
+      readOnly: false,
+      isSensitive: false,
       configSource: own[setting] === undefined ? SOURCES.default : SET_ON_GROUP,
       configType: CONFIG_TYPES[typeof DEFAULTS[setting] === 'number' ? 'int' : 'string'],
-      ...{ synonyms: [], documentation: `The setting ${setting} of the queue` },
+      synonyms: [],
+      documentation: `The setting ${setting} of the queue`,
     }));
   });
 }

@@ -32,7 +32,9 @@ export const shareAcknowledge: Api = defineApi({
       const responses = acknowledged.map(({ topicId, partitions }) => ({
         topicId,
         partitions: partitions.map(({ partitionIndex, failed }) => ({
-          ...{ partitionIndex, ...outcomeOf(failed, context), currentLeader: NO_LEADER },
+          partitionIndex,
+          ...outcomeOf(failed, context),
+          currentLeader: NO_LEADER,
         })),
       }));
       return { responses, acquisitionLockTimeoutMs: session.visibilityMs };

@@ -85,7 +85,9 @@ async function collect(
   const of = ({ topic, index }: Shard): PartitionResult => resultFor({ topicId: topic.id, partitionIndex: index });
   try {
     const { received, failed, visibilityMs } = await services.queues.receive(session.queue, shards, {
-      ...{ consumer: session.consumer, max: request.maxRecords, signal },
+      consumer: session.consumer,
+      max: request.maxRecords,
+      signal,
       maxBytes: Math.max(1, Math.min(request.maxBytes, services.settings.maxFetchBytes, services.output.allowance())),
       // respond immediately if a partition has moved
       maxWaitMs: shards.length < session.partitions.size ? 0 : request.maxWaitMs,
@@ -120,8 +122,12 @@ function answerOf({ partitionIndex, failed, notAcknowledged, received }: Partiti
     else acquiredRecords.push({ firstOffset: record.offset, lastOffset: record.offset, deliveryCount: deliveries });
   }
   return {
-    ...{ partitionIndex, ...outcomeOf(failed && fetchFailure(failed, AS_FETCH), context), currentLeader: NO_LEADER },
-    ...{ acknowledgeErrorCode: acknowledged.errorCode, acknowledgeErrorMessage: acknowledged.errorMessage },
-    ...{ records: received?.batches ?? [], acquiredRecords },
+    partitionIndex,
+    ...outcomeOf(failed && fetchFailure(failed, AS_FETCH), context),
+    currentLeader: NO_LEADER,
+    acknowledgeErrorCode: acknowledged.errorCode,
+    acknowledgeErrorMessage: acknowledged.errorMessage,
+    records: received?.batches ?? [],
+    acquiredRecords,
   };
 }

@@ -35,12 +35,19 @@ async function describe(groupId: string, withOperations: boolean, context: Reque
     const shown = seen.filter(({ topic }) => !isFailure(topic) || topic.error !== 'TOPIC_AUTHORIZATION_FAILED');
     const topics = seen.flatMap(({ topic }): Topic[] => (isFailure(topic) ? [] : [topic]));
     return {
-      ...{ memberId: id, memberEpoch: epochOf(topics), clientId, clientHost: host },
-      ...{ subscribedTopicNames: shown.map(({ name }) => name), assignment: { topicPartitions: assignmentOf(topics) } },
+      memberId: id,
+      memberEpoch: epochOf(topics),
+      clientId,
+      clientHost: host,
+      subscribedTopicNames: shown.map(({ name }) => name),
+      assignment: { topicPartitions: assignmentOf(topics) },
     };
   });
   return {
-    ...{ ...group, ...outcomeOf(undefined, context), groupState: stateOf(members.length), members },
+    ...group,
+    ...outcomeOf(undefined, context),
+    groupState: stateOf(members.length),
+    members,
     ...(withOperations && { authorizedOperations: authorizedOperations(context, { type: 'group', name: groupId }) }),
   };
 }

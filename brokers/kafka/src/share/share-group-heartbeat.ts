@@ -67,7 +67,8 @@ async function handleHeartbeat(
 
 export function assignmentOf(topics: readonly Topic[]): { topicId: string; topicName: string; partitions: number[] }[] {
   return topics.map(({ id, name, shards }) => ({
-    ...{ topicId: id, topicName: name },
+    topicId: id,
+    topicName: name,
     partitions: Array.from({ length: shards }, (_, index) => index),
   }));
 }

@@ -18,7 +18,9 @@ async function brokerWithUsers(settings = {}, externals = []) {
   await access.open(new MemoryMeta());
   await access.setUser('alice', { password: 'pencil', role: 'write' });
   const running = await runBroker(settings, {
-    ...{ authorizer: access, authenticator: access, accessControl: access },
+    authorizer: access,
+    authenticator: access,
+    accessControl: access,
   });
   onTestFinished(async () => {
     await running.broker.close();
@@ -26,8 +28,12 @@ async function brokerWithUsers(settings = {}, externals = []) {
   });
   const topicsOf = async (sasl, more) => {
     const client = new Kafka({
-      ...{ clientId: 'sasl', brokers: [running.address], logLevel: logLevel.NOTHING, retry: { retries: 0 } },
-      ...{ sasl, ...more },
+      clientId: 'sasl',
+      brokers: [running.address],
+      logLevel: logLevel.NOTHING,
+      retry: { retries: 0 },
+      sasl,
+      ...more,
     });
     const admin = client.admin();
     try {
@@ -165,12 +171,22 @@ describe('ACLs of Kafka', () => {
     onTestFinished(() => admin.disconnect());
     await admin.connect();
     const acl = {
-      ...{ resourceType: 2, resourceName: 'orders', resourcePatternType: 4 },
-      ...{ principal: 'User:bob', host: '*', operation: 8, permissionType: 3 },
+      resourceType: 2,
+      resourceName: 'orders',
+      resourcePatternType: 4,
+      principal: 'User:bob',
+      host: '*',
+      operation: 8,
+      permissionType: 3,
     };
     await admin.createAcls({ acl: [acl, { ...acl, operation: 5 }] });
     expect([...access.rules()]).toContainEqual({
-      ...{ effect: 'allow', user: 'bob', host: '*', operation: 'describe', resource: 'topic', name: 'orders*' },
+      effect: 'allow',
+      user: 'bob',
+      host: '*',
+      operation: 'describe',
+      resource: 'topic',
+      name: 'orders*',
     });
     expect(await topicsOf({ ...alice('plain', 'bob'), username: 'bob' })).toEqual(['orders']);
     const any = { ...acl, resourcePatternType: 2, resourceName: 'orders-1', operation: 1, permissionType: 1 };
@@ -196,8 +212,13 @@ describe('what is accepted is read back the same', () => {
     const call = await asAdmin();
     const [LITERAL, PREFIXED] = [3, 4];
     const base = {
-      ...{ resourceType: 2, resourceName: 'orders', resourcePatternType: LITERAL },
-      ...{ principal: 'User:bob', host: '*', operation: 3, permissionType: 3 },
+      resourceType: 2,
+      resourceName: 'orders',
+      resourcePatternType: LITERAL,
+      principal: 'User:bob',
+      host: '*',
+      operation: 3,
+      permissionType: 3,
     };
     const creations = [
       ...[2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12].map((operation) => ({ operation })),
@@ -211,8 +232,13 @@ describe('what is accepted is read back the same', () => {
     ].map((differences) => ({ ...base, ...differences }));
     expect((await call(30, 1, { creations })).results).toMatchObject(creations.map(() => ({ errorCode: 0 })));
     const { resources } = await call(29, 1, {
-      ...{ resourceTypeFilter: 1, patternTypeFilter: 1, operation: 1, permissionType: 1 },
-      ...{ resourceNameFilter: null, principalFilter: null, hostFilter: null },
+      resourceTypeFilter: 1,
+      patternTypeFilter: 1,
+      operation: 1,
+      permissionType: 1,
+      resourceNameFilter: null,
+      principalFilter: null,
+      hostFilter: null,
     });
     const described = resources.flatMap(({ acls, patternType, ...resource }) =>
       acls.map((acl) => ({ ...resource, resourcePatternType: patternType, ...acl })),

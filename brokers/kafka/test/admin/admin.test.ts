@@ -62,7 +62,9 @@ describe('Metadata', () => {
       brokers: [{ nodeId: 1, host: 'broker.test', port: 9092 }],
       topics: [
         {
-          ...{ errorCode: 0, name: 't', topicId: version >= 10 ? topic.id : NO_ID },
+          errorCode: 0,
+          name: 't',
+          topicId: version >= 10 ? topic.id : NO_ID,
           partitions: [
             { errorCode: 0, partitionIndex: 0, leaderId: 1, leaderEpoch: version >= 7 ? 5 : -1 },
             { errorCode: ERRORS.LEADER_NOT_AVAILABLE, partitionIndex: 1, leaderId: -1 },
@@ -131,7 +133,8 @@ describe('Metadata', () => {
 describe('CreateTopics and DeleteTopics', () => {
   const wanted = (topic: object) => ({
     topics: [{ name: 't', numPartitions: -1, replicationFactor: -1, assignments: [], configs: [], ...topic }],
-    ...{ timeoutMs: 1000, validateOnly: false },
+    timeoutMs: 1000,
+    validateOnly: false,
   });
   const config = (name: string, value: string | null) => wanted({ configs: [{ name, value }] });
 
@@ -193,7 +196,7 @@ describe('CreateTopics and DeleteTopics', () => {
     ];
     await client.call(KEYS.CreateTopics, 5, wanted({ assignments, configs }));
     expect(client.storage.topic('t')).toMatchObject({
-      ...{ shards: 2 },
+      shards: 2,
       settings: { cleanup: 'compact,delete', engine: 'cold', retention: { ms: Number.MAX_SAFE_INTEGER } },
     });
   });
@@ -254,7 +257,10 @@ describe('the small ones', () => {
   it('FindCoordinator answers for groups and transactions', async () => {
     const client = new CoreClient();
     expect(await client.call(KEYS.FindCoordinator, 1, { key: 'g' })).toMatchObject({
-      ...{ errorCode: 0, nodeId: 1, host: 'broker.test', port: 9092 },
+      errorCode: 0,
+      nodeId: 1,
+      host: 'broker.test',
+      port: 9092,
     });
     const wrong = await client.call(KEYS.FindCoordinator, 4, { coordinatorKeys: ['a\0b', 'é'.repeat(251)] });
     expect(wrong).toMatchObject({
@@ -298,7 +304,9 @@ describe('the small ones', () => {
   it('DescribeCluster names this node', async () => {
     const client = new CoreClient();
     expect(await client.call(KEYS.DescribeCluster, 1, { includeClusterAuthorizedOperations: false })).toMatchObject({
-      ...{ errorCode: 0, clusterId: 'core-test', controllerId: 1 },
+      errorCode: 0,
+      clusterId: 'core-test',
+      controllerId: 1,
       brokers: [{ brokerId: 1, host: 'broker.test', port: 9092 }],
     });
     expect(await client.call(KEYS.DescribeCluster, 0, { includeClusterAuthorizedOperations: true })).toMatchObject({

@@ -63,8 +63,10 @@ describe('what well-known programs send when they create topics is taken', () =>
     [
       'ksqlDB, command topic',
       {
-        ...{ 'retention.ms': '-1', 'cleanup.policy': 'delete' },
-        ...{ 'min.insync.replicas': '1', 'unclean.leader.election.enable': 'false' },
+        'retention.ms': '-1',
+        'cleanup.policy': 'delete',
+        'min.insync.replicas': '1',
+        'unclean.leader.election.enable': 'false',
       },
     ],
     ['Kafka Connect and Schema Registry', { 'cleanup.policy': 'compact' }],
@@ -75,8 +77,11 @@ describe('what well-known programs send when they create topics is taken', () =>
     [
       'MirrorMaker, from a cluster with settings of its own',
       {
-        ...{ 'compression.type': 'producer', 'flush.messages': '10000', 'segment.index.bytes': '1048576' },
-        ...{ 'message.format.version': '3.0-IV1', 'min.cleanable.dirty.ratio': '0.01' },
+        'compression.type': 'producer',
+        'flush.messages': '10000',
+        'segment.index.bytes': '1048576',
+        'message.format.version': '3.0-IV1',
+        'min.cleanable.dirty.ratio': '0.01',
       },
     ],
   ])('%s', async (_, configs) => {
@@ -227,8 +232,11 @@ describe('DescribeConfigs', () => {
     const shown = await described(null, { type: BROKER, name: '1' });
     const byName = Object.fromEntries(shown.map(({ name, value }) => [name, value]));
     expect(byName).toMatchObject({
-      ...{ 'default.replication.factor': '1', 'num.partitions': '1', 'auto.create.topics.enable': 'true' },
-      ...{ 'log.retention.ms': '-1', 'advertised.listeners': 'PLAINTEXT://broker.test:9092' },
+      'default.replication.factor': '1',
+      'num.partitions': '1',
+      'auto.create.topics.enable': 'true',
+      'log.retention.ms': '-1',
+      'advertised.listeners': 'PLAINTEXT://broker.test:9092',
     });
     expect(shown.every(({ readOnly }) => readOnly)).toBe(true);
   });

@@ -131,7 +131,8 @@ it('an election is not needed where there is a leader, and not possible where th
   expect(await elect(7, asked)).toEqual([ERRORS.INVALID_REQUEST, ERRORS.INVALID_REQUEST]);
   expect(await elect(0, null)).toEqual([]);
   vi.spyOn(client.storage, 'ownerOf').mockImplementation((_, index) => ({
-    ...{ node: 1, epoch: 1 },
+    node: 1,
+    epoch: 1,
     unavailable: index === 1 ? new Error('down') : undefined,
   }));
   expect(await elect(0, null)).toEqual([ERRORS.PREFERRED_LEADER_NOT_AVAILABLE]);
@@ -141,10 +142,16 @@ it('an election is not needed where there is a leader, and not possible where th
 it('every topic config is read back as it was set, and no other appears', async () => {
   const byType = { int: '2048', long: '9007199254740993', boolean: 'true', double: '1.0', list: '0:1,1:2' };
   const special = {
-    ...{ 'cleanup.policy': 'delete,compact', 'compression.type': 'zstd', 'robustmq.engine': 'bucket' },
-    ...{ 'compression.gzip.level': '5', 'compression.lz4.level': '5', 'compression.zstd.level': '5' },
-    ...{ 'message.format.version': '2.8', 'message.timestamp.type': 'LogAppendTime' },
-    ...{ 'min.insync.replicas': '2', 'remote.storage.enable': 'false' },
+    'cleanup.policy': 'delete,compact',
+    'compression.type': 'zstd',
+    'robustmq.engine': 'bucket',
+    'compression.gzip.level': '5',
+    'compression.lz4.level': '5',
+    'compression.zstd.level': '5',
+    'message.format.version': '2.8',
+    'message.timestamp.type': 'LogAppendTime',
+    'min.insync.replicas': '2',
+    'remote.storage.enable': 'false',
   };
   const configs = Object.fromEntries(TOPIC_CONFIGS.map(({ name, type }) => [name, special[name] ?? byType[type]]));
   expect(await create({ configs, replicationFactor: 3 })).toMatchObject({ errorMessage: null });

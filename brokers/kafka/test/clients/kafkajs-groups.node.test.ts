@@ -10,7 +10,9 @@ describe.each(STORAGES)('kafkajs 2.2 in consumer groups, over $over', ({ open })
   beforeAll(async () => {
     running = await runBrokerOver(await open());
     kafka = new Kafka({
-      ...{ clientId: 'groups', brokers: [running.address], logLevel: logLevel.NOTHING },
+      clientId: 'groups',
+      brokers: [running.address],
+      logLevel: logLevel.NOTHING,
       retry: { initialRetryTime: 50, retries: 20 },
     });
   });
@@ -94,7 +96,9 @@ async function read(groupId: string, topic: string): Promise<Reader> {
   const consumer = kafka.consumer({ groupId, heartbeatInterval: 100, sessionTimeout: 6000, maxWaitTimeInMs: 100 });
   let changed = (): void => {};
   const reader: Reader = {
-    ...{ consumer, values: [], partitions: [] },
+    consumer,
+    values: [],
+    partitions: [],
     async until(isSo) {
       while (!isSo(reader))
         await new Promise<void>((resolve) => {

@@ -49,8 +49,12 @@ describe.each(STORAGES)('@platformatic/kafka 2.12 in consumer groups, over $over
 
 function consumerOf(groupId: string): Consumer<string, string, string, string> {
   return new Consumer({
-    ...{ ...base(), groupId, deserializers: stringDeserializers },
-    ...{ sessionTimeout: 6000, heartbeatInterval: 100, maxWaitTime: 100 },
+    ...base(),
+    groupId,
+    deserializers: stringDeserializers,
+    sessionTimeout: 6000,
+    heartbeatInterval: 100,
+    maxWaitTime: 100,
   });
 }
 

@@ -67,7 +67,10 @@ async function fetchAll(topic: string): Promise<string[]> {
       partitionMaxBytes: 1_048_576,
     };
     const response = await consumer.fetch({
-      ...{ node: 1, minBytes: 1, maxBytes: 1_048_576, maxWaitTime: 1000 },
+      node: 1,
+      minBytes: 1,
+      maxBytes: 1_048_576,
+      maxWaitTime: 1000,
       topics: [{ topicId, partitions: [partition] }],
     });
     const records = (response.responses[0]?.partitions[0]?.records ?? []).flatMap((batch) =>

@@ -28,7 +28,9 @@ it('a Kafka client finds the owner of each partition and its group on two nodes,
   const [one, two] = [await start(1), await start(2)];
   await expect.poll(() => one.storage.nodes().flatMap(({ listeners }) => Object.keys(listeners))).toHaveLength(2);
   const kafka = new Kafka({
-    ...{ clientId: 'c', brokers: [one.address, two.address], logLevel: logLevel.NOTHING },
+    clientId: 'c',
+    brokers: [one.address, two.address],
+    logLevel: logLevel.NOTHING,
     retry: { initialRetryTime: 50, retries: 30 },
   });
   const admin = kafka.admin();

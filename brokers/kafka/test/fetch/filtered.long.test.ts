@@ -33,7 +33,9 @@ function connect(surroundings = {}, shared = {}) {
 }
 
 const record = (region, value = region, timestamp = 1) => ({
-  ...{ timestamp, key: null, value: Buffer.from(value) },
+  timestamp,
+  key: null,
+  value: Buffer.from(value),
   headers: [{ key: 'region', value: Buffer.from(region) }],
 });
 const append = (records, options = {}, name = 't') =>

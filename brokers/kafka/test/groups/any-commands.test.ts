@@ -18,17 +18,36 @@ const position = { topicId: fc.constantFrom('t', 'u'), partition: fc.nat(2) };
 const offset = fc.record({ ...position, offset: fc.nat(), leaderEpoch: fc.constant(0), metadata: fc.string() });
 
 const join = fc.record({
-  ...{ type: fc.constant('join'), group, memberId, instanceId, protocols, clientId: fc.string() },
-  ...{ sessionTimeoutMs: fc.constantFrom(6000, 10_000), rebalanceTimeoutMs: fc.constantFrom(-1, 5000, 60_000) },
-  ...{ protocolType: fc.constantFrom('consumer', 'consumer', 'consumer', 'connect'), clientHost: fc.constant('h') },
-  ...{ takesIdFirst: fc.boolean(), canSkipAssignment: fc.boolean() },
+  type: fc.constant('join'),
+  group,
+  memberId,
+  instanceId,
+  protocols,
+  clientId: fc.string(),
+  sessionTimeoutMs: fc.constantFrom(6000, 10_000),
+  rebalanceTimeoutMs: fc.constantFrom(-1, 5000, 60_000),
+  protocolType: fc.constantFrom('consumer', 'consumer', 'consumer', 'connect'),
+  clientHost: fc.constant('h'),
+  takesIdFirst: fc.boolean(),
+  canSkipAssignment: fc.boolean(),
 });
 const sync = fc.record({
-  ...{ type: fc.constant('sync'), group, memberId, instanceId, generation, protocolType: fc.constant(null) },
-  ...{ protocol: fc.constant(null), assignments: fc.constant(new Map([['a', Buffer.from('x')]])) },
+  type: fc.constant('sync'),
+  group,
+  memberId,
+  instanceId,
+  generation,
+  protocolType: fc.constant(null),
+  protocol: fc.constant(null),
+  assignments: fc.constant(new Map([['a', Buffer.from('x')]])),
 });
 const commit = fc.record({
-  ...{ type: fc.constant('commit'), group, memberId, instanceId, generation, retentionMs: fc.constantFrom(-1, 1000) },
+  type: fc.constant('commit'),
+  group,
+  memberId,
+  instanceId,
+  generation,
+  retentionMs: fc.constantFrom(-1, 1000),
   offsets: fc.array(offset, { maxLength: 3 }),
 });
 const leaving = fc.array(fc.record({ memberId, instanceId }), { maxLength: 2 });
@@ -139,7 +158,8 @@ function named(groups: Groups, { group = '', memberId = 0, generation = 0, membe
   const ids = ['', ...(known?.members.keys() ?? []), ...(known?.pendingMembers.keys() ?? [])];
   const nameOf = (number: number): string => ids[number] ?? '';
   return {
-    ...{ memberId: nameOf(memberId), generation: (known?.generation ?? 0) + generation },
+    memberId: nameOf(memberId),
+    generation: (known?.generation ?? 0) + generation,
     members: members.map((one) => ({ ...one, memberId: nameOf(one.memberId) })),
   };
 }

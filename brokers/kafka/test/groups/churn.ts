@@ -110,7 +110,10 @@ class World implements ChurnReport {
 
   group(id: string): Watched {
     const known = this.#groups.get(id) ?? {
-      ...{ cause: 0, isRebalancing: false, givenUpAt: 0, clients: new Set<Client>() },
+      cause: 0,
+      isRebalancing: false,
+      givenUpAt: 0,
+      clients: new Set<Client>(),
       acknowledged: Array<number>(PARTITIONS).fill(-1),
     };
     this.#groups.set(id, known);
@@ -269,10 +272,20 @@ class Client {
     const { upTo } = this.#world;
     this.#ask<JoinAnswer>(
       (to) => ({
-        ...{ type: 'join', group: this.#group, memberId: this.memberId, instanceId: this.#instanceId, to },
-        ...{ clientId: this.#name, clientHost: 'h', sessionTimeoutMs: SESSION_MS, rebalanceTimeoutMs: 60_000 },
-        ...{ protocolType: 'consumer', protocols: speaks('range'), freshId: `${this.#name}-${this.#world.uuid()}` },
-        ...{ takesIdFirst: true, canSkipAssignment: false },
+        type: 'join',
+        group: this.#group,
+        memberId: this.memberId,
+        instanceId: this.#instanceId,
+        to,
+        clientId: this.#name,
+        clientHost: 'h',
+        sessionTimeoutMs: SESSION_MS,
+        rebalanceTimeoutMs: 60_000,
+        protocolType: 'consumer',
+        protocols: speaks('range'),
+        freshId: `${this.#name}-${this.#world.uuid()}`,
+        takesIdFirst: true,
+        canSkipAssignment: false,
       }),
       (answer) => {
         if (answer.error === 'MEMBER_ID_REQUIRED') this.memberId = answer.memberId;
@@ -295,15 +308,15 @@ class Client {
     const assignments = new Map(members.map((id, i) => [id, Buffer.from(shares[i] ?? '')]));
     this.#ask<SyncAnswer>(
       (to) => ({
-        ...{
-          type: 'sync',
-          group: this.#group,
-          memberId: this.memberId,
-          generation: this.#generation,
-          assignments,
-          to,
-        },
-        ...{ instanceId: this.#instanceId, protocolType: null, protocol: null },
+        type: 'sync',
+        group: this.#group,
+        memberId: this.memberId,
+        generation: this.#generation,
+        assignments,
+        to,
+        instanceId: this.#instanceId,
+        protocolType: null,
+        protocol: null,
       }),
       ({ error, assignment }) => {
         if (error !== 'NONE') {

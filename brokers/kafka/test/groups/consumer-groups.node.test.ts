@@ -47,7 +47,11 @@ describe.each(STORAGES)('groups as those who run the node see them, over $over',
 
     const position = { topic: 'watched', shard: 1, offset: 3 };
     expect(await groups.describe('readers')).toEqual({
-      ...{ group: 'readers', state: 'Empty', members: 0, protocol: '', consumers: [] },
+      group: 'readers',
+      state: 'Empty',
+      members: 0,
+      protocol: '',
+      consumers: [],
       positions: [{ ...position, end: 3, lag: 0 }],
     });
     await groups.reset('readers', [{ ...position, offset: 1 }]);
@@ -68,7 +72,10 @@ describe.each(STORAGES)('groups as those who run the node see them, over $over',
     const groupId = 'g'.repeat(400);
     const client = await RawClient.connect(running.port);
     client.send(8, 2, {
-      ...{ groupId, generationIdOrMemberEpoch: -1, memberId: '', retentionTimeMs: -1 },
+      groupId,
+      generationIdOrMemberEpoch: -1,
+      memberId: '',
+      retentionTimeMs: -1,
       topics: [{ name: 'wide', partitions: [{ partitionIndex: 0, committedOffset: 1, committedMetadata: '' }] }],
     });
     await client.frame();

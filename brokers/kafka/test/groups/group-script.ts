@@ -39,9 +39,20 @@ export class GroupScript {
       return `${name}: joined ${generation}, ${protocol}${leads}${skipAssignment ? ', nothing to assign' : ''}`;
     });
     this.run({
-      ...{ type: 'join', group: 'g', memberId: '', instanceId: null, freshId: name, clientId: 'c', clientHost: 'h' },
-      ...{ sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 30_000, protocolType: 'consumer', protocols: speaks('range') },
-      ...{ takesIdFirst: false, canSkipAssignment: false, to },
+      type: 'join',
+      group: 'g',
+      memberId: '',
+      instanceId: null,
+      freshId: name,
+      clientId: 'c',
+      clientHost: 'h',
+      sessionTimeoutMs: 10_000,
+      rebalanceTimeoutMs: 30_000,
+      protocolType: 'consumer',
+      protocols: speaks('range'),
+      takesIdFirst: false,
+      canSkipAssignment: false,
+      to,
       ...options,
     });
     return to;
@@ -178,11 +189,9 @@ export function subscription(...topics: string[]): Buffer {
 /** What is in the log of it, in an order of its own. */
 export function storedIn(groups: Groups): string {
   const all = [...groups].map(({ id, storedHead, storedMembers, offsets }) => ({
-    ...{
-      id,
-      storedHead,
-      members: [...storedMembers].map(([member, row]) => `${member} ${JSON.stringify(row)}`).sort(),
-    },
+    id,
+    storedHead,
+    members: [...storedMembers].map(([member, row]) => `${member} ${JSON.stringify(row)}`).sort(),
     offsets: [...offsets]
       .map(([topic, partitions]) => `${topic} ${JSON.stringify([...partitions].sort(([a], [b]) => a - b))}`)
       .sort(),

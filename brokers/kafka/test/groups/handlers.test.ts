@@ -4,20 +4,25 @@ import { CoreClient, type Message, settled } from '../support/core-client.ts';
 import { subscription } from './group-script.ts';
 
 const KEYS = {
-  ...{
-    OffsetCommit: 8,
-    OffsetFetch: 9,
-    FindCoordinator: 10,
-    JoinGroup: 11,
-    Heartbeat: 12,
-    LeaveGroup: 13,
-    SyncGroup: 14,
-  },
-  ...{ DescribeGroups: 15, ListGroups: 16, DeleteGroups: 42, OffsetDelete: 47 },
+  OffsetCommit: 8,
+  OffsetFetch: 9,
+  FindCoordinator: 10,
+  JoinGroup: 11,
+  Heartbeat: 12,
+  LeaveGroup: 13,
+  SyncGroup: 14,
+  DescribeGroups: 15,
+  ListGroups: 16,
+  DeleteGroups: 42,
+  OffsetDelete: 47,
 } as const;
 
 const joining = (groupId: string, more: Message = {}): Message => ({
-  ...{ groupId, sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 10_000, memberId: '', protocolType: 'consumer' },
+  groupId,
+  sessionTimeoutMs: 10_000,
+  rebalanceTimeoutMs: 10_000,
+  memberId: '',
+  protocolType: 'consumer',
   protocols: [{ name: 'range', metadata: subscription('t') }],
   ...more,
 });
@@ -96,7 +101,8 @@ describe('what old and new clients ask in their own way', () => {
     ];
     const errorCode = ERRORS.UNKNOWN_MEMBER_ID;
     expect(await client.call(KEYS.LeaveGroup, 5, { groupId: 'g', members })).toMatchObject({
-      ...{ errorCode: 0, members: members.map((member) => ({ ...member, errorCode })) },
+      errorCode: 0,
+      members: members.map((member) => ({ ...member, errorCode })),
     });
   });
 

@@ -154,7 +154,8 @@ describe('Produce', () => {
     const { client, shard } = await withTopic();
     shard.failures = [new StorageError('KEY_MISSING', 'record 1 of the batch has no key')];
     const records = ['a', null, 'b', null].map((key) => ({
-      ...{ timestamp: 0, value: null },
+      timestamp: 0,
+      value: null,
       key: key === null ? null : Buffer.from(key),
     }));
     const batch = Buffer.from(encodeBatch(records));

@@ -31,7 +31,9 @@ describe('the codec', () => {
     const chunk = Buffer.alloc(2000, 7);
     const writer = new Writer();
     codecOf(produce.request, 9).encode(writer, {
-      ...{ transactionalId: null, acks: -1, timeoutMs: 1 },
+      transactionalId: null,
+      acks: -1,
+      timeoutMs: 1,
       topicData: [{ name: 't', topicId: '', partitionData: [{ index: 0, records: [chunk] }] }],
     } as unknown as Encodable<MessageTable>);
     const parts = writer.finish();

@@ -26,7 +26,8 @@ async function prepared(surroundings: Surroundings = {}) {
   ];
   const limits = { maxWaitMs: 0, minBytes: 0, maxRecords: 10, batchSize: 10, forgottenTopicsData: [] };
   return {
-    ...{ client, topics },
+    client,
+    topics,
     beat: (more: Message = {}) =>
       client.call(76, 1, { ...MEMBER, memberEpoch: 0, subscribedTopicNames: ['t'], ...more }),
     fetch: (shareSessionEpoch: number, more: Message = {}) =>
@@ -39,7 +40,9 @@ async function prepared(surroundings: Surroundings = {}) {
 }
 
 const batch = (firstOffset: number, lastOffset: number, ...acknowledgeTypes: number[]): Message => ({
-  ...{ firstOffset, lastOffset, acknowledgeTypes },
+  firstOffset,
+  lastOffset,
+  acknowledgeTypes,
 });
 const ofPartition = (fields: Message): Message => ({ errorCode: 0, responses: [{ partitions: [fields] }] });
 const acquired = (firstOffset: number, lastOffset: number, deliveryCount: number): Message =>

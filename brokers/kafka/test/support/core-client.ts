@@ -68,7 +68,11 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
       shared.coordinators ??
       new Coordinators({
         node: { id: 1 },
-        ...{ storage: this.storage, settings, clock: this.clock, logger, metrics: unreadMetrics },
+        storage: this.storage,
+        settings,
+        clock: this.clock,
+        logger,
+        metrics: unreadMetrics,
       });
     this.services = {
       apis,
@@ -80,7 +84,9 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
       frames: new FramePool(1024 * 1024),
       readAhead: new FetchReadAhead(this.clock),
       filtered: new FilteredTopics(this.storage),
-      ...{ settings, clock: this.clock, random: systemRandom },
+      settings,
+      clock: this.clock,
+      random: systemRandom,
       groups: this.coordinators.groups,
       transactions: this.coordinators.transactions,
       queues: this.coordinators.queues,

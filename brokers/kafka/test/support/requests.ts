@@ -6,7 +6,9 @@ export function produceTo(
   { batch = makeBatch(), index = 0, acks = -1, topicId = '', transactionalId = null as string | null } = {},
 ): Message {
   return {
-    ...{ transactionalId, acks, timeoutMs: 1000 },
+    transactionalId,
+    acks,
+    timeoutMs: 1000,
     topicData: [{ name, topicId, partitionData: [{ index, records: [batch] }] }],
   };
 }

@@ -154,7 +154,8 @@ export function storedFilter(
   { qos, noLocal, retainAsPublished, identifier, where }: Subscription,
 ): StoredFilter {
   return {
-    ...{ filter: name, qos },
+    filter: name,
+    qos,
     ...(noLocal && { noLocal }),
     ...(retainAsPublished && { retainAsPublished }),
     ...(identifier !== undefined && { identifier }),

@@ -206,7 +206,9 @@ export class SessionHost {
     });
     if (cluster !== undefined)
       this.#gateway = new Gateway({
-        ...{ ...rest, ...cluster, coordinator },
+        ...rest,
+        ...cluster,
+        coordinator,
         tell: (living) => this.#notifyShards(coordinator, living),
         noteAll: () => {
           for (const connected of this.#connected) this.markDirty(connected);

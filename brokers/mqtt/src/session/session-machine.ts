@@ -216,7 +216,9 @@ function connect(
         ...(!isStored && { isBrief: true }),
       }),
       ...positionsIn(left ?? { next: [], sent: [] }),
-      ...{ expiry, filters: left?.filters ?? [], ...(will && { will }) },
+      expiry,
+      filters: left?.filters ?? [],
+      ...(will && { will }),
       ...(typeof user === 'string' && { user }),
       ...(command.isReadmitted && { isReadmitted: true }),
     });

@@ -48,7 +48,9 @@ export async function receiveMessage(
   const topic = resource.name;
   const askedMs = longPollingTimeout === null ? MAX_POLL_MS : msOf(longPollingTimeout);
   const deliveries = await model.receive(caller, {
-    ...{ group, topic, signal },
+    group,
+    topic,
+    signal,
     filter: filterOf(request.filterExpression),
     max: Math.min(batchSize, MAX_BATCH, autoRenew ? session.leases.nextBatch() : MAX_BATCH),
     invisibleMs: autoRenew ? LEASE_MS : invisibleDuration === null ? 0 : msOf(invisibleDuration),
@@ -82,7 +84,8 @@ export async function ackMessage(
   return {
     status: !wereGood.includes(false) ? OK : wereGood.includes(true) ? MIXED : STALE_HANDLE,
     entries: entries.map(({ messageId, receiptHandle }, at) => ({
-      ...{ messageId, receiptHandle },
+      messageId,
+      receiptHandle,
       status: wereGood[at] ? OK : STALE_HANDLE,
     })),
   };

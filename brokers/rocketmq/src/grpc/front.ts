@@ -82,8 +82,11 @@ class GrpcFrontend implements Frontend {
     for (const { sessions, peer } of this.#connections.values())
       for (const { clientId, caller, since } of sessions)
         yield {
-          ...{ protocol: 'rocketmq', clientId, user: caller.principal.name },
-          ...{ peer: `${peer.host}:${peer.port}`, connectedMs: Math.round(now - since) },
+          protocol: 'rocketmq',
+          clientId,
+          user: caller.principal.name,
+          peer: `${peer.host}:${peer.port}`,
+          connectedMs: Math.round(now - since),
         };
   }
 

@@ -20,13 +20,14 @@ export function serve(server: Server): void {
   // pass raw bytes and let the handlers decode, so that a malformed request still gets a response
   const add = (call: string, handler: UntypedHandleCall, streams = {}): void => {
     const method = {
-      ...{
-        path: `/apache.rocketmq.v2.MessagingService/${call}`,
-        requestStream: false,
-        responseStream: false,
-        ...streams,
-      },
-      ...{ requestSerialize: asIs, requestDeserialize: asIs, responseSerialize: asIs, responseDeserialize: asIs },
+      path: `/apache.rocketmq.v2.MessagingService/${call}`,
+      requestStream: false,
+      responseStream: false,
+      ...streams,
+      requestSerialize: asIs,
+      requestDeserialize: asIs,
+      responseSerialize: asIs,
+      responseDeserialize: asIs,
     };
     server.addService({ [call]: method }, { [call]: handler });
   };

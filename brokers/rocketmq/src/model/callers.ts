@@ -143,7 +143,8 @@ export class Callers {
 
 function loginOf({ host, certificate }: Peer, clientId: string): Login {
   return {
-    ...{ protocol: PROTOCOL, host },
+    protocol: PROTOCOL,
+    host,
     ...(clientId !== '' && { clientId }),
     ...(certificate !== undefined && { certificate }),
   };

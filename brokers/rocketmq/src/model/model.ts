@@ -29,7 +29,8 @@ export interface OpenModel extends Model {
 export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
   const { config, clock, metrics } = ctx;
   const machine = rocketMachine({
-    ...{ checkMs: config.transactionCheckMs, maxChecks: config.maxTransactionChecks },
+    checkMs: config.transactionCheckMs,
+    maxChecks: config.maxTransactionChecks,
     host: { answered: (due) => void transactions.due(due), failed() {} },
     shardAt: (place) => parts.queues.shardAt(place),
     isDiskFull() {
@@ -44,7 +45,13 @@ export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
   const callers = new Callers(ctx);
   const topics = new Topics(ctx, callers);
   const parts: Parts = {
-    ...{ ctx, callers, topics, ask, filters: new Filters(), queues: Queues.acquire(ctx), others: new OtherNodes(ctx) },
+    ctx,
+    callers,
+    topics,
+    ask,
+    filters: new Filters(),
+    queues: Queues.acquire(ctx),
+    others: new OtherNodes(ctx),
     received: metrics.counter('robust_rocketmq_messages_received_total', 'Messages from clients'),
     sent: metrics.counter('robust_rocketmq_messages_sent_total', 'Messages to clients'),
   };

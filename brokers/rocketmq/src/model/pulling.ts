@@ -43,7 +43,8 @@ export class Pulling {
       (await this.#resume(shard, offset)) ??
       (await readAt(shard, offset, {
         maxBytes: max === 1 && filter === undefined ? 1 : READ_BYTES,
-        ...{ maxWaitMs: clamp(request.maxWaitMs, 0, MAX_WAIT_MS), ...(signal && { signal }) },
+        maxWaitMs: clamp(request.maxWaitMs, 0, MAX_WAIT_MS),
+        ...(signal && { signal }),
       }));
     if (found === undefined) {
       const offsets = await shard.offsets();
@@ -53,7 +54,8 @@ export class Pulling {
     }
     const now = deletionTime(ctx.clock);
     const { records, bytes } = await found.reading.take(ctx.clock, {
-      ...{ max, maxBytes: clamp(request.maxBytes || MAX_BYTES, 1, MAX_BYTES) },
+      max,
+      maxBytes: clamp(request.maxBytes || MAX_BYTES, 1, MAX_BYTES),
       matches: (record) => expiresAt(record, shard.topic.settings) > now && (filter?.(record) ?? true),
     });
     const { next } = found.reading;

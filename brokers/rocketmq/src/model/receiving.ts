@@ -34,12 +34,12 @@ export class Receiving {
     const consumer = ctx.random.uuid().replaceAll('-', '');
     const began = ctx.clock.monotonic();
     const options = {
-      ...{ consumer, max: clamp(request.max, 1, MAX_MESSAGES), maxBytes: MAX_BYTES },
-      ...{
-        visibilityMs: Math.ceil(request.invisibleMs),
-        matches: filters.of(request.filter),
-        ...(signal && { signal }),
-      },
+      consumer,
+      max: clamp(request.max, 1, MAX_MESSAGES),
+      maxBytes: MAX_BYTES,
+      visibilityMs: Math.ceil(request.invisibleMs),
+      matches: filters.of(request.filter),
+      ...(signal && { signal }),
       defaults: {
         from: 'earliest' as const,
         maxDeliveries: DEFAULT_MAX_RETRIES + 1,

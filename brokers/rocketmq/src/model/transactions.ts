@@ -53,7 +53,9 @@ export class Transactions {
     if (batch.length > limit) throw new RocketError('BODY_TOO_LARGE', `a half message can have up to ${limit} bytes`);
     await this.#ending.get(id);
     const answer = await ask(id, 'begin', {
-      ...{ id, batch, checkAfterMs: clamp(checkAfterMs, 0, MAX_CHECK_AFTER_MS) },
+      id,
+      batch,
+      checkAfterMs: clamp(checkAfterMs, 0, MAX_CHECK_AFTER_MS),
       about: {
         topic: shard.topic.name,
         topicId: shard.topic.id,

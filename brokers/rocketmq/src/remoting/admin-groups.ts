@@ -54,7 +54,9 @@ export const groupAdmin: Handlers = {
     const { consumeType, messageModel, consumeFromWhere } = first;
     const subscriptions = members.flatMap((member) => member.subscriptions);
     return json({
-      ...{ consumeType, messageModel, consumeFromWhere },
+      consumeType,
+      messageModel,
+      consumeFromWhere,
       connectionSet: members.map(({ connection }) => connection),
       subscriptionTable: Object.fromEntries(subscriptions.map((each) => [each.topic, each])),
     });

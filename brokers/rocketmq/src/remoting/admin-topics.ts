@@ -53,9 +53,14 @@ export const topicAdmin: Handlers = {
 
   [Request.GET_BROKER_CONFIG]: (_request, _caller, { ctx: { config } }) => {
     const settings = {
-      ...{ brokerClusterName: CLUSTER_NAME, brokerName: BROKER_NAME, brokerId: 0, enablePropertyFilter: true },
-      ...{ autoCreateTopicEnable: config.autoCreateTopics, maxMessageSize: config.maxMessageBytes },
-      ...{ transactionCheckInterval: config.transactionCheckMs, transactionCheckMax: config.maxTransactionChecks },
+      brokerClusterName: CLUSTER_NAME,
+      brokerName: BROKER_NAME,
+      brokerId: 0,
+      enablePropertyFilter: true,
+      autoCreateTopicEnable: config.autoCreateTopics,
+      maxMessageSize: config.maxMessageBytes,
+      transactionCheckInterval: config.transactionCheckMs,
+      transactionCheckMax: config.maxTransactionChecks,
     };
     const lines = Object.entries(settings).map(([name, value]) => `${name}=${value}\n`);
     return { body: Buffer.from(lines.join('')) };
@@ -65,10 +70,16 @@ export const topicAdmin: Handlers = {
   [Request.GET_BROKER_RUNTIME_INFO]: () =>
     json({
       table: {
-        ...{ brokerActive: 'true', brokerVersion: String(VERSION), brokerVersionDesc: 'RobustMQ' },
-        ...{ putTps: '0 0 0', getTransferredTps: '0 0 0', pageCacheLockTimeMills: '0' },
-        ...{ sendThreadPoolQueueSize: '0', sendThreadPoolQueueHeadWaitTimeMills: '0' },
-        ...{ pullThreadPoolQueueSize: '0', pullThreadPoolQueueHeadWaitTimeMills: '0' },
+        brokerActive: 'true',
+        brokerVersion: String(VERSION),
+        brokerVersionDesc: 'RobustMQ',
+        putTps: '0 0 0',
+        getTransferredTps: '0 0 0',
+        pageCacheLockTimeMills: '0',
+        sendThreadPoolQueueSize: '0',
+        sendThreadPoolQueueHeadWaitTimeMills: '0',
+        pullThreadPoolQueueSize: '0',
+        pullThreadPoolQueueHeadWaitTimeMills: '0',
       },
     }),
 };

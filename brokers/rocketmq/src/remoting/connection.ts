@@ -150,7 +150,10 @@ export class Connection implements Client, Deadline {
     const { info, topics } = this.registrations;
     const peer = addressOf(this.peer);
     return {
-      ...{ protocol: 'rocketmq', clientId: info?.clientId ?? peer, user: this.#user, peer },
+      protocol: 'rocketmq',
+      clientId: info?.clientId ?? peer,
+      user: this.#user,
+      peer,
       connectedMs: this.ctx.clock.monotonic() - this.#openedAt,
       ...(topics.length > 0 && { subscriptions: { count: topics.length, filters: topics.slice(0, 10) } }),
     };

@@ -17,7 +17,8 @@ const SWEEP_MS = 1000;
 export function openRemoting({ ctx, model }: Services): Frontend {
   const connections = new Set<Connection>();
   const shared: Shared = {
-    ...{ ctx, model },
+    ctx,
+    model,
     handlers: { ...nameServer, ...sending, ...pulling, ...grouping, ...topicAdmin, ...groupAdmin },
     cluster: new AllClients(ctx, connections),
     sweep: new DeadlineSweep(ctx.clock, SWEEP_MS),

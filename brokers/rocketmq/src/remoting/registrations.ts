@@ -151,8 +151,12 @@ export class Registrations {
     const more =
       property('PGROUP', group) + property('TRAN_MSG', 'true') + property('TRANSACTION_CHECK_TIMES', String(checks));
     const fields = {
-      ...{ topic: message.topic, msgId: message.id, transactionId: message.id },
-      ...{ tranStateTableOffset: '0', commitLogOffset: '0', offsetMsgId: storeHost.offsetId(0n) },
+      topic: message.topic,
+      msgId: message.id,
+      transactionId: message.id,
+      tranStateTableOffset: '0',
+      commitLogOffset: '0',
+      offsetMsgId: storeHost.offsetId(0n),
     };
     const body = encodeStored([message], { storeHost, language: this.info?.language ?? '', more });
     this.#client.sendOneWay(Request.CHECK_TRANSACTION_STATE, fields, body);

@@ -33,12 +33,28 @@ export const sending: Handlers = {
 };
 
 const V1 = {
-  ...{ group: 'producerGroup', topic: 'topic', queue: 'queueId', sysFlag: 'sysFlag', bornAt: 'bornTimestamp' },
-  ...{ flag: 'flag', properties: 'properties', retries: 'reconsumeTimes', max: 'maxReconsumeTimes', batch: 'batch' },
+  group: 'producerGroup',
+  topic: 'topic',
+  queue: 'queueId',
+  sysFlag: 'sysFlag',
+  bornAt: 'bornTimestamp',
+  flag: 'flag',
+  properties: 'properties',
+  retries: 'reconsumeTimes',
+  max: 'maxReconsumeTimes',
+  batch: 'batch',
 };
 const V2: typeof V1 = {
-  ...{ group: 'a', topic: 'b', queue: 'e', sysFlag: 'f', bornAt: 'g' },
-  ...{ flag: 'h', properties: 'i', retries: 'j', max: 'l', batch: 'm' },
+  group: 'a',
+  topic: 'b',
+  queue: 'e',
+  sysFlag: 'f',
+  bornAt: 'g',
+  flag: 'h',
+  properties: 'i',
+  retries: 'j',
+  max: 'l',
+  batch: 'm',
 };
 
 /**
@@ -96,8 +112,11 @@ async function sendReply({ code, fields, body }: Command, caller: Caller, client
   if (address === undefined) throw illegal('a reply needs the properties REPLY_TO_CLIENT and CORRELATION_ID');
   const header = {
     // Java's client refuses a header that lacks one of these
-    ...{ producerGroup: fields[names.group] ?? '', topic: REPLY_TOPIC, queueId: '0' },
-    ...{ defaultTopic: REPLY_TOPIC, defaultTopicQueueNums: '1' },
+    producerGroup: fields[names.group] ?? '',
+    topic: REPLY_TOPIC,
+    queueId: '0',
+    defaultTopic: REPLY_TOPIC,
+    defaultTopicQueueNums: '1',
     sysFlag: String(integer(fields, names.sysFlag, 0)),
     flag: String(integer(fields, names.flag, 0)),
     bornTimestamp: String(integer(fields, names.bornAt, nowMs)),

@@ -16,7 +16,8 @@ export const { MessagingService } = loadPackageDefinition(definition).apache.roc
 
 export function rawClient(port, headers = {}, security = credentials.createInsecure()) {
   const client = new MessagingService(`127.0.0.1:${port}`, security, {
-    ...{ 'grpc.enable_http_proxy': 0, 'grpc.use_local_subchannel_pool': 1 },
+    'grpc.enable_http_proxy': 0,
+    'grpc.use_local_subchannel_pool': 1,
     'grpc.ssl_target_name_override': 'localhost',
   });
   onTestFinished(() => client.close());

@@ -12,8 +12,16 @@ import { rawClient } from './apache.ts';
 
 const QUEUE = { group: { name: 'g' }, messageQueue: { topic: { name: 't' } } };
 const delivery = (handle) => ({
-  ...{ id: 'ID', body: Buffer.from('b'), keys: [], properties: new Map(), topic: 't', queue: 0, offset: 0 },
-  ...{ storedAt: 1, handle, attempt: 1 },
+  id: 'ID',
+  body: Buffer.from('b'),
+  keys: [],
+  properties: new Map(),
+  topic: 't',
+  queue: 0,
+  offset: 0,
+  storedAt: 1,
+  handle,
+  attempt: 1,
 });
 const message = (body) => ({ topic: { name: 't' }, body, systemProperties: { messageId: 'ID' } });
 
@@ -185,8 +193,10 @@ test('a large request that stops halfway is cancelled, and its memory is given b
   const session = connectHttp2(`http://127.0.0.1:${port}`).on('error', () => {});
   onTestFinished(() => session.destroy());
   const stream = session.request({
-    ...{ ':method': 'POST', ':path': '/apache.rocketmq.v2.MessagingService/SendMessage' },
-    ...{ 'content-type': 'application/grpc', 'x-mq-client-id': 'slow' },
+    ':method': 'POST',
+    ':path': '/apache.rocketmq.v2.MessagingService/SendMessage',
+    'content-type': 'application/grpc',
+    'x-mq-client-id': 'slow',
   });
   stream.on('error', () => {}).write(Buffer.of(0, 0, 0x10, 0, 0, 1));
   await expect.poll(() => memory.used).toBe(0x10_0000);

@@ -29,7 +29,9 @@ test("each field and each constant of ours is as in Apache's protos", () => {
 });
 
 const message = {
-  ...{ topic: { name: 't' }, body: Buffer.from('body'), userProperties: JSON.parse('{"__proto__": "ü"}') },
+  topic: { name: 't' },
+  body: Buffer.from('body'),
+  userProperties: JSON.parse('{"__proto__": "ü"}'),
   systemProperties: { keys: ['a', 'b'], queueOffset: 0, bornTimestamp: timeOf(1_700_000_000_123) },
 };
 

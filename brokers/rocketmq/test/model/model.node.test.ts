@@ -21,8 +21,16 @@ test('each name has one topic, and each topic a name', () => {
 test('a message comes back as it was sent, and a record of another protocol as a message', async () => {
   const { send, pull, storage } = await site();
   const fields = {
-    ...{ id: 'ID', tag: 'a', keys: ['k', 'l'], messageGroup: 'm', bornAt: 5, bornHost: 'h', traceContext: 'c' },
-    ...{ flag: -3, retries: 2, properties: new Map(Object.entries({ p: 'ü', TAGS: 'x', 'robust.rocketmq.id': 'y' })) },
+    id: 'ID',
+    tag: 'a',
+    keys: ['k', 'l'],
+    messageGroup: 'm',
+    bornAt: 5,
+    bornHost: 'h',
+    traceContext: 'c',
+    flag: -3,
+    retries: 2,
+    properties: new Map(Object.entries({ p: 'ü', TAGS: 'x', 'robust.rocketmq.id': 'y' })),
   };
   await send('', { ...fields, body: zlib.deflateSync('plain'), compression: 'zlib' });
   const shard = storage.shard(storage.topic('t'), 0);

@@ -29,9 +29,12 @@ export async function modelOn({ config, ...node }, life = { crashed: false }) {
   // a node that has died does nothing more
   const timer = (ms, run) => systemClock.timer(ms, () => life.crashed || run());
   const ctx = {
-    ...{ clock: { monotonic: () => systemClock.monotonic(), wall: () => systemClock.wall(), timer } },
-    ...{ random: systemRandom, logger: silentLogger, metrics: unreadMetrics },
-    ...{ memory: new MemoryShare('test', 1 << 24), authorizer: { authorize: () => true } },
+    clock: { monotonic: () => systemClock.monotonic(), wall: () => systemClock.wall(), timer },
+    random: systemRandom,
+    logger: silentLogger,
+    metrics: unreadMetrics,
+    memory: new MemoryShare('test', 1 << 24),
+    authorizer: { authorize: () => true },
     config: {
       maxMessageBytes: 1 << 20,
       autoCreateTopics: true,

@@ -55,7 +55,8 @@ export class Upkeep {
     const paced = { clock, signal, slowAppendMs: settings.slowAppendMs, synced: () => store.copies.synced() };
     this.#scrubber = new Scrubber(options, throttle({ ...paced, bytesPerSecond: SCRUB_BYTES_PER_SECOND }));
     this.#healer = new Healer({
-      ...{ ...options, signal },
+      ...options,
+      signal,
       pace: throttle({ ...paced, bytesPerSecond: settings.backfillBytesPerSecond }),
       wanted: (id, row) => this.#wanted(id, row),
       damaged: (...seen) => this.damaged(...seen),

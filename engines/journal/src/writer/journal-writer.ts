@@ -59,7 +59,14 @@ export class JournalWriter implements SegmentWriter {
     this.#options = options;
     const { id, row, revision, members, rows, clock, logger, leftOut } = options;
     this.#ensemble = new Ensemble({
-      ...{ id, row, revision, members, rows, clock, logger, leftOut },
+      id,
+      row,
+      revision,
+      members,
+      rows,
+      clock,
+      logger,
+      leftOut,
       source: {
         waiting: (from) => this.#window.from(from),
         acknowledged: async (from) => splitBatches((await this.read(from, { maxBytes: READ_BYTES })).bytes),

@@ -30,8 +30,15 @@ const CALLS = {
     const node = { dir: ctx.dir, meta, plan: new FaultPlan(), addresses: new Map() };
     nodes.set(key, node);
     const world = {
-      ...{ meta, signal, fs: faultyFileSystem(nodeFileSystem, node.plan), health: () => {}, usage: () => {} },
-      ...{ clock: systemClock, random: systemRandom, logger: silentLogger, metrics: unreadMetrics },
+      meta,
+      signal,
+      fs: faultyFileSystem(nodeFileSystem, node.plan),
+      health: () => {},
+      usage: () => {},
+      clock: systemClock,
+      random: systemRandom,
+      logger: silentLogger,
+      metrics: unreadMetrics,
       lock: async (dir) => Object.assign(node, { lock: await lockWhenFree(dir) }).lock,
     };
     return Object.assign(node, await openLinked({ ...ctx, ...world }, cluster, node.addresses)).address;

@@ -6,7 +6,10 @@ import journal from '../../src/index.ts';
 export async function openLinked(ctx, cluster, addresses) {
   const links = new NodeLinks({
     self: { cluster, node: ctx.node, session: systemRandom.uuid() },
-    ...{ address: (node) => addresses.get(node), clock: systemClock, random: systemRandom, logger: silentLogger },
+    address: (node) => addresses.get(node),
+    clock: systemClock,
+    random: systemRandom,
+    logger: silentLogger,
   });
   try {
     const address = await links.listen({ host: '127.0.0.1', port: 0, setting: 'cluster' });

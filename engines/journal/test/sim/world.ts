@@ -114,16 +114,14 @@ export class World {
     this.say(`node ${node} starts`);
     const engine = await this.#source.openOn(
       {
-        ...{
-          instance: 'j',
-          node,
-          config: { replaceAfterMs: 2000 },
-          traits: machine.traits,
-          clock,
-          random: this.random,
-          logger: silentLogger,
-          metrics: unreadMetrics,
-        },
+        instance: 'j',
+        node,
+        config: { replaceAfterMs: 2000 },
+        traits: machine.traits,
+        clock,
+        random: this.random,
+        logger: silentLogger,
+        metrics: unreadMetrics,
         registeredNodes: async () =>
           this.machines.map(({ node: id, isDraining, engine }) => ({ id, isDraining, isUp: engine !== undefined })),
         nodes: this.network.of(node, process),

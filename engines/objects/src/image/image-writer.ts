@@ -108,8 +108,14 @@ class ImageBuilder {
       const open = this.#open;
       if (open === undefined)
         this.#open = {
-          ...{ base, end, position: at0, bytes, crc: 0, batches: 1 },
-          ...{ minTs: baseTimestamp, maxTs: maxTimestamp },
+          base,
+          end,
+          position: at0,
+          bytes,
+          crc: 0,
+          batches: 1,
+          minTs: baseTimestamp,
+          maxTs: maxTimestamp,
         };
       else {
         open.end = end;
@@ -137,9 +143,22 @@ class ImageBuilder {
     const minTs = this.#blocks.reduce((least, block) => Math.min(least, block.minTs), this.#blocks[0]?.minTs ?? -1);
     const maxTs = this.#blocks.reduce((most, block) => Math.max(most, block.maxTs), this.#blocks[0]?.maxTs ?? -1);
     const footer = encodeFooter({
-      ...{ uid, base, end, epoch, blocks, batchBytes: this.#bytes, imageBytes, digest: this.#digest, minTs, maxTs },
-      ...{ stateAt, stateBytes: state.length, stateCrc: crc32c(state) },
-      ...{ indexAt, indexBytes: index.length, indexCrc: crc32c(index) },
+      uid,
+      base,
+      end,
+      epoch,
+      blocks,
+      batchBytes: this.#bytes,
+      imageBytes,
+      digest: this.#digest,
+      minTs,
+      maxTs,
+      stateAt,
+      stateBytes: state.length,
+      stateCrc: crc32c(state),
+      indexAt,
+      indexBytes: index.length,
+      indexCrc: crc32c(index),
     });
     this.#summary = { bytes: this.#bytes, crc: this.#digest, imageBytes, minTs, maxTs, blocks };
     return [state, Buffer.concat([index, footer])].filter((chunk) => chunk.length > 0);

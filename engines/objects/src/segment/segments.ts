@@ -68,7 +68,9 @@ export class Segments {
         }),
       });
     const result = await meta.commit({
-      ...{ id: random.uuid(), guards: [{ key, revision }, session.guard], puts },
+      id: random.uuid(),
+      guards: [{ key, revision }, session.guard],
+      puts,
       deletes: row.end < 0 ? [] : [checkpointKey(row.uid)],
     });
     // another process may have put the object, but this one will delete it

@@ -18,7 +18,9 @@ async function put(returnsParts: boolean) {
   const bodies: Uint8Array[] = [];
   const copies: Buffer[] = [];
   await putStream(source(37, 270), {
-    ...{ partBytes: PART, partsAtOnce: 3, returnsParts },
+    partBytes: PART,
+    partsAtOnce: 3,
+    returnsParts,
     whole: () => Promise.reject(new Error('it is larger than a part')),
     begin: async () => 'upload',
     part: async (_, part, [body = new Uint8Array(0)]) => {

@@ -160,7 +160,8 @@ export async function headOrAbsent<T>(run: Promise<T>): Promise<T | undefined> {
     if (error.status !== 400 || error.trouble !== 'refused') throw error;
     // ExpiredToken has this status, and a HEAD response has no body that could name it
     throw new StoreError('expired', `${error.message} (status 400: credentials may have expired)`, {
-      ...{ mayBeApplied: false, status: error.status },
+      mayBeApplied: false,
+      status: error.status,
       cause: error,
     });
   }

@@ -265,7 +265,9 @@ export class MetaWorld {
       const revision = (await client.get(key))?.revision ?? 0;
       const guards = [{ key, revision }];
       await this.#commit(who, client, floor, {
-        ...{ id: who, guards, puts: [{ key, value: Buffer.from(`${who} ${revision}`) }] },
+        id: who,
+        guards,
+        puts: [{ key, value: Buffer.from(`${who} ${revision}`) }],
       });
     }
   }

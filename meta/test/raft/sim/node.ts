@@ -84,8 +84,13 @@ export class Node {
     const service = new MemberService(other, () => this.#member);
     this.client = new RaftClient(one, session, silentLogger);
     this.#member = await Member.open({
-      ...{ id: this.id, session, peers: this.#peers(process), directory: this.#directory() },
-      ...{ log: this.#slowed(await this.#openLog(), process), random: this.world.random, logger: silentLogger },
+      id: this.id,
+      session,
+      peers: this.#peers(process),
+      directory: this.#directory(),
+      log: this.#slowed(await this.#openLog(), process),
+      random: this.world.random,
+      logger: silentLogger,
       clock,
       marker: this.marker,
       committed: (commits) => service.committed(commits),

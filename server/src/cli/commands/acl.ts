@@ -92,7 +92,10 @@ export const aclExplain: Command = {
     const [user = '', operation = '', resource = '', name = ''] = call.operands;
     const [host, clientId] = [call.flags.get('host'), call.flags.get('client-id')];
     const query = new URLSearchParams({
-      ...{ user, operation, resource, name },
+      user,
+      operation,
+      resource,
+      name,
       ...(host && { host }),
       ...(clientId && { clientId }),
     });
@@ -113,7 +116,10 @@ function ruleIn({ operands, flags }: Call, command: Command): object {
     throw usage(command, `a rule must begin with allow or deny, not ${JSON.stringify(effect)}`);
   const host = flags.get('host');
   return {
-    ...{ effect, user, operations: operations.split(','), resource },
+    effect,
+    user,
+    operations: operations.split(','),
+    resource,
     ...(name !== undefined && { name }),
     ...(host !== undefined && { host }),
   };

@@ -145,7 +145,9 @@ const restore: Command = {
       const manifest = await folder.manifest(name);
       const topics = await withProgress(call.io, (showProgress) =>
         restoreData(config, {
-          ...{ folder, manifest, signal: call.io.signal },
+          folder,
+          manifest,
+          signal: call.io.signal,
           progress: (bytes) => showProgress(`${roughSize(bytes)} of ${roughSize(manifest.bytes)} restored`),
         }),
       );
@@ -218,7 +220,8 @@ async function runningCluster({ io }: Call, { admin }: Config): Promise<string |
 async function prunedFrom(folder: SnapshotFolder, names: readonly string[], call: Call): Promise<number> {
   const files = await withProgress(call.io, (showProgress) =>
     pruneSnapshots(folder, names, {
-      ...{ ...WORLD, signal: call.io.signal },
+      ...WORLD,
+      signal: call.io.signal,
       progress: (done, of) => showProgress(`${done} of ${of} files deleted`),
     }),
   );

@@ -185,7 +185,11 @@ class Membership implements GroupSeat {
   async leave(held: readonly Place[], awayMs: number): Promise<void> {
     this.stop();
     const leave: LeaveRequest = {
-      ...{ name: this.#name, filter: this.subscription.filter, seat: this.#id, number: this.#number, awayMs },
+      name: this.#name,
+      filter: this.subscription.filter,
+      seat: this.#id,
+      number: this.#number,
+      awayMs,
       held: held.map(packPlace),
     };
     // best effort: a silent member is removed anyway
@@ -213,7 +217,11 @@ class Membership implements GroupSeat {
 
   #takeRequest(room: number): TakeRequest {
     return {
-      ...{ name: this.#name, subscription: this.subscription, seat: this.#id, number: this.#number + 1, room },
+      name: this.#name,
+      subscription: this.subscription,
+      seat: this.#id,
+      number: this.#number + 1,
+      room,
       clientId: this.#member.clientId,
       held: (this.#member.held?.(this) ?? []).map(packPlace),
       ...(this.#positions && { positions: packPositions(this.#positions), since: this.#since }),

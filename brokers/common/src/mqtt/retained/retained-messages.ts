@@ -106,7 +106,9 @@ export class RetainedMessages {
     this.#remote =
       cluster &&
       new RemoteCopies({
-        ...{ ...options, ...cluster, topic },
+        ...options,
+        ...cluster,
+        topic,
         service: `${cluster.broker}.retained`,
         passedHere: (wanted) => this.#waitForLocalCopies(wanted),
       });

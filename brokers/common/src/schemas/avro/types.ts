@@ -85,8 +85,10 @@ export function avroTypeOf({ schema, imports }: Source): AvroType {
     converted.set(type, record);
     for (const field of type.fields)
       fields.push({
-        ...{ name: field.name, aliases: field.aliases },
-        ...{ type: convert(field.type), hasDefault: defaults.has(field) },
+        name: field.name,
+        aliases: field.aliases,
+        type: convert(field.type),
+        hasDefault: defaults.has(field),
       });
     return record;
   }

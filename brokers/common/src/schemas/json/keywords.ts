@@ -10,21 +10,31 @@ const TOLERANCE = 1e-9;
 
 export const KEYWORDS: readonly (FuncKeywordDefinition & { readonly keyword: string })[] = [
   {
-    ...{ keyword: 'multipleOf', type: 'number', schemaType: 'number', errors: false },
+    keyword: 'multipleOf',
+    type: 'number',
+    schemaType: 'number',
+    errors: false,
     error: { message: ({ schemaCode }) => str`must be multiple of ${schemaCode}` },
     compile: (step: number) => (value: number) => isMultiple(value, step),
   },
   {
-    ...{ keyword: 'const', errors: false, error: { message: 'must be equal to constant' } },
+    keyword: 'const',
+    errors: false,
+    error: { message: 'must be equal to constant' },
     compile: (only: unknown) => isAmong([only]),
   },
   {
-    ...{ keyword: 'enum', schemaType: 'array', errors: false },
+    keyword: 'enum',
+    schemaType: 'array',
+    errors: false,
     error: { message: 'must be equal to one of the allowed values' },
     compile: isAmong,
   },
   {
-    ...{ keyword: 'uniqueItems', type: 'array', schemaType: 'boolean', errors: false },
+    keyword: 'uniqueItems',
+    type: 'array',
+    schemaType: 'boolean',
+    errors: false,
     error: { message: 'must NOT have duplicate items' },
     compile: (isAsked: boolean) => (items: readonly unknown[]) => !isAsked || areUnique(items),
   },

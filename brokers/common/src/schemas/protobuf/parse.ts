@@ -71,7 +71,9 @@ function messageOf(type: protobuf.Type): MessageDescriptor {
     }
     const isRequired = Reflect.get(field, 'rule') === 'required';
     return {
-      ...{ name, number, ...typed(field.type) },
+      name,
+      number,
+      ...typed(field.type),
       label: field.repeated ? LABEL.repeated : isRequired ? LABEL.required : LABEL.optional,
       ...(options?.default !== undefined && { defaultValue: defaultOf(options.default) }),
       ...(partOf !== null && { oneofIndex: oneofs.indexOf(partOf) }),
@@ -97,7 +99,11 @@ function entryOf(field: string, key: string, value: string): MessageDescriptor {
       { name: 'key', number: 1, label: LABEL.optional, ...typed(key) },
       { name: 'value', number: 2, label: LABEL.optional, ...typed(value) },
     ],
-    ...{ nestedType: [], enumType: [], oneofDecl: [], extensionRange: [], options: { mapEntry: true } },
+    nestedType: [],
+    enumType: [],
+    oneofDecl: [],
+    extensionRange: [],
+    options: { mapEntry: true },
   };
 }
 
