@@ -1,7 +1,7 @@
 /**
- * `node archive-cold-reader.ts PORT TOPIC END...`: reads all partitions from their beginning to their ends, over and
- * over, until standard input is closed; then prints how many MB/s that were. A process of its own: whose sends are
- * timed is not to wait for what arrives here.
+ * `node archive-cold-reader.ts PORT TOPIC END...`: reads all partitions from start to end repeatedly until standard
+ * input is closed, then prints the rate in MB/s. It runs in its own process so that it does not delay the producer
+ * whose sends are timed.
  */
 import { KafkaWire } from '../test/support/kafka-wire.ts';
 import { FETCH_BYTES } from './archive-read.ts';

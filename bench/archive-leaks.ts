@@ -19,8 +19,8 @@ interface Described {
 }
 
 /**
- * Objects in the bucket that no segment of the topics lies in, besides the mark, manifests and probes. Asks the bucket
- * alone.
+ * Lists objects in the bucket that hold no segment of the topics, excluding the marker object, manifests and probes.
+ * Reads only the bucket.
  */
 export async function strayObjects(server: S3Server, bucket: string, cwd: string, topics: string[]): Promise<string[]> {
   const named = new Set<string>();
@@ -51,10 +51,10 @@ export async function strayObjects(server: S3Server, bucket: string, cwd: string
 }
 
 /**
- * Uploads in parts that nobody has ended, and that hold one: what was begun and died before Meta knew of it holds none,
- * and nothing is to be paid for it. MinIO lists the uploads of a key only to who knows the key, so its disk is asked:
+ * Lists unfinished multipart uploads that hold at least one part. An upload that was interrupted before Meta recorded
+ * it has no parts and costs nothing. MinIO lists uploads only for a known key, so this reads its disk:
  * `.minio.sys/multipart/<key's hash>/<upload>/.../part.1`.
- * @throws when MinIO has no such directory: nothing was looked at
+ * @throws if MinIO has no such directory, because nothing was checked
  */
 export async function strayUploads(directory: string): Promise<string[]> {
   const root = join(directory, '.minio.sys/multipart');
@@ -63,7 +63,7 @@ export async function strayUploads(directory: string): Promise<string[]> {
   return files.filter((file) => /\/part\.\d+$/.test(file)).map((file) => `upload ${file}`);
 }
 
-/** Of a folder that may go while it is looked at. */
+/** Tolerates a folder that is deleted while it is being listed. */
 async function filesBelow(root: string, folder: string): Promise<string[]> {
   const entries = await readdir(join(root, folder), { withFileTypes: true }).catch(ifGone);
   const found = entries.map(async (entry) => {
@@ -78,7 +78,7 @@ function ifGone(error: NodeJS.ErrnoException): [] {
   throw error;
 }
 
-/** Segment files of the topics' own engine that no segment of a topic has. */
+/** Lists segment files in the topics' local engine that belong to no topic. */
 export async function strayFiles(admin: number, directory: string): Promise<string[]> {
   const ids = new Set<string>();
   const names = (await get<{ topics: { name: string }[] }>(admin, 'topics?internal=true')).topics;

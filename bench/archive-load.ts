@@ -6,12 +6,12 @@ import { benchValue, VALUE_BYTES } from './archive-values.ts';
 const VALUES_PER_SEND = 16;
 const RETRY = { retries: 1000, initialRetryTime: 50, maxRetryTime: 200 };
 
-/** One idempotent kafkajs producer for each partition; the value at an offset says the same number. */
+/** One idempotent kafkajs producer per partition. Each value's sequence number equals its offset. */
 export class KafkaLoad {
   readonly topic: string;
   /** Acknowledged values of each partition. */
   readonly acknowledged: number[];
-  /** Sends whose answer named another offset than the one that follows. */
+  /** Number of sends whose response had an unexpected offset. */
   renumbered = 0;
   readonly #kafka: Kafka;
   readonly #producers: Producer[] = [];
@@ -38,7 +38,7 @@ export class KafkaLoad {
     return this.acknowledged.reduce((sum, values) => sum + values, 0) * VALUE_BYTES;
   }
 
-  /** Until `isDone` says so, at most at `bytesPerSecond`. @returns the time of each send, ms */
+  /** Produces at up to `bytesPerSecond` until `isDone` returns true. @returns the latency of each send in ms */
   async produce(
     isDone: () => boolean,
     { bytesPerSecond, values = VALUES_PER_SEND }: { readonly bytesPerSecond: number; readonly values?: number },
@@ -51,7 +51,7 @@ export class KafkaLoad {
         let dueAt = performance.now() + (spacingMs * partition) / partitions;
         while (!isDone()) {
           if (dueAt > performance.now()) await sleep(dueAt - performance.now());
-          // what could not be sent in time is not made up for: a stall would be followed by a burst
+          // do not catch up on missed sends, or a stall would be followed by a burst
           dueAt = Math.max(dueAt + spacingMs, performance.now());
           const sentAt = performance.now();
           await this.#send(producer, partition, values);
@@ -70,24 +70,24 @@ export class KafkaLoad {
     const first = this.acknowledged[partition] ?? 0;
     const messages = Array.from({ length: values }, (_, i) => ({ partition, value: benchValue(first + i) }));
     const [answer] = await producer.send({ topic: this.topic, acks: -1, messages });
-    // a repeated send that the node had already written may be answered without its offset
+    // the response to a retried send that the node had already written may have no offset
     const base = Number(answer?.baseOffset ?? -1);
     if (base >= 0 && base !== first) this.renumbered++;
     this.acknowledged[partition] = first + values;
   }
 }
 
-/** A QoS 1 message now and then. It may be there twice after a crash, as QoS 1 has it, and must be there. */
+/** Publishes QoS 1 messages at a low rate. After a crash a message may be duplicated, as QoS 1 allows, but not lost. */
 export class MqttTrickle {
   readonly acknowledged = new Set<string>();
   readonly #client: MqttClient;
   #isDone = false;
   readonly #running: Promise<void>;
 
-  /** `name` is what its values begin with. */
+  /** `name` is the prefix of the published values. */
   constructor(port: number, name = 't') {
     this.#client = mqtt.connect(`mqtt://127.0.0.1:${port}`, { clientId: `trickle-${name}`, reconnectPeriod: 50 });
-    this.#client.on('error', () => {}); // it connects again by itself
+    this.#client.on('error', () => {}); // the client reconnects automatically
     this.#running = this.#run(name);
   }
 

@@ -6,7 +6,7 @@ import { BATCH_HEADER_BYTES, decodeRecords, readHeader } from '@robustmq/core/ba
 import { KafkaWire } from '../test/support/kafka-wire.ts';
 import { sequenceOf } from './archive-values.ts';
 
-/** The longest time without a record after which the rest counts as lost. */
+/** If no record arrives for this long, the remaining records count as lost. */
 const STALL_MS = 60_000;
 export const FETCH_BYTES = 4 << 20;
 
@@ -18,7 +18,8 @@ export interface Found {
 }
 
 /**
- * Reads all partitions over Kafka's protocol: the value at each offset must be the one that was sent as this number.
+ * Reads all partitions over the Kafka protocol and checks that each offset holds the value sent with that sequence
+ * number.
  */
 export async function readBack(port: number, topic: string, acknowledged: readonly number[]): Promise<Found> {
   const found: Found = { lost: 0, repeated: 0, renumbered: 0, changed: 0 };
@@ -41,7 +42,7 @@ export async function readBack(port: number, topic: string, acknowledged: readon
   return found;
 }
 
-/** @returns how many acknowledged values are not there */
+/** @returns the number of acknowledged values that are missing */
 export async function readTrickle(port: number, topic: string, acknowledged: ReadonlySet<string>): Promise<number> {
   const missing = new Set(acknowledged);
   const next = [0];
@@ -52,7 +53,7 @@ export async function readTrickle(port: number, topic: string, acknowledged: Rea
   return missing.size;
 }
 
-/** Partition by partition, as a client does that was assigned them: there are no consumer groups yet. */
+/** Reads one partition after another, like a client with manual assignment and no consumer group. */
 async function consume(
   port: number,
   topic: string,
@@ -68,7 +69,7 @@ async function consume(
         const { error, records } = await wire.fetch(topic, partition, from, FETCH_BYTES);
         if (error !== 0) throw new Error(`fetch of ${topic}/${partition} at ${from}: error ${error}`);
         const before = from;
-        // the last batch of an answer may be cut
+        // the last batch of a response may be truncated
         for (let at = 0; records.length - at >= BATCH_HEADER_BYTES; ) {
           const { bytes } = readHeader(records, at);
           if (at + bytes > records.length) break;
@@ -91,11 +92,11 @@ async function consume(
 }
 
 export interface Isolated {
-  /** What `run` gives. */
+  /** The result of `run`. */
   readonly times: number[];
-  /** Of reads of what is newest, ms. */
+  /** Latencies of tail reads in ms. */
   readonly hot: number[];
-  /** Read of what is oldest. */
+  /** Throughput of cold reads. */
   readonly MBs: number;
 }
 
@@ -103,7 +104,7 @@ const HOT_TOPIC = 'plain';
 const HOT_BYTES = 64 * 1024;
 const HOT_EVERY_MS = 10;
 
-/** While `run` writes to the hot topic, what is newest of it is read again and again. */
+/** Repeatedly reads the tail of the hot topic while `run` writes to it. */
 export async function whileHot(port: number, run: () => Promise<number[]>): Promise<Isolated> {
   const hot: number[] = [];
   let isDone = false;
@@ -129,8 +130,7 @@ export async function whileHot(port: number, run: () => Promise<number[]>): Prom
 }
 
 /**
- * The same while another process reads all partitions of another topic from their beginning, over and over, as fast as
- * they come.
+ * Like `whileHot`, while another process repeatedly reads all partitions of another topic from the start at full speed.
  */
 export async function whileReadCold(
   port: number,
@@ -141,7 +141,7 @@ export async function whileReadCold(
   const reader = spawn(process.execPath, [COLD_READER, String(port), topic, ...ends], {
     stdio: ['pipe', 'pipe', 'inherit'],
   });
-  // its start is none of what is timed
+  // keep the reader's startup out of the measurement
   await sleep(COLD_STARTS_MS);
   const isolated = await whileHot(port, run);
   reader.stdin.end();

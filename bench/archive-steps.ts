@@ -5,11 +5,11 @@ import type { SeededRandom } from '@robustmq/core/testing';
 import type { S3Moment } from '../test/support/servers/s3-proxy.ts';
 import type { S3Request } from '../test/support/servers/s3-request.ts';
 
-/** How long a step is waited for before another one is chosen. */
+/** How long to wait for a step before choosing another. */
 const WAIT_MS = 8000;
-/** Behind a reply: what a node does next is a commit to Meta, or a file. */
+/** Maximum delay of a kill after a response. The node's next action is a commit to Meta or a file operation. */
 const BEHIND_MS = 40;
-/** Each at least so often. */
+/** Minimum number of kills at each step. */
 const HITS = 2;
 
 const REQUESTS: readonly string[] = [
@@ -28,8 +28,8 @@ const GONE = 'disk: a local file is deleted';
 const MADE = 'disk: a local file is made';
 
 /**
- * Kills a node at one step of a move at a time: at its requests to the store, which come by here, and at what it does
- * on its disk.
+ * Kills a node at one step of a segment move at a time: at its proxied requests to the object store, and at its disk
+ * operations.
  */
 export class StepKills {
   readonly hits: Map<string, number> = new Map([
@@ -50,7 +50,7 @@ export class StepKills {
     return [...this.hits].filter(([, hits]) => hits < HITS).map(([step]) => step);
   }
 
-  /** Of the node's data directory. */
+  /** Watches the node's data directory. */
   watch(data: string): void {
     const segments = join(data, 'engines/local/segments');
     this.#watchers = [
@@ -65,15 +65,15 @@ export class StepKills {
     for (const watcher of this.#watchers) watcher.close();
   }
 
-  /** For the proxy that the node's requests go through. */
+  /** Hook for the proxy that forwards the node's requests. */
   pause({ kind, key }: S3Request, moment: S3Moment): Promise<void> | undefined {
     const [, where = ''] = /\/(seg|manifest)\//.exec(key) ?? [];
     return this.#at(`${kind} ${where}, ${moment}`);
   }
 
   /**
-   * Chooses one of the steps that were hit least, and kills when the node comes to it.
-   * @returns the step; undefined: it did not come to it
+   * Chooses one of the least hit steps and kills the node when it reaches that step.
+   * @returns the step, or undefined if the node did not reach it
    */
   async next(kill: () => Promise<void>): Promise<string | undefined> {
     const least = Math.min(...this.hits.values());
@@ -89,7 +89,7 @@ export class StepKills {
             if (step.endsWith('answered')) await sleep(this.#random.next() * BEHIND_MS);
             await kill();
             this.hits.set(step, (this.hits.get(step) ?? 0) + 1);
-            // until its sockets are known to be gone
+            // wait until the node's sockets are seen to be closed
             await sleep(20);
             resolve(step);
           },

@@ -4,7 +4,7 @@ import { crc32 } from 'node:zlib';
 /**
  * sequence, 6 bytes | CRC-32 of sequence and filler, 4 bytes | filler
  *
- * The filler is a piece of random bytes that follows from the sequence, so every byte that comes back is compared with
+ * The filler is a slice of a random pool, chosen by the sequence number, so every byte read back can be compared with
  * what was sent.
  */
 export const VALUE_BYTES = 16_384;
@@ -12,7 +12,7 @@ export const VALUE_BYTES = 16_384;
 const HEAD_BYTES = 10;
 const FILLER_BYTES = VALUE_BYTES - HEAD_BYTES;
 const pool = randomBytes(16 * 1024 * 1024);
-/** A prime: pieces of neighbours differ. */
+/** A prime, so that consecutive values get different slices. */
 const STRIDE = 7919;
 
 export function benchValue(sequence: number): Buffer {
@@ -24,7 +24,7 @@ export function benchValue(sequence: number): Buffer {
   return value;
 }
 
-/** Undefined when it is not what was sent. */
+/** Returns undefined if the value differs from what was sent. */
 export function sequenceOf(value: Buffer): number | undefined {
   if (value.length !== VALUE_BYTES || value.readUInt32BE(6) !== checksum(value)) return undefined;
   const sequence = value.readUIntBE(0, 6);

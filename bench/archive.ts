@@ -1,11 +1,15 @@
 /**
- * `npm run bench -- archive [--gb 5 --seed S --phase 20]`: a real node on local-file that archives to a real MinIO,
- * Kafka and MQTT clients that write. First the time of sends to a topic that is not archived, to one that is, and to
- * the first while the archive is read as fast as it gives, in turns; then kill -9 at every step of a move, and at
- * random, until everything is written and each step was hit; then every byte is read back, and the bucket and the disk
- * are searched for what nobody names. By hand: it needs three times the bytes on disk. MinIO stores in memory where
- * there is room for it (`--store DIR`, `/dev/shm` by default): in no deployment is its disk the node's, and the syncs
- * of the one would be counted against the other.
+ * `npm run bench -- archive [--gb 5 --seed S --phase 20]`: Kafka and MQTT clients write to a real node on local-file
+ * that archives to a real MinIO.
+ *
+ * First it measures send latency in alternating phases: to an unarchived topic, to an archived topic, and to the
+ * unarchived topic while the archive is read at full speed. Then it kills the node with SIGKILL at every step of a
+ * move, and at random, until all data is written and each step has been hit. Finally it reads back every byte and
+ * searches the bucket and the disk for orphans.
+ *
+ * Run it manually: it needs three times the written bytes on disk. MinIO stores its data in memory if there is enough
+ * space (`--store DIR`, `/dev/shm` by default), because no real deployment shares a disk between MinIO and the node,
+ * and their syncs would slow each other down.
  */
 import { mkdtemp, rm, statfs, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -28,30 +32,30 @@ const { values: flags } = parseArgs({
   options: {
     gb: { type: 'string', default: '5' },
     seed: { type: 'string', default: String(Math.floor(Math.random() * 2 ** 31)) },
-    /** Seconds of each phase in which sends are timed, and how many pairs of phases. */
+    /** Duration of each timed phase in seconds, and the number of pairs of phases. */
     phase: { type: 'string', default: '20' },
     pairs: { type: 'string', default: '4' },
     /** MB/s of the timed phases. */
     rate: { type: 'string', default: '8' },
     store: { type: 'string', default: '/dev/shm' },
-    /** The instance's `coldGetsPerSecond`, each of 4 to 16 MiB. */
+    /** The instance's `coldGetsPerSecond`. Each GET reads 4 to 16 MiB. */
     'cold-gets': { type: 'string', default: '200' },
-    /** Of the kills at most: then what was not hit is said, and the run has failed. */
+    /** Time limit of the kill phase. After it, the run reports the steps that were not hit and fails. */
     minutes: { type: 'string', default: '25' },
   },
 });
 const PARTITIONS = 4;
-/** Of the kills: wherever the node is then. */
+/** Fraction of kills that happen at a random moment. */
 const AT_RANDOM = 0.2;
 const BUCKET = 'bench-archive';
 const SETTLE_MS = 120_000;
-/** So long that segments of the timed topic are sealed and due. */
+/** Long enough for segments of the timed topic to be sealed and due for archiving. */
 const WARM_SECONDS = 12;
-/** In one timed send. */
+/** Values per timed send. */
 const TIMED_VALUES = 4;
-/** Of sends while archiving, against without. */
+/** Limit on the ratio of send p99 with archiving to send p99 without. */
 const MOST_P99_RATIO = 1.5;
-/** Written to the topic that is not archived while all is read back. */
+/** Write rate to the unarchived topic during the read-back. */
 const BESIDE_BYTES_PER_SECOND = 1e6;
 const random = new SeededRandom(Number(flags.seed));
 const bytes = Number(flags.gb) * 1e9;
@@ -71,7 +75,7 @@ const cold = {
   orphanGraceMs: '2s',
   coldGetsPerSecond: Number(flags['cold-gets']),
 };
-// JSON is YAML; for the commands that ask the bucket
+// for the commands that read the bucket; JSON is valid YAML
 await writeFile(join(directory, 'robust.yaml'), JSON.stringify({ engines: { cold } }));
 const base = [
   ...Object.entries(cold).map(([name, value]) => `engines.cold.${name}=${value}`),
@@ -102,7 +106,7 @@ try {
   for (let pair = 0; pair < Number(flags.pairs); pair++) {
     await timed(plain, WARM_SECONDS);
     const off = p99(await timed(plain));
-    // what is written now becomes due while the next is timed
+    // data written now becomes due for archiving during the next timed phase
     await timed(load, WARM_SECONDS);
     const before = await archiveAmounts(ports.admin);
     const on = p99(await timed(load));
@@ -132,7 +136,7 @@ try {
     `p99 while the archive is read against p99 without, median: of sends ${median(coldRatios).toFixed(2)}, of reads of what is newest ${median(hotRatios).toFixed(2)}`,
   );
 
-  // from here on every request to the store comes by the proxy
+  // from here on, every request to the store goes through the proxy
   const watched = [...sets, `engines.cold.endpoint=${proxy.endpoint}`];
   let killed = 0;
   const kill = async (): Promise<void> => {
@@ -151,7 +155,7 @@ try {
   const isOver = () => (load.bytes >= bytes && kills.missing.length === 0) || performance.now() > endsAt;
   let written = false;
   const writing = load.produce(isOver, { bytesPerSecond: 1e9 }).then(() => (written = true));
-  // the last while nothing is written any more, but much is still to be moved
+  // the last kills happen after writing has stopped, while many segments are still to be moved
   for (let more = 8; !written || more-- > 0; ) {
     const isAtRandom = random.next() < AT_RANDOM;
     const step = await Promise.race([isAtRandom ? sleep(random.next() * 4000) : kills.next(kill), failed(writing)]);
@@ -168,7 +172,7 @@ try {
   );
   if (kills.missing.length > 0) console.error(`not hit often enough: ${kills.missing.join('; ')}`);
   await settled(ports.admin, join(data, 'engines/local/segments'));
-  // others go on writing meanwhile
+  // other clients keep writing during the read-back
   const beside = new MqttTrickle(ports.mqtt, 'beside');
   let isRead = false;
   const [found] = await Promise.all([
@@ -221,10 +225,10 @@ try {
   if (clean) await rm(directory, { recursive: true });
   else console.error(`The data stays: ${directory}`);
 }
-// client libraries may still be looking for the server
+// client libraries may still be trying to reconnect
 process.exit(clean && isHeld ? 0 : 1);
 
-/** @returns the time of each send, ms */
+/** @returns the latency of each send in ms */
 function timed(load: KafkaLoad, seconds = Number(flags.phase)): Promise<number[]> {
   const end = performance.now() + seconds * 1000;
   return load.produce(() => performance.now() > end, {
@@ -238,10 +242,10 @@ async function storeParent(): Promise<string> {
   return room !== undefined && room.bavail * room.bsize > 2 * bytes ? flags.store : directory;
 }
 
-/** Everything has been moved, and no copy is left. The end of each shard is sealed by its age. */
+/** Waits until everything is archived and no local copy is left. Each shard's last segment is sealed by age. */
 async function settled(admin: number, segments: string): Promise<void> {
   await sleep(10_000);
-  // describes every topic: the status speaks of shards that have been used since the start
+  // describes every topic, because the archive status covers only shards used since the node started
   await strayFiles(admin, segments);
   const amounts = await until(
     () => archiveAmounts(admin),

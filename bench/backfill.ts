@@ -1,7 +1,8 @@
 /**
- * `npm run bench -- backfill [--gb 1 --seconds 20 --dir /tmp]`: three nodes hold so many GB on the journal. One is
- * killed, loses the journal's directory and is started again. A producer writes 10 MB a second while its copies come
- * back, and for `--seconds` before the kill and after the last copy. Needs three times `--gb` of disk, and 5 GB more.
+ * `npm run bench -- backfill [--gb 1 --seconds 20 --dir /tmp]`: three nodes hold `--gb` GB in the journal. One is
+ * killed, loses its journal directory and is restarted. A producer writes 10 MB/s while the node's replicas are
+ * restored, and for `--seconds` before the kill and after the last replica. Needs three times `--gb` of disk space,
+ * plus 5 GB.
  */
 import { mkdtempDisposable, readdir, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -60,12 +61,12 @@ for (const [when, all] of Object.entries({ before, during, after }))
 before.addAll(after);
 console.log(`p99 during back-fill: ${(during.percentile(99) / before.percentile(99)).toFixed(2)} times that without`);
 
-/** On a node that the copies are read from. */
+/** Creates a partition on one of the nodes that the replicas are copied from. */
 async function newPartition(topic: string): Promise<Leader> {
   return (await journalTopic(nodes, topic, 1))[0] as Leader; // there are three
 }
 
-/** Produces until the node has all that it had. Only seconds in which it got something count. */
+/** Produces until the node has recovered all its data. Only seconds in which it received data are counted. */
 async function whileCopied(): Promise<Latencies> {
   const all = new Latencies();
   const begun = copies.flatMap((name) => [name, `${name}.tmp`]);

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- checks [--seconds 1] [--rounds 7]`: what it costs Produce that each record is decoded. Two nodes,
- * one with `checkRecords: none`, get the same batches by turns; figures are medians of the rounds.
+ * `npm run bench -- checks [--seconds 1] [--rounds 7]`: the cost of decoding every record in Produce. Two nodes, one
+ * with `checkRecords: none`, alternately receive the same batches. Results are medians of the rounds.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -45,7 +45,7 @@ try {
       { codec },
     );
     const rounds: Measured[][] = [];
-    // the first one warms both up
+    // the first round warms up both nodes
     for (let round = 0; round <= Number(flags.rounds); round++)
       rounds.push(
         round % 2 === 0
@@ -65,7 +65,7 @@ try {
 }
 
 interface Measured {
-  /** Batches a second. */
+  /** Batches per second. */
   readonly rate: number;
   readonly us: number;
 }
@@ -76,7 +76,7 @@ async function measure({ pid, ports }: ServerProcess, batch: Uint8Array): Promis
   return { rate: latencies.count / seconds, us: ((usageOf(pid).seconds - before) * 1e6) / latencies.count };
 }
 
-/** JSON that compresses as such data does. */
+/** JSON that compresses like real sensor data. */
 function readings(bytes: number): Buffer {
   let text = '';
   while (text.length < bytes)

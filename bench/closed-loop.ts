@@ -1,6 +1,6 @@
 /**
- * One send; `done` is called once it has been acknowledged. Callbacks, so that the loop itself costs both sides the
- * same little.
+ * Performs one send and calls `done` when it is acknowledged. Uses callbacks so that the loop's overhead is small and
+ * equal for both sides of a comparison.
  */
 export type Send = (client: number, done: (error?: unknown) => void) => void;
 
@@ -10,12 +10,12 @@ export interface LoopResult {
   readonly p99Ms: number;
 }
 
-/** Latencies are kept in a ring this long: enough for a p99 of any run. */
+/** Size of the ring buffer of latencies, large enough for the p99 of any run. */
 const SAMPLES = 1 << 20;
 
 /**
- * `clients` sends in flight, each sent again as soon as it is acknowledged, for `seconds` after a warm-up of a fifth of
- * that.
+ * Keeps `clients` sends in flight, repeating each as soon as it is acknowledged. Measures for `seconds`, after a
+ * warm-up of a fifth of that time.
  */
 export function closedLoop(clients: number, seconds: number, send: Send): Promise<LoopResult> {
   const samples = new Float64Array(SAMPLES);

@@ -1,9 +1,9 @@
 /**
  * `npm run bench -- cluster [--seconds 3 --rounds 3 --warm-up 45 --in-flight 5 --dir /tmp --systems
- * journal,local-file,kafka --only steady,1k,16k,256k,wide,kcat --profile]`: the same Kafka producers write records of 1
- * KB, by turns, to three nodes that are one cluster on the journal, to three single nodes on local-file, and to an
- * Apache Kafka of three that syncs each batch. With `--beside OTHER/bin/robust-server` it is the journal beside that of
- * another commit. Figures are medians of the rounds.
+ * journal,local-file,kafka --only steady,1k,16k,256k,wide,kcat --profile]`: the same Kafka producers write 1 KB records
+ * in turn to a three-node cluster on the journal, to three standalone nodes on local-file, and to three Apache Kafka
+ * brokers that sync each batch. `--beside OTHER/bin/robust-server` compares the journal with that of another commit.
+ * Results are medians of the rounds.
  */
 import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -21,7 +21,7 @@ const { values: flags } = parseArgs({
   options: {
     seconds: { type: 'string', default: '3' },
     rounds: { type: 'string', default: '3' },
-    /** Seconds for each system: three JVMs on few cores are slow until they have compiled their code. */
+    /** Seconds per system. Three JVMs on few cores are slow until the JIT has compiled their code. */
     'warm-up': { type: 'string', default: '45' },
     'in-flight': { type: 'string', default: `${IN_FLIGHT}` },
     dir: { type: 'string', default: tmpdir() },
@@ -34,7 +34,7 @@ const { values: flags } = parseArgs({
 
 interface Outcome {
   readonly bytes: number;
-  /** By their units. */
+  /** Keyed by unit. */
   readonly figures: Readonly<Record<string, number>>;
 }
 
@@ -117,7 +117,7 @@ function batchesOf(records: number): Work['run'] {
   return toAll((leader, goesOn) => flood(leader, records, goesOn, Number(flags['in-flight'])));
 }
 
-/** A producer for each broker, all at once. */
+/** Runs one producer per broker concurrently. */
 function toAll(produce: (leader: Leader, goesOn: GoesOn) => Promise<number>): Work['run'] {
   return async (leaders, seconds) => {
     const began = performance.now();

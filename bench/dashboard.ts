@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- dashboard [--topics 10000 --clients 1000 --seconds 5]`: how soon each view is there in a Chromium
- * with an empty cache, and how late the node's event loop is while it is open, beside no view at all. Each topic holds
- * a record; Kafka and MQTT clients go on writing.
+ * `npm run bench -- dashboard [--topics 10000 --clients 1000 --seconds 5]`: each view's load time in Chromium with an
+ * empty cache, and the node's event loop lag while the view is open, compared with no view. Each topic holds one
+ * record, and Kafka and MQTT clients keep writing.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -16,7 +16,7 @@ const { values: flags } = parseArgs({
     seconds: { type: 'string', default: '5' },
   },
 });
-/** What each shows when it is there. */
+/** The text that shows each view has loaded. */
 const VIEWS = {
   '': 'Needs attention',
   topics: 'topic-0',
@@ -62,7 +62,7 @@ async function measure(name: string, open: () => Promise<string>): Promise<void>
   console.log(`${name.padEnd(16)}${told.padEnd(22)}${await lag()}`);
 }
 
-/** Since the scrape before. Node's figures include the 10 ms between its samples. */
+/** Event loop lag since the previous scrape. Node's figures include its 10 ms sampling interval. */
 async function lag(): Promise<string> {
   const text = await (await fetch(`${node.url}metrics`)).text();
   const ms = (name: string) =>

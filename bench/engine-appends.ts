@@ -17,8 +17,8 @@ import { MemoryMeta } from '@robustmq/core/testing';
 import type { Send } from './closed-loop.ts';
 
 /**
- * An engine without anything above it but core's wrapper: what an engine's author sees, and what the raw disk is
- * compared with.
+ * Opens an engine with only core's wrapper above it. This is what an engine author sees, and what is compared with the
+ * raw disk.
  */
 export async function bareEngine(
   definition: EngineDefinition,
@@ -47,7 +47,7 @@ export function createWriters(instance: OpenEngineInstance, count: number): Prom
   return Promise.all(Array.from({ length: count }, create));
 }
 
-/** Appends of one batch of one record each, by turns to all of the segments. */
+/** Appends single-record batches to the segments, round-robin. */
 export function engineAppends(writers: readonly SegmentWriter[], valueBytes: number): Send {
   const template = encodeBatch([{ timestamp: 1_700_000_000_000, key: null, value: Buffer.alloc(valueBytes, 'x') }]);
   const batches = new Map<number, Uint8Array[]>();

@@ -1,4 +1,4 @@
-/** One kind of work: what the disk alone did, and each engine, `undefined` where it does not do such work. */
+/** Results of one workload for the raw disk and for each engine. `undefined` means the engine does not support it. */
 export interface Row {
   readonly name: string;
   readonly unit: string;
@@ -14,14 +14,14 @@ const BAR = 14;
 const GAP = 14;
 const TOP = 64;
 const COLORS = ['#2f6db3', '#d1782b', '#3c9a5f', '#a4478f', '#8a7a1e', '#c0392b'];
-/** Of the ratio to the disk, by powers of ten: further down where an engine is slower than that. */
+/** Axis range of the ratio to the raw disk, in powers of ten. The lower bound extends for slower engines. */
 const LEAST_FROM = -6;
 const MOST_FROM = -2;
 const UNTIL = 3;
 
 /**
- * Bars of how many times better than the disk alone each engine is, on a logarithmic scale: 1 is the line in the
- * middle.
+ * Draws a bar chart of each engine's performance relative to the raw disk, on a logarithmic scale. The middle line is
+ * 1.
  */
 export function chartOf(names: readonly string[], rows: readonly Row[], facts: string): string {
   const from = lowestPower(rows);
@@ -78,7 +78,7 @@ export function chartOf(names: readonly string[], rows: readonly Row[], facts: s
   ].join('\n');
 }
 
-/** How many times better than the disk alone: of times the other way round. */
+/** Performance relative to the raw disk. The ratio is inverted for durations, so higher is always better. */
 export function ratioOf({ unit, raw }: Pick<Row, 'unit' | 'raw'>, value: number): number {
   return unit === 'ms' ? raw / value : value / raw;
 }
@@ -87,7 +87,7 @@ export function shown(value: number): string {
   return value >= 100 ? Math.round(value).toLocaleString('en-US') : value.toPrecision(3);
 }
 
-/** Two digits that say something. */
+/** Formats a ratio with at least two significant digits. */
 export function shownRatio(ratio: number): string {
   return ratio >= 0.1 ? ratio.toFixed(2) : ratio.toPrecision(2);
 }

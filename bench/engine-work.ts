@@ -7,11 +7,11 @@ import type { Send } from './closed-loop.ts';
 import { bareEngine, createWriters, engineAppends } from './engine-appends.ts';
 import { RawGroupCommit } from './raw-group-commit.ts';
 
-/** One kind of work, measured of each engine and of the disk alone. Higher is better, but for `ms`. */
+/** A workload, measured on each engine and on the raw disk. Higher is better, except for `ms`. */
 export interface Work {
   readonly name: string;
   readonly unit: 'records/s' | 'MiB/s' | 'reads/s' | 'ms';
-  /** Once for each round, in a folder of its own. `undefined`: the engine does not do such work. */
+  /** Called once per round, with a fresh folder. Returns `undefined` if the engine does not support the workload. */
   engine(subject: Subject, dir: string): Promise<number | undefined>;
   raw(dir: string): Promise<number>;
 }
@@ -24,10 +24,10 @@ export interface WorkOptions {
 
 const RECORD_BYTES = 1024;
 const BATCH = { records: 100, valueBytes: 100, inFlight: 16 };
-/** A round of appends ends here, too: an engine in memory would fill it before the time is over. */
+/** A round of appends also ends at this size, or an in-memory engine would exhaust memory before the time is up. */
 const SEGMENT_BYTES = 16 * 1024 * 1024;
 const ROUND_BYTES = 64 * 1024 * 1024;
-/** What is read, and recovered. */
+/** Amount of data for the read and recovery workloads. */
 const STORED_BYTES = 16 * 1024 * 1024;
 const READ_BYTES = 64 * 1024;
 const RANDOM_READS = 2000;
@@ -98,7 +98,7 @@ function batchSends(writer: SegmentWriter, template: Uint8Array): Send {
   };
 }
 
-/** Sends a second: `clients` in flight until the time is over or so many have been sent. */
+/** Keeps `clients` sends in flight until the time is up or the send limit is reached. Returns sends per second. */
 function limitedLoop(clients: number, seconds: number, most: number, send: Send): Promise<number> {
   const from = performance.now();
   let sent = 0;
@@ -136,7 +136,7 @@ async function onWriters(
   }
 }
 
-/** Their files of zeroes are made once: they are large. */
+/** Caches the raw disk writers, because their zero-filled files are large. */
 export class RawDisks {
   readonly #dir: string;
   readonly #disks = new Map<number, RawGroupCommit>();
@@ -161,7 +161,7 @@ export class RawDisks {
   }
 }
 
-/** A sealed segment that came in whole: what every engine can hold. */
+/** Runs on a sealed segment that was ingested whole, which every engine supports. */
 async function onStored(
   { definition, config }: Subject,
   dir: string,
@@ -212,14 +212,14 @@ async function readAtRandom(reader: SegmentReader): Promise<number> {
   return (RANDOM_READS * 1000) / (performance.now() - from);
 }
 
-/** Of an instance that was pulled the plug of, with all that was written to one segment open. */
+/** Measures recovery after a simulated power loss, with all data in one open segment. */
 async function recovery({ definition, config }: Subject): Promise<number | undefined> {
   const { append, durability } = definition.capabilities;
   if (!append || durability === 'none') return undefined;
   const world = await openWorld(definition, { config });
   try {
     const writer = await world.engine.create('s', { base: 0, epoch: 1, config: {}, state: new Uint8Array(0) });
-    // engines that gather appends for a time take many at once, or it takes minutes
+    // keep many appends in flight, or engines that batch by time would take minutes
     await limitedLoop(1024, 60, STORED_BYTES / RECORD_BYTES, engineAppends([writer], RECORD_BYTES));
     const from = performance.now();
     await world.reopen({ crash: true });

@@ -1,8 +1,8 @@
 /**
  * `npm run bench -- engine <module> [<module>...] [--seconds 0.3] [--repeat 3] [--segments 100] [--in-flight 1,64,256]
- * [--dir /tmp] [--svg FILE]`: engines on the same work, by turns in one run, beside the disk alone; a table and a
- * chart. A module is a package, a path, or the name of an engine of this repository, with `=settings.yaml` behind it
- * for settings.
+ * [--dir /tmp] [--svg FILE]`: runs the same workloads in turn on each engine and on the raw disk, and produces a table
+ * and a chart. A module is a package, a path, or the name of an engine in this repository. Append `=settings.yaml` to
+ * give it settings.
  */
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -26,22 +26,23 @@ const { values: flags, positionals } = parseArgs({
     svg: { type: 'string', default: 'bench-engine.svg' },
   },
 });
-if (positionals.length === 0) throw new Error('which engines? npm run bench -- engine memory local-file ./mine.ts');
+if (positionals.length === 0)
+  throw new Error('name the engines to compare, for example: npm run bench -- engine memory local-file ./mine.ts');
 
-// npm runs scripts in the repository's folder, and says where it was called
+// npm runs scripts in the repository root and passes the caller's directory in INIT_CWD
 const cwd = process.env.INIT_CWD ?? process.cwd();
 const subjects = await Promise.all(positionals.map(load));
 const directory = await mkdtemp(join(flags.dir, 'robust-bench-'));
 process.env.TMPDIR = directory;
 const disks = new RawDisks(directory);
-// an engine may wait for nothing but a timer, and timers of the system clock keep no process alive
+// an engine may be waiting only for a timer, and the system clock's timers do not keep the process alive
 const awake = setInterval(() => {}, 60_000);
 try {
   const facts = await machineFacts(directory);
   const repeat = Number(flags.repeat);
   const names = subjects.map(({ definition }) => definition.name);
   console.log(
-    `${facts}\n\n${repeat} rounds each, by turns, in an order that turns round; medians; (x) is how many times better than the disk alone\n`,
+    `${facts}\n\n${repeat} rounds each, in alternating order; results are medians; (x) is how many times better than the disk alone\n`,
   );
   console.log(
     `${'work'.padEnd(52)} ${'the disk alone'.padStart(22)} ${names.map((name) => name.padStart(30)).join(' ')}`,
@@ -83,7 +84,7 @@ async function measure(work: Work, repeat: number): Promise<Row> {
         if (value !== undefined) engines[i]?.push(value);
       }),
     ];
-    // what one leaves behind falls on each of the others as often
+    // alternate the order, so that the aftereffects of one run affect the others equally
     for (const turn of round % 2 === 0 ? turns : turns.toReversed()) {
       const dir = join(directory, 'round');
       await mkdir(dir);

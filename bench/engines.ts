@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- engines [flags of engine]`: all engines of the house on the same work, S3 on a real MinIO and HDFS
- * on a real one, which it starts. The chart of docs/benchmarks.md: `-- --seconds 3 --repeat 3 --segments 16 --in-flight
+ * `npm run bench -- engines [flags of engine]`: runs the same workloads on all built-in engines, starting a real MinIO
+ * for S3 and a real HDFS. For the chart in docs/benchmarks.md, use `-- --seconds 3 --repeat 3 --segments 16 --in-flight
  * 1,64,256 --svg docs/engines.svg`.
  */
 import { spawn } from 'node:child_process';
@@ -32,7 +32,7 @@ try {
   await rm(directory, { recursive: true });
 }
 
-/** JSON is YAML. */
+/** Writes the settings as JSON, which is valid YAML. */
 async function settings(name: string, values: Readonly<Record<string, unknown>>): Promise<string> {
   const file = join(directory, `${name}.yaml`);
   await writeFile(file, JSON.stringify(values));

@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- failover [--kills 6] [--shards 100]`: three nodes, a topic on the journal with an open segment in
- * each shard. By turns the leader of Meta and another node are killed with -9. From then: until Meta has a leader,
- * until Kafka's Metadata names living owners, until each shard has taken a record.
+ * `npm run bench -- failover [--kills 6] [--shards 100]`: three nodes and a journal topic with an open segment in each
+ * shard. It alternately kills the Meta leader and another node with SIGKILL, and measures the time until Meta has a
+ * leader, until Kafka's Metadata lists only live owners, and until each shard has accepted a record.
  */
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -15,7 +15,7 @@ import { until } from '../test/support/wait.ts';
 
 const TOPIC = 'failover';
 const GOALS_MS = { elected: 2000, named: 3000, 'named, leader killed': 4000, served: 5000 };
-/** To each node. */
+/** Connections per node. */
 const CONNECTIONS = 64;
 
 const { values: flags } = parseArgs({
@@ -52,7 +52,7 @@ async function round(killsLeader: boolean): Promise<Record<string, number>> {
     return moving === 0 && (await nodes.status(1)).moving === 0;
   });
   await writeToAll(nodes.ids);
-  // anywhere between two beats
+  // kill at a random point between two heartbeats
   await sleep(1000 + Math.random() * 500);
   const leader = await nodes.leader();
   const victim = killsLeader ? leader : (leader % 3) + 1;
@@ -71,7 +71,7 @@ async function round(killsLeader: boolean): Promise<Record<string, number>> {
   return { victim, owned, ...times, served };
 }
 
-/** By partition, once they are all among these. */
+/** Returns each partition's owner, once all owners are in `living`. */
 async function owners(living: readonly number[]): Promise<number[]> {
   const wire = await KafkaWire.open(nodes.portsOf(living[0] ?? 1).kafka);
   let found: number[] = [];
@@ -103,7 +103,10 @@ async function writeToAll(living: readonly number[]): Promise<void> {
   });
 }
 
-/** Until the last of them knows the new leader, by their logs: a question would itself wait for Meta. */
+/**
+ * Time until the last live node knows the new leader. It is read from the logs, because a status request would itself
+ * wait for Meta.
+ */
 async function electedAfter(killedAt: number, living: readonly number[]): Promise<number> {
   const logs = await Promise.all(living.map((id) => readFile(join(folder, `${id}.log`), 'utf8')));
   const heard = logs.map((log) =>

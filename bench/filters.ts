@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- filters [--records 500000]`: what a filter in a topic's name costs. kcat reads a topic to its end,
- * plainly and through filters, while another client asks the node for its health; figures are the node's processor time
- * and the longest that the other one waited.
+ * `npm run bench -- filters [--records 500000]`: the cost of a filter in a topic name. kcat reads a topic to its end,
+ * with and without filters, while another client polls the node's health. Reports the node's CPU time and the other
+ * client's longest wait.
  */
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';

@@ -1,7 +1,6 @@
 /**
- * `npm run bench -- forwarded [--seconds 3 --rounds 3 --dir /tmp]`: two nodes on this machine, a process each, with
- * topics on their own disks. One of them appends records of 1 KB to a shard that it owns and to one that the other
- * owns, by turns.
+ * `npm run bench -- forwarded [--seconds 3 --rounds 3 --dir /tmp]`: two node processes on this machine, with topics on
+ * their local disks. One node alternately appends 1 KB records to a shard it owns and to a shard the other node owns.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -21,12 +20,12 @@ const { values: flags } = parseArgs({
     seconds: { type: 'string', default: '3' },
     rounds: { type: 'string', default: '3' },
     dir: { type: 'string', default: tmpdir() },
-    /** Where a child of this script has its data, and its port for the other node. */
+    /** For the child process: its data directory and its cluster port. */
     child: { type: 'string' },
     port: { type: 'string', default: '0' },
   },
 });
-/** One record alone, and batches as brokers make them of what comes from many clients. */
+/** A single record, and batches like those that brokers build from many clients' messages. */
 const WORK = [
   { inFlight: 1, records: 1 },
   { inFlight: 4, records: 100 },
@@ -36,7 +35,7 @@ const WORK = [
 if (flags.child === undefined) await main();
 else await other(flags.child);
 
-/** The node that founds the cluster. */
+/** Runs the node that initializes the cluster. */
 async function other(folder: string): Promise<void> {
   const begin = { kind: 'init', tokenFile: join(folder, 'token') } as const;
   await storageNode(join(folder, 'one'), [`meta.port=${flags.port}`], { begin });

@@ -1,8 +1,8 @@
 /**
- * `npm run bench -- handshakes [--connections 10000]`: a client publishes over TLS with QoS 1, while so many others
- * come to the same listener at once: some say nothing, some stop within their first message, some let the node begin a
- * handshake and say no more. Printed is how long its messages take until they are acknowledged. Exits with 1 when the
- * median is more than twice that of a quiet time.
+ * `npm run bench -- handshakes [--connections 10000]`: a client publishes over TLS with QoS 1 while many others connect
+ * to the same listener at once. They send nothing, stop partway through the ClientHello, or stall after the node begins
+ * the handshake. Prints the publisher's acknowledgement latency. Exits with 1 if the median is more than twice the idle
+ * median.
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -22,7 +22,7 @@ import { Latencies } from './peers/latencies.ts';
 const { values } = parseArgs({
   options: {
     connections: { type: 'string', default: '10000' },
-    /** For the process of the client that publishes. */
+    /** Set for the publisher's child process. */
     publish: { type: 'string' },
   },
 });
@@ -76,13 +76,13 @@ async function storm(come: () => Promise<Socket>): Promise<void> {
 async function open(words?: Buffer): Promise<Socket> {
   const socket = connect({ port: server.ports.mqtt, host: '127.0.0.1' });
   await once(socket, 'connect');
-  // the listener ends it
+  // the listener closes the connection
   socket.on('error', () => {}).resume();
   if (words !== undefined) socket.write(words);
   return socket;
 }
 
-/** What a client says first: the node has to make keys and sign for it, and whoever repeats it has no work. */
+/** Records a ClientHello. Replaying it costs the client nothing, but makes the node generate keys and sign. */
 async function recordHello(): Promise<Buffer> {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
@@ -115,8 +115,8 @@ async function measure(what: string, work: () => Promise<unknown>): Promise<Figu
 /** An ordinary client, in a process of its own. */
 async function publish(port: number): Promise<void> {
   try {
-    setPriority(-10); // the others take a whole core: what is measured is the node
-  } catch {} // only root may
+    setPriority(-10); // the other clients use a whole core, and only the node should be measured
+  } catch {} // only root can raise the priority
   let isOver = false;
   process.once('message', () => {
     isOver = true;

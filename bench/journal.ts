@@ -1,8 +1,7 @@
 /**
- * `npm run bench -- journal [--seconds 3 --rounds 3 --in-flight 256 --dir /tmp]`: three nodes on this machine, a
- * process each, that are one cluster. Records of 1 KB go to topics on the journal, where two of three disks have synced
- * them, and to topics on each node's own disk, by turns: as fast as they are taken on all three nodes at once, and 10
- * MB a second on one.
+ * `npm run bench -- journal [--seconds 3 --rounds 3 --in-flight 256 --dir /tmp]`: a cluster of three node processes on
+ * this machine. 1 KB records are written alternately to journal topics, where two of three disks must sync them, and to
+ * topics on each node's local disk. The load is full speed on all three nodes at once, then 10 MB/s on one.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -24,7 +23,7 @@ const { values: flags } = parseArgs({
     rounds: { type: 'string', default: '3' },
     'in-flight': { type: 'string', default: '256' },
     dir: { type: 'string', default: tmpdir() },
-    /** Of a child of this script: which node it is, and the ports of both it and the founder. */
+    /** For a child process: its node ID, its port and the first node's port. */
     node: { type: 'string' },
     port: { type: 'string', default: '0' },
     founder: { type: 'string', default: '0' },
@@ -43,7 +42,7 @@ interface Work {
 if (flags.node === undefined) await main();
 else await serve(Number(flags.node));
 
-/** One node: it appends to what it owns when it is told to. */
+/** Runs one node, which appends to its own shards on the parent's command. */
 async function serve(id: number): Promise<void> {
   const tokenFile = join(flags.dir, 'token');
   const begin =
@@ -58,7 +57,7 @@ async function serve(id: number): Promise<void> {
   process.send?.('ready');
 }
 
-/** Topics with a shard for each node, which that one owns. */
+/** Creates topics with one shard per node, and takes ownership of this node's shard. */
 async function own(storage: Storage, self: number): Promise<void> {
   for (const engine of TOPICS) {
     const known = storage.topic(engine);

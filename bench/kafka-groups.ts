@@ -1,8 +1,8 @@
 /**
- * `npm run bench -- groups [--members 1000 --groups 200 --seconds 30 --seed S]`: members join, crash, leave and come
- * back over real sockets, against the real server, while a producer goes on. Prints how long rebalances take to end
- * once nobody holds them up any more, and the producer's pace before and meanwhile. Exit code 1 when one takes longer
- * than 5 s.
+ * `npm run bench -- groups [--members 1000 --groups 200 --seconds 30 --seed S]`: group members join, crash, leave and
+ * rejoin over real sockets against the real server, while a producer keeps writing. Prints how long rebalances take
+ * once no member is blocking them, and the producer's rate before and during the test. Exits with 1 if a rebalance
+ * takes longer than 5 s.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -40,7 +40,9 @@ const PARTITIONS = 10;
 const PRODUCERS = 16;
 const MEMBER_ID_REQUIRED = 79;
 const UNKNOWN_MEMBER_ID = 25;
-/** What members hear when others come and go: ILLEGAL_GENERATION and REBALANCE_IN_PROGRESS, too. */
+/**
+ * Error codes that are expected when members join and leave, including ILLEGAL_GENERATION and REBALANCE_IN_PROGRESS.
+ */
 const ORDINARY: ReadonlySet<number> = new Set([0, 22, UNKNOWN_MEMBER_ID, 27, MEMBER_ID_REQUIRED]);
 
 const random = new SeededRandom(Number(flags.seed));
@@ -49,21 +51,21 @@ const data = await mkdtemp(join(tmpdir(), 'robust-groups-'));
 console.log(`${await machineFacts(data)}\nseed ${flags.seed}`);
 const server = new ServerProcess({ data });
 let isOver = false;
-/** Other error codes, and how often. */
+/** Counts of unexpected error codes. */
 const refused = new Map<number, number>();
 
 /** One generation of a group, as its members see it. */
 interface Generation {
-  /** The last JoinGroup that it waited for. */
+  /** Time of the last JoinGroup that the generation waited for. */
   askedAt: number;
-  /** Each of its members, and when that has heard what it gets. */
+  /** The time at which each member received its assignment. */
   readonly told: Map<string, number>;
 }
 
 class Group {
   readonly id: string;
   readonly generations = new Map<number, Generation>();
-  /** When the coordinator gives up members who are gone, or up to a heartbeat earlier. */
+  /** When the sessions of crashed members expire. Each time may be up to one heartbeat early. */
   readonly timeOuts: number[] = [];
 
   constructor(id: string) {
@@ -76,7 +78,7 @@ class Group {
     return known;
   }
 
-  /** From when nobody held it up any more to when everybody had heard. */
+  /** For each generation, the time from when no member blocked the rebalance until all had their assignments. */
   durations(): number[] {
     return [...this.generations.values()].flatMap(({ askedAt, told }) => {
       if (told.size === 0) return [];
@@ -132,11 +134,11 @@ function shown({ perSecond, p50Ms, p99Ms }: LoopResult): string {
 interface Member extends Membership {
   generation: number;
   memberId: string;
-  /** When the coordinator has last heard of it. */
+  /** When the coordinator last heard from this member. */
   heardAt: number;
 }
 
-/** A member's lives, one after the other. */
+/** Repeatedly joins the group, participates for a while, and leaves or crashes. */
 async function live(port: number, group: Group): Promise<void> {
   while (!isOver) {
     await sleep(random.next() * 3000);
@@ -148,14 +150,14 @@ async function live(port: number, group: Group): Promise<void> {
       if (error === UNKNOWN_MEMBER_ID) member.memberId = '';
       if (!ORDINARY.has(error)) refused.set(error, (refused.get(error) ?? 0) + 1);
     }
-    // a third leaves politely, the others are gone from one moment to the next
+    // a third of the members send LeaveGroup; the others just disconnect
     if (random.next() < 0.33) await leaveGroup(wire, member);
     else group.timeOuts.push(member.heardAt + SESSION_MS);
     wire.close();
   }
 }
 
-/** One generation, until it ends or the member does. @returns the error that ended it */
+/** Participates in one generation until it ends or the member stops. @returns the error that ended it */
 async function takePart(wire: KafkaWire, group: Group, member: Member, endsAt: number): Promise<number> {
   const askedAt = performance.now();
   const { error, generation, memberId, leader, members } = await joinGroup(wire, member, [TOPIC], SESSION_MS);

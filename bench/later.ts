@@ -1,7 +1,8 @@
 /**
- * `npm run bench -- later [--messages 1000000] [--rate 1000] [--seconds 10]`: so many delayed messages of 100 bytes
- * wait, for up to a year. What they need of memory and disk, and how long a restart takes. Beside them: how late an
- * MQTT subscriber gets `rate` others a second, and how long a tenth as many take that are due at once.
+ * `npm run bench -- later [--messages 1000000] [--rate 1000] [--seconds 10]`: schedules 100-byte messages with delays
+ * of up to a year, and measures their memory and disk use and the restart time. With those pending, it measures how
+ * late an MQTT subscriber receives `rate` other messages per second, and how long it takes to deliver a tenth of
+ * `--messages` that are all due at once.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -70,7 +71,7 @@ async function restart(waiting: number): Promise<string> {
   return `restart: ready after ${readyMs.toFixed(0)} ms, all are known after ${(performance.now() - since).toFixed(0)} ms`;
 }
 
-/** Each has a time of its own, in another order than they are sent in. */
+/** Each message has its own due time, in a different order from the order of sending. */
 async function lateness(): Promise<string> {
   const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${portOf('mqtt')}`, { protocolVersion: 5 });
   const late: number[] = [];
@@ -113,7 +114,7 @@ async function stored(): Promise<number> {
   return instances.flatMap(({ shards }) => shards).reduce((sum, { bytes }) => sum + bytes, 0);
 }
 
-/** All that the process has in use, in bytes. Buffers are given back a moment after a collection. */
+/** Memory in use by the process, in bytes. Buffers are freed shortly after a garbage collection. */
 async function memory(): Promise<number> {
   for (let round = 0; round < 3; round++) {
     await sleep(500);

@@ -1,8 +1,8 @@
 /**
- * `npm run bench -- limits [--only REGEXP]`: the most expensive lawful requests of each protocol, each against a new
- * node in its own process. Meanwhile another client produces one record after the other. A row shows that client's
- * longest wait before and during the request, and how far the node's resident memory rose. The command fails if a row
- * misses the target. Linux only.
+ * `npm run bench -- limits [--only REGEXP]`: sends the most expensive valid requests of each protocol, each to a new
+ * node process, while another client produces one record at a time. Each row shows that client's longest wait before
+ * and during the request, and the growth of the node's resident memory. The command fails if a row misses the target.
+ * Linux only.
  */
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -23,7 +23,7 @@ import { machineFacts } from './machine.ts';
 
 const TARGET = { waitMs: 50, growthMb: 100 };
 const IDLE_MS = 300;
-/** For work that goes on after the answer. */
+/** Allows for work that continues after the response. */
 const AFTER_MS = 200;
 const NAME_WIDTH = 68;
 

@@ -1,7 +1,7 @@
 import { readFile, statfs } from 'node:fs/promises';
 import { availableParallelism, cpus, loadavg, totalmem } from 'node:os';
 
-/** What a figure means nothing without. */
+/** Describes the machine, which is needed to interpret any result. */
 export async function machineFacts(directory: string): Promise<string> {
   const { bavail, bsize } = await statfs(directory);
   const mounts = await readFile('/proc/mounts', 'utf8').catch(() => '');

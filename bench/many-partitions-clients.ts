@@ -1,4 +1,4 @@
-/** The clients of `bench/many-partitions.ts`, in a process of their own. */
+/** The clients of `bench/many-partitions.ts`, in a separate process. */
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -20,7 +20,7 @@ const { values: flags } = parseArgs({
 const partitions = Number(flags.partitions);
 const topics = Number(flags.topics);
 
-/** Writes a record as soon as the one before is answered. */
+/** Writes a record as soon as the previous one is acknowledged. */
 class Producer {
   longestMs = 0;
   readonly #wire: KafkaWire;
@@ -33,7 +33,7 @@ class Producer {
     this.#done = this.#run();
   }
 
-  /** What was on its way is counted. */
+  /** Resolves when the record in flight has been counted. */
   answered(): Promise<void> {
     return this.#turn;
   }
@@ -173,7 +173,7 @@ async function ask(port: number, admin: number): Promise<void> {
   process.disconnect();
 }
 
-/** Of the node, since it was asked last. */
+/** The node's longest event loop turn since the last call. */
 async function longestTurn(): Promise<LongestTurn> {
   process.send?.('turn');
   const [longest] = await once(process, 'message');

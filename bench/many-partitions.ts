@@ -1,8 +1,8 @@
 /**
- * `npm run bench -- partitions [--partitions 10000 --topics 1000]`: what requests that name thousands of partitions
- * cost everybody else. While each is answered, another producer writes one record after the other to a topic of its
- * own. For each step: how long it took, that producer's longest wait, and the longest turn of the node's event loop in
- * processor time, which other processes on the machine do not lengthen.
+ * `npm run bench -- partitions [--partitions 10000 --topics 1000]`: how requests for thousands of partitions affect
+ * other clients. During each request, another producer writes one record at a time to its own topic. For each step it
+ * prints the duration, that producer's longest wait, and the node's longest event loop turn in CPU time, which other
+ * processes on the machine do not affect.
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -23,7 +23,7 @@ try {
   await rm(directory, { recursive: true });
 }
 
-/** The node is this process, so that its turns can be measured from inside; the clients are another. */
+/** The node runs in this process so that its event loop turns can be measured. The clients run in another. */
 async function serve(): Promise<void> {
   const config = await loadConfig({
     data: directory,

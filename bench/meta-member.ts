@@ -1,6 +1,6 @@
 /**
- * A member of a cluster as a process: `meta.ts` starts it with directory, port, the address of the first member, and
- * the token's file.
+ * A cluster member process. `meta.ts` starts it with a directory, a port, the first member's address and the token
+ * file.
  */
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- meta [--seconds 4] [--rounds 3] [--kills 20]`: commits of one row of 200 bytes, on three members of
- * a cluster and on an etcd of three, by turns, each a process; then the leader is killed again and again: how long
- * until the next commit?
+ * `npm run bench -- meta [--seconds 4] [--rounds 3] [--kills 20]`: commits single 200-byte rows alternately to a
+ * three-member cluster and to a three-member etcd, with one process per member. Then it repeatedly kills the leader and
+ * measures the time until the next commit.
  */
 import { type ChildProcess, fork, spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,9 +1,9 @@
 /**
- * `npm run bench -- sessions [--gb 1 --clients 10000 --message 10000]`: what sleeping MQTT clients cost. So many of
- * them subscribe, each to its own name, and leave; a backlog is written for them, and one message for another client.
- * That one comes back, then all others at once. Printed are the bytes that the node read beside those that it
- * delivered, and how long another client's messages take meanwhile, and the node's memory. Exits with 1 when a bar is
- * missed. Then a million sessions are put into memory, as a start reads them.
+ * `npm run bench -- sessions [--gb 1 --clients 10000 --message 10000]`: the cost of offline MQTT clients. Each client
+ * subscribes to its own topic and disconnects. A backlog is written for them, plus one message for one more client.
+ * That client reconnects first, then all others at once. Prints the bytes the node read against the bytes it delivered,
+ * another client's latency during the catch-up, and the node's memory. Finally it loads a million sessions into memory,
+ * as at startup. Exits with 1 if a target is missed.
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -25,21 +25,21 @@ const { values } = parseArgs({
     clients: { type: 'string', default: '10000' },
     message: { type: 'string', default: '10000' },
     sessions: { type: 'string', default: '1000000' },
-    /** For the process that is started beside the clients. */
+    /** Set for the child process that measures latency. */
     probe: { type: 'string' },
   },
 });
 const clients = Number(values.clients);
 const size = Number(values.message);
 const messages = Math.round((Number(values.gb) * 1e9) / size);
-/** Connections that are being made at once. */
+/** Number of concurrent connection attempts. */
 const AT_ONCE = 200;
 const MAX_MESSAGE_BYTES = 2_000_000;
 const MAX_READ_RATIO = 3;
 const MAX_SESSION_MEMORY = 300_000_000;
 /**
- * What the node may hold by its own limits, in MiB: what V8 lets grow before it collects its whole heap, buffers
- * counted, and the defaults of three settings.
+ * The node's memory budget in MiB: how far V8 lets the heap and buffers grow before a full collection, and the defaults
+ * of three settings.
  */
 const ACCOUNT = { "V8's heap": 256, 'memory.requestBytes': 128, ringBytes: 32, tailBytes: 64 };
 const MAX_RESIDENT = Object.values(ACCOUNT).reduce((sum, each) => sum + each) * 1024 * 1024;
@@ -110,7 +110,7 @@ async function sleepers(): Promise<void> {
   let delivered = 0;
   const reading: Promise<void>[] = [];
   const busy = await probe(async () => {
-    setPriority(10); // ten thousand devices have processors of their own
+    setPriority(10); // ten thousand real devices would not compete with the node for CPU
     await each(names, async (name) => {
       let left = own.get(name) ?? 0;
       const client = await open(name, ({ cmd, payload, messageId }, { send }) => {
@@ -147,7 +147,7 @@ async function sleepers(): Promise<void> {
   if (busy > 2 * quiet) missed.push("another client's messages");
 }
 
-/** For whom a message is: one after the other, but for one in the middle. */
+/** The recipient of a message: round-robin, except for one message in the middle. */
 function nameOf(at: number): string {
   return at === messages >> 1 ? 'lonely' : `device/${at % clients}`;
 }
@@ -178,7 +178,7 @@ async function write(): Promise<void> {
   );
 }
 
-/** Median time from a PUBLISH to its delivery while something else goes on, as a process of its own sees it. */
+/** Median time from PUBLISH to delivery while `work` runs, measured by a separate process. */
 async function probe(work: () => Promise<unknown>): Promise<number> {
   const other = fork(import.meta.filename, ['--probe', `${server.ports.mqtt}`]);
   await once(other, 'message');
@@ -191,8 +191,8 @@ async function probe(work: () => Promise<unknown>): Promise<number> {
 
 async function measure(port: number): Promise<void> {
   try {
-    setPriority(-10); // the clients of this bench take a whole core: what is measured is the node
-  } catch {} // only root may
+    setPriority(-10); // this benchmark's clients use a whole core, and only the node should be measured
+  } catch {} // only root can raise the priority
   const times: number[] = [];
   let isOver = false;
   process.once('message', () => {
@@ -216,7 +216,7 @@ async function measure(port: number): Promise<void> {
 interface Client {
   readonly socket: Socket;
   send(packet: object): void;
-  /** Resolves when such a packet has come since the last call. */
+  /** Resolves when a packet of this type has arrived since the last call. */
   until(cmd: string): Promise<void>;
 }
 

@@ -8,7 +8,7 @@ import {
   startNode,
 } from '@robustmq/server';
 
-/** A node in this process, without protocols: what core and the engines do, as the server assembles them. */
+/** Starts an in-process node without protocols: only core and the engines, as the server assembles them. */
 export async function storageNode(
   data: string,
   sets: readonly string[] = [],

@@ -11,12 +11,12 @@ interface Listed {
   };
 }
 
-/** Plain requests are made with `node:http` alone, not with the engine's client. */
+/** Baseline requests use `node:http` directly, not the engine's client. */
 export async function hdfsTarget(): Promise<ObjectsTarget> {
   const server = await startHdfs();
   const { httpAddress } = server.nameNode;
   const config = { nameNodes: [httpAddress], user: 'root' };
-  const settings = settingsOf(hdfsEngine, config) as unknown as HdfsSettings; // as the engine's schema says
+  const settings = settingsOf(hdfsEngine, config) as unknown as HdfsSettings; // guaranteed by the engine's schema
   const at = (path: string, query: string): URL => new URL(`${httpAddress}/webhdfs/v1${path}?user.name=root&${query}`);
   return {
     title: 'HDFS (a NameNode and a DataNode) on the same machine',
@@ -67,7 +67,7 @@ async function largestFile(
   path: string,
 ): Promise<{ readonly path: string; readonly length: number }> {
   const answer = await fetch(at(path, 'op=LISTSTATUS'));
-  const { FileStatuses } = (await answer.json()) as Listed; // as WebHDFS documents it
+  const { FileStatuses } = (await answer.json()) as Listed; // the format that WebHDFS documents
   let largest = { path, length: 0 };
   for (const { pathSuffix, type, length } of FileStatuses.FileStatus) {
     const found = `${path}/${pathSuffix}`;

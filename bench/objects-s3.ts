@@ -14,7 +14,7 @@ export async function s3Target(client: string): Promise<ObjectsTarget> {
   await server.createBucket(BUCKET);
   const { endpoint, accessKeyId, secretAccessKey, region } = server;
   const config = { bucket: BUCKET, endpoint, accessKeyId, secretAccessKey, region, client };
-  const settings = settingsOf(s3Engine, config) as unknown as S3Settings; // as the engine's schema says
+  const settings = settingsOf(s3Engine, config) as unknown as S3Settings; // guaranteed by the engine's schema
   const store = await openStore(settings, systemClock);
   return {
     title: `MinIO on the same machine, client ${client}`,
@@ -34,7 +34,7 @@ export async function s3Target(client: string): Promise<ObjectsTarget> {
   };
 }
 
-/** In parts of the engine's size, as many at once. */
+/** Uploads with the engine's part size and concurrency. */
 async function uploadInParts(
   store: ObjectStore,
   { partBytes, partsAtOnce }: S3Settings,

@@ -1,22 +1,22 @@
 import type { EngineDefinition } from '@robustmq/core';
 
-/** A store that an engine is measured on, and what plain requests of the same bytes to it are. */
+/** A store on which an engine is measured, with baseline requests that transfer the same bytes directly. */
 export interface ObjectsTarget {
-  /** `MinIO on the same machine, client aws` */
+  /** For example `MinIO on the same machine, client aws`. */
   readonly title: string;
   readonly definition: EngineDefinition;
   readonly config: Readonly<Record<string, unknown>>;
-  /** What `plainUpload` and `plainReads` are called. */
+  /** Labels for `plainUpload` and `plainReads`. */
   readonly upload: string;
   readonly reads: string;
   /** @returns bytes */
   plainUpload(name: string, chunks: AsyncIterable<Uint8Array>): Promise<number>;
-  /** The largest thing in the store, in pieces, as many at once as the engine reads ahead. @returns bytes */
+  /** Reads the largest object in the store in pieces, with the engine's read-ahead concurrency. @returns bytes */
   plainReads(): Promise<number>;
   stop(): Promise<void>;
 }
 
-/** Runs `read` over `bytes` in pieces, some at once. */
+/** Runs `read` over `bytes` in pieces, several at a time. */
 export async function inPieces(
   bytes: number,
   { pieceBytes, readAheadPieces }: { readonly pieceBytes: number; readonly readAheadPieces: number },

@@ -1,9 +1,9 @@
 /**
- * `npm run bench -- objects [--store s3,hdfs --mib 256 --rounds 5 --seconds 3 --client aws --only archive]`: the S3
- * engine on a real MinIO, then the HDFS engine on a real HDFS, both of which it starts. Produce latency at the default
- * flush; cold reads of a sealed segment beside plain ranged reads of the same bytes; archiving beside a plain upload of
- * them; by turns, so that what disturbs the machine disturbs both. Ends with a verdict for each bar; exit code 1 when a
- * ratio is below it.
+ * `npm run bench -- objects [--store s3,hdfs --mib 256 --rounds 5 --seconds 3 --client aws --only archive]`: starts a
+ * real MinIO for the S3 engine, then a real HDFS for the HDFS engine. Measures produce latency at the default flush
+ * interval, cold reads of a sealed segment against plain range reads of the same bytes, and archiving against a plain
+ * upload. Runs alternate so that machine noise affects both sides. Ends with a verdict for each target, and exits with
+ * 1 if a ratio is below it.
  */
 
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -45,9 +45,9 @@ const MiB = 1024 * 1024;
 const BYTES = Number(flags.mib) * MiB;
 const ROUNDS = Number(flags.rounds);
 const BATCH_BYTES = 64 * 1024;
-/** Segments that are gathered: smaller than `fileBytes` of the HDFS engine. */
+/** Below the HDFS engine's `fileBytes`, so these segments are packed into shared files. */
 const SMALL_BYTES = 8 * MiB;
-/** Of the rate of plain requests: the median of the pairs. */
+/** Minimum ratio to the rate of plain requests, applied to the median of the pairs. */
 const BAR = 0.8;
 
 const directory = await mkdtemp(join(tmpdir(), 'robust-bench-objects-'));
@@ -56,8 +56,7 @@ if (stores.includes('s3')) install('s3-servers minio');
 if (stores.includes('hdfs')) install('hdfs');
 const verdicts: { readonly name: string; readonly ratio: number }[] = [];
 for (const store of stores)
-  if (store !== 's3' && store !== 'hdfs')
-    throw new Error(`--store is s3, hdfs or both with a comma between, not ${store}`);
+  if (store !== 's3' && store !== 'hdfs') throw new Error(`--store must be s3, hdfs or s3,hdfs, not ${store}`);
 let target: ObjectsTarget;
 try {
   console.log(await machineFacts(directory));
@@ -82,7 +81,7 @@ for (const { name, ratio } of verdicts)
   console.log(`${ratio >= BAR ? 'held' : 'NOT HELD'}: ${name} ${ratio.toFixed(2)}, the bar is ${BAR}`);
 process.exitCode = verdicts.every(({ ratio }) => ratio >= BAR) ? 0 : 1;
 
-/** Appends of 1 KB at the default settings: what a producer waits for. */
+/** Measures the producer latency of 1 KB appends at the default settings. */
 async function produce(): Promise<void> {
   console.log(
     `\nproduce at flushIntervalMs ${settingsOf(target.definition, target.config).flushIntervalMs}\nsegments  in flight |  appends/s   p50 ms   p99 ms | PUT per MiB    PUT/h`,
@@ -107,7 +106,7 @@ async function produce(): Promise<void> {
     }
 }
 
-/** `ingest` of a segment beside a plain upload of the same bytes. */
+/** Compares `ingest` of a segment with a plain upload of the same bytes. */
 async function archive(): Promise<void> {
   const batches = makeBatches();
   const { engine, close } = await openEngine();
@@ -125,8 +124,8 @@ async function archive(): Promise<void> {
 }
 
 /**
- * The same bytes in small segments, one after the other, which share files, beside one plain upload of them. Has no
- * bar.
+ * Compares sequential ingests of small segments, which share files, with one plain upload of the same bytes. There is
+ * no target.
  */
 async function archiveSmall(): Promise<void> {
   const batches = makeBatches();
@@ -154,8 +153,8 @@ async function archiveSmall(): Promise<void> {
 }
 
 /**
- * A sealed segment from its beginning to its end, with nothing cached, beside plain reads of the same pieces, as many
- * at once as the engine reads ahead.
+ * Compares an uncached read of a whole sealed segment with plain reads of the same pieces at the engine's read-ahead
+ * concurrency.
  */
 async function coldReads(): Promise<void> {
   const batches = makeBatches();
@@ -165,7 +164,7 @@ async function coldReads(): Promise<void> {
   const ours: number[] = [];
   const plain: number[] = [];
   for (let round = 0; round < ROUNDS; round++) {
-    // a new process, as far as its caches go
+    // reopen the engine to start with empty caches
     const opened = await openEngine(first.meta);
     const runs = [
       async () => void ours.push(await rateOf(() => readAll(opened.engine, 'cold'))),

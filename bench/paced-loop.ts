@@ -1,6 +1,9 @@
 import type { LoopResult, Send } from './closed-loop.ts';
 
-/** So many sends a second, whatever becomes of those before, for `seconds` after a warm-up of a fifth of that. */
+/**
+ * Sends at a fixed rate without waiting for earlier sends. Measures for `seconds`, after a warm-up of a fifth of that
+ * time.
+ */
 export async function pacedLoop(perSecond: number, seconds: number, send: Send): Promise<LoopResult> {
   const began = performance.now();
   const measureFrom = began + seconds * 200;
@@ -20,7 +23,7 @@ export async function pacedLoop(perSecond: number, seconds: number, send: Send):
         if (sentAt >= measureFrom) samples.push(performance.now() - sentAt);
       });
     }
-    // asleep: a loop that looks at the clock all the time takes a processor from the other nodes
+    // sleep, because busy-waiting would take a core from the other nodes
     await new Promise((resolve) => setTimeout(resolve, 1));
   }
   while (free.length < clients && failure === undefined) await new Promise((resolve) => setImmediate(resolve));

@@ -1,9 +1,9 @@
 /**
- * `npm run bench -- node [--only kafka-produce,mqtt-one --seconds 5 --rounds 3 --profile]`: this node beside Apache
- * Kafka, mosquitto, aedes, RabbitMQ and Apache RocketMQ, each given the same work by the same client, by turns. Prints
- * medians, this node's rate as a share of each peer's, processor time and memory. With `--tls` it is the node over TLS
- * beside the node without, with `--beside OTHER/bin/robust-server` beside another commit. The chart of the README:
- * `--svg docs/peers.svg`.
+ * `npm run bench -- node [--only kafka-produce,mqtt-one --seconds 5 --rounds 3 --profile]`: compares this node with
+ * Apache Kafka, mosquitto, aedes, RabbitMQ and Apache RocketMQ. The same client runs the same workload on each in turn.
+ * Prints medians, this node's rate relative to each peer's, CPU time and memory. `--tls` compares the node with and
+ * without TLS, and `--beside OTHER/bin/robust-server` compares it with another commit. `--svg docs/peers.svg` writes
+ * the README's chart.
  */
 import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -33,7 +33,7 @@ if (values.profile) allowProfiles();
 const names = values.only.split(',');
 const rows = ROWS.filter(({ name }) => names.includes(name));
 if (rows.length < names.length) {
-  console.error(`There is ${ROWS.map(({ name }) => name).join(', ')}`);
+  console.error(`Unknown name in --only. Choose from: ${ROWS.map(({ name }) => name).join(', ')}`);
   process.exit(2);
 }
 const brokers = values.beside ? beside(values.beside) : values.tls ? SECURED : BROKERS;
@@ -41,7 +41,7 @@ for (const row of rows.filter(({ protocol }) => brokers[protocol].length > 0))
   install(...[row, ...brokers[row.protocol]].flatMap(({ needs }) => needs ?? []));
 const facts = await machineFacts(tmpdir());
 const groups: Group[] = [];
-/** Between two looks at the memory of a broker. */
+/** Interval between samples of a broker's memory. */
 const WATCH_MS = 100;
 console.log(facts);
 for (const protocol of ['kafka', 'mqtt', 'amqp', 'rocketmq'] as const) {
@@ -52,20 +52,20 @@ if (values.svg !== undefined) await writeFile(values.svg, chartOf(groups, facts)
 process.exit(0);
 
 interface Measured {
-  /** Bytes or messages a second. */
+  /** Bytes or messages per second. */
   readonly rate: number;
-  /** Processor time: seconds a GB, or microseconds a message. */
+  /** CPU time: seconds per GB, or microseconds per message. */
   readonly cost: number;
   readonly lost: number;
-  /** At most, meanwhile. */
+  /** Peak during the run. */
   readonly residentBytes: number;
-  /** Of the event loop, where it is known: the 99th percentile in ms. */
+  /** The p99 event loop lag in ms, where available. */
   readonly lagMs: number;
 }
 
 interface Result extends Measured {
   readonly broker: string;
-  /** Of all rounds. */
+  /** Combined over all rounds. */
   readonly latencies: Latencies;
 }
 
@@ -81,11 +81,11 @@ async function compare(own: readonly Row[], protocol: Row['protocol']): Promise<
       const disk = new Latencies();
       for (let round = 0; round <= Number(values.rounds); round++) {
         if (row.isPaced && round > 0) disk.addAll(await diskLatencies(PACED_RATE, Number(values.seconds)));
-        // whoever comes second finds the disk busy with what the first has written
+        // alternate the order: the second broker finds the disk busy with the first one's writes
         const turns = [...running.entries()];
         for (const [at, broker] of round % 2 === 0 ? turns : turns.toReversed()) {
           const measured = await measure(row, broker);
-          if (round === 0) continue; // warms up
+          if (round === 0) continue; // warm-up round
           rounds[at]?.push(measured);
           latencies[at]?.addAll(measured.latencies);
         }
@@ -146,7 +146,7 @@ function report({ name, what, protocol }: Row, results: readonly Result[]): void
   }
 }
 
-/** At a given rate all brokers are as fast, and latency is what differs. */
+/** At a fixed rate all brokers have the same throughput, so the chart shows latency. */
 function groupOf({ what, protocol, isPaced }: Row, results: readonly Result[]): Group {
   const bars = results.map(({ broker, rate, cost, residentBytes, latencies }) => {
     const processor = `${cost.toFixed(1)} ${protocol === 'kafka' ? 's of processor a GB' : 'us of processor each'}`;

@@ -1,6 +1,5 @@
 /**
- * `--profile` of the benchmarks `node` and `cluster`: where our nodes spend processor time, and what they ask of the
- * disk.
+ * `--profile` for the `node` and `cluster` benchmarks: shows where our nodes spend CPU time, and their disk traffic.
  */
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import type { Profiler } from 'node:inspector';
@@ -11,7 +10,7 @@ import { usageOf } from './peers/brokers.ts';
 
 const LARGEST = 6;
 
-/** For the nodes that are started from now on. */
+/** Enables profiling in nodes started after this call. */
 export function allowProfiles(): void {
   const folder = mkdtempSync(join(tmpdir(), 'robust-profiles-'));
   process.on('exit', () => rmSync(folder, { recursive: true }));
@@ -27,7 +26,7 @@ export async function printProfile(pids: readonly number[], work: () => Promise<
     const before = sum();
     return () => (1000 * (sum() - before)) / (performance.now() - began);
   };
-  // of the whole machine: what a process is said to write counts each large page of the cache whole
+  // machine-wide, because per-process write counters count each large page in the page cache in full
   const disk = (name: string) =>
     rateOf(() => (1024 * Number(new RegExp(`^${name} (\\d+)`, 'm').exec(proc('vmstat'))?.[1])) / 1e6 / pids.length);
   const rates = {
@@ -65,7 +64,7 @@ async function toggle(pid: number): Promise<Profiler.StopReturnType> {
   const file = join(process.env.ROBUST_BENCH_PROFILES ?? '.', `${pid}`);
   rmSync(file, { force: true });
   process.kill(pid, 'SIGWINCH');
-  // signal 0 throws when it has ended
+  // signal 0 throws if the process has exited
   while (!existsSync(file) && process.kill(pid, 0)) await sleep(10);
   return JSON.parse(readFileSync(file, 'utf8'));
 }

@@ -1,5 +1,5 @@
 /**
- * Loaded into a node by `--import`: one SIGWINCH starts V8's profiler, the next writes the profile into
+ * Preloaded into a node with `--import`. One SIGWINCH starts V8's profiler, and the next writes the profile to
  * `ROBUST_BENCH_PROFILES`.
  */
 import { renameSync, writeFileSync } from 'node:fs';

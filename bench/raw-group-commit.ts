@@ -6,9 +6,9 @@ const FILE_BYTES = 256 * 1024 * 1024;
 const SCRATCH_BYTES = 4 * 1024 * 1024;
 
 /**
- * What the disk gives to JavaScript at best, with the same promise: a file of zeroes, opened with O_DSYNC; all that
- * waits is copied into one buffer and written at once, one write in flight; then everybody in it is told. No framing,
- * no CRC, no index, no segment files.
+ * The best that JavaScript can get from the disk with the same durability guarantee. It opens a zero-filled file with
+ * O_DSYNC, copies all pending records into one buffer, writes it with one write in flight, and then acknowledges those
+ * records. There is no framing, CRC, index or segment file.
  */
 export class RawGroupCommit {
   readonly #path: string;
@@ -26,7 +26,7 @@ export class RawGroupCommit {
     this.#path = join(directory, 'raw');
     const zeroes = openSync(this.#path, 'w');
     for (let at = 0; at < fileBytes; at += SCRATCH_BYTES) writeSync(zeroes, this.#scratch, 0, SCRATCH_BYTES, at);
-    // or the kernel writes them back under whatever is measured next
+    // sync now, or the kernel would write the zeroes back during the next measurement
     fsyncSync(zeroes);
     closeSync(zeroes);
     this.#fd = openSync(this.#path, constants.O_RDWR | constants.O_DSYNC);
@@ -36,7 +36,7 @@ export class RawGroupCommit {
     this.#waiting.push(done);
     if (!this.#writing) {
       this.#writing = true;
-      // what is sent in this turn shares the write
+      // records sent in this event loop turn share the write
       setImmediate(() => this.#commit());
     }
   };

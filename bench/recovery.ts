@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- recovery [--sealed 10 --wal 1 --dir /tmp --drop-caches]`: GiB of sealed segments, then a
- * write-ahead log of so much that is not in synced segment files yet, then kill -9; and how long the next start takes
- * until every shard answers, and how many bytes it reads.
+ * `npm run bench -- recovery [--sealed 10 --wal 1 --dir /tmp --drop-caches]`: writes `--sealed` GiB of sealed segments
+ * and `--wal` GiB of write-ahead log that is not yet in synced segment files, then kills the node with SIGKILL.
+ * Measures the time from the next start until every shard responds, and the bytes read.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -20,7 +20,7 @@ const { values: flags } = parseArgs({
     wal: { type: 'string', default: '1' },
     dir: { type: 'string', default: tmpdir() },
     'drop-caches': { type: 'boolean', default: false },
-    /** What a child of this script does, and where. */
+    /** For a child process: its task and its data directory. */
     child: { type: 'string' },
     data: { type: 'string', default: '' },
   },
@@ -31,7 +31,7 @@ const SHARDS = 8;
 const BATCH = { records: 100, valueBytes: 1000 };
 const BATCH_BYTES = BATCH.records * BATCH.valueBytes;
 const IN_FLIGHT = 32;
-/** Room for a log of that size before its segment files must be synced. */
+/** Lets the log reach that size before segment files must be synced. */
 const SETS = ['engines.local.checkpointBytes=1GiB', 'engines.local.walFiles=40'];
 
 if (flags.child === 'seal') await seal();
@@ -71,7 +71,7 @@ async function seal(): Promise<void> {
 
 async function crash(): Promise<void> {
   const node = await storageNode(flags.data, SETS);
-  // a little less, so that no checkpoint is due yet
+  // slightly less, so that no checkpoint is due yet
   await write(node, Number(flags.wal) * GIB * 0.95);
   console.log(`${flags.wal} GiB more in the write-ahead log, then kill -9`);
   process.kill(process.pid, 'SIGKILL');
@@ -114,7 +114,7 @@ function topicOf(node: RunningNode) {
   return topic;
 }
 
-/** Of all threads of this process. */
+/** Counts all threads of this process. */
 async function bytesRead(): Promise<{ calls: number; disk: number }> {
   const io = await readFile('/proc/self/io', 'utf8');
   const field = (name: string) => Number(new RegExp(`^${name}: (\\d+)$`, 'm').exec(io)?.[1] ?? Number.NaN);

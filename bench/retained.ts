@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- retained [--names 1000000]`: retained messages of so many names. How long it takes to publish them,
- * and until the last can be found; the memory that they need; the same after a restart; then lookups. The longest turn
- * of the event loop is in processor time.
+ * `npm run bench -- retained [--names 1000000]`: publishes a retained message to each of `--names` topic names.
+ * Measures the time to publish them and until the last can be found, their memory use, the same after a restart, and
+ * then lookups. The longest event loop turn is measured in CPU time.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -38,7 +38,7 @@ try {
   const held = memory();
   await retained.close();
   retained = undefined;
-  // what still waits for the log ends with it
+  // let operations that still wait on the log finish
   await new Promise((resolve) => setTimeout(resolve, 100));
   console.log(`${names} names in ${((held - memory()) / 1e6).toFixed(0)} MB`);
   await node.stop();
@@ -91,7 +91,7 @@ async function step(name: string, work: () => Promise<number>): Promise<void> {
   console.log(`${name}: ${ms.toFixed(1)} ms, ${found} found; ${longest}`);
 }
 
-/** What is in use, in bytes. */
+/** Memory in use, in bytes. */
 function memory(): number {
   globalThis.gc?.();
   const { heapUsed, external } = process.memoryUsage();

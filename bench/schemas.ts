@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- schemas [--seconds 3]`: what it costs that a topic checks its records. Readings of five fields go
- * to topics in memory: from 4 Kafka producers in batches of 500, and with QoS 1 from one MQTT client with 100 in
- * flight, and from 100 with one each. Processor time is that of the node, with all its threads.
+ * `npm run bench -- schemas [--seconds 3]`: the cost of schema validation. Sensor readings with five fields are written
+ * to in-memory topics by 4 Kafka producers in batches of 500, by one MQTT QoS 1 client with 100 in flight, and by 100
+ * such clients with one each. CPU time covers all of the node's threads.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -71,7 +71,7 @@ async function post(path: string, body: object): Promise<void> {
   if (!answer.ok) throw new Error(await answer.text());
 }
 
-/** The first round warms up. */
+/** The first round is a warm-up. */
 async function measure(senders: readonly (() => Promise<unknown>)[], recordsEach: number): Promise<string> {
   let figures = '';
   for (const seconds of [1, Number(flags.seconds)]) {

@@ -2,8 +2,8 @@ import { encodeBatch, type Shard } from '@robustmq/core';
 import type { Send } from './closed-loop.ts';
 
 /**
- * Appends of one batch each, by turns to all of the shards. A client's batch is its own and used again once it has
- * settled.
+ * Appends one batch per send to the shards, round-robin. Each client has its own batch buffer and reuses it once the
+ * append has settled.
  */
 export function shardAppends(
   shards: readonly Shard[],

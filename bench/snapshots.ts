@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- snapshots [--mib 2048] [--topics 16]`: a snapshot of a node into a directory, a second one after 1%
- * more was appended, and its restore. All runs in one process, so the memory is that of node and command together.
+ * `npm run bench -- snapshots [--mib 2048] [--topics 16]`: snapshots a node into a directory, takes a second snapshot
+ * after appending 1% more, and restores it. Everything runs in one process, so the memory figure covers both the node
+ * and the command.
  */
 import { randomBytes } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';

@@ -1,8 +1,8 @@
 /**
- * `npm run soak -- --hours 24`: a node under a small steady load of Kafka and MQTT clients, with topics in memory, on
- * the disk, on a real S3 server (MinIO) and archived there, all kept for minutes only: what it holds must stay what it
- * is. Clients check all that arrives. Each minute becomes a line of `--out`. Exits with 1 when memory grew by more than
- * `--limit` MB an hour after the warm-up, or when anything was lost or failed.
+ * `npm run soak -- --hours 24`: runs a node under a light, steady load of Kafka and MQTT clients. Topics are stored in
+ * memory, on disk, on a real S3 server (MinIO), or archived there. Retention is only minutes, so resource use must stay
+ * flat. Clients verify everything they receive. One line per minute is written to `--out`. Exits with 1 if memory grew
+ * by more than `--limit` MB per hour after the warm-up, or if anything was lost or failed.
  */
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -20,11 +20,11 @@ import { Tally } from './soak/tally.ts';
 const { values: flags } = parseArgs({
   options: {
     hours: { type: 'string', default: '24' },
-    /** Records and messages a second, half of them by each protocol. */
+    /** Records and messages per second, split equally between the protocols. */
     rate: { type: 'string', default: '100' },
-    /** MB an hour. */
+    /** MB per hour. */
     limit: { type: 'string', default: '4' },
-    /** Hours that are not judged; a quarter of the run at most. */
+    /** Hours excluded from the verdict, at most a quarter of the run. */
     'warm-up': { type: 'string', default: '1' },
     out: { type: 'string', default: '.cache/soak.csv' },
   },
@@ -34,7 +34,7 @@ const warmUp = Math.min(Number(flags['warm-up']), hours / 4);
 const out = resolve(flags.out);
 const BUCKET = 'soak';
 const PARTITIONS = 2;
-/** How long a group member or a session stays, and how long it is away. */
+/** How long a group member or a session stays connected, and how long it stays away. */
 const COMES_AND_GOES_MS = 45_000;
 const READ_ALL_EVERY = 5;
 const JUDGED = ['residentMB', 'heapMB', 'externalMB'] as const;
@@ -52,7 +52,7 @@ const cold = {
   accessKeyId: minio.accessKeyId,
   secretAccessKey: minio.secretAccessKey,
   flushIntervalMs: '1s',
-  // full before the warm-up is over
+  // small enough to fill up during the warm-up
   cacheBytes: '8MiB',
 };
 const archive = 'archive: {to: cold, after: 1m, keepLocal: 2m}';

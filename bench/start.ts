@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- start [--starts 10]`: from the start of the process to the first connection a listener accepts, and
- * to the ready line, on a fresh data directory and on one with data; and the resident memory of the idle node.
+ * `npm run bench -- start [--starts 10]`: the time from process start to the first accepted connection and to the ready
+ * line, with a fresh and with an existing data directory. Also reports the idle node's resident memory.
  */
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { connect } from 'node:net';

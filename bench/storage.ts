@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- storage [--seconds 0.5 --repeat 6 --dir /tmp]`: local-file, bare and behind core's shards, against
- * the raw disk, by turns in one run, so that what disturbs the machine disturbs both; the lag of the event loop
- * meanwhile; and the memory engine in batches of 100.
+ * `npm run bench -- storage [--seconds 0.5 --repeat 6 --dir /tmp]`: compares local-file, on its own and behind core's
+ * shards, with the raw disk. Runs alternate so that machine noise affects all sides. Also measures event loop lag, and
+ * the memory engine with batches of 100.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -31,17 +31,15 @@ const repeat = Number(flags.repeat);
 const RECORD_BYTES = 1024;
 const IN_FLIGHT = [1, 64, 256, 1024];
 const SHARDS = [1, 1000];
-/** The resolution of the lag measure, which is part of what it reports. */
+/** Sampling interval of the lag monitor, which its readings include. */
 const LAG_RESOLUTION_MS = 1;
 
 const directory = await mkdtemp(join(flags.dir, 'robust-bench-'));
 try {
   console.log(`${await machineFacts(directory)}\n`);
+  console.log(`1 KB records, one per append; ${repeat} x ${seconds} s each, in alternating order; medians`);
   console.log(
-    `1 KB records, each an append of its own; ${repeat} x ${seconds} s each, by turns, in an order that turns round; medians`,
-  );
-  console.log(
-    'raw: the disk; engine: local-file behind its wrapper; shards: the whole of core above it; (x) is the ratio to raw',
+    'raw: the disk; engine: local-file behind its wrapper; shards: with all of core above it; (x) is the ratio to raw',
   );
   console.log(
     'shards  in flight |     raw/s   p50 ms   p99 ms |  engine/s   p50 ms   p99 ms   (x)  |  shards/s   p50 ms   p99 ms   (x)  | loop lag p99 ms',
@@ -71,7 +69,7 @@ async function localFile(raw: RawGroupCommit, count: number): Promise<void> {
     const whole: Runner = { send: shardAppends(shards, { records: 1, valueBytes: RECORD_BYTES }), results: [] };
     const lags: number[] = [];
     for (let round = 0; round < repeat; round++) {
-      // what one leaves behind (dirty pages, a disk that has used up its burst) falls on each of the others as often
+      // alternate the order, so that aftereffects (dirty pages, exhausted disk burst credit) affect the others equally
       const order = round % 2 === 0 ? [disk, bare, whole] : [whole, bare, disk];
       for (const runner of order) {
         const lag = monitorEventLoopDelay({ resolution: LAG_RESOLUTION_MS });
@@ -96,7 +94,7 @@ async function localFile(raw: RawGroupCommit, count: number): Promise<void> {
   for (const kind of ['engine', 'data']) await rm(join(directory, `${kind}-${count}`), { recursive: true });
 }
 
-/** The median of the ratios of the rounds. */
+/** The median of the per-round ratios. */
 function ratio(ours: readonly LoopResult[], raws: readonly LoopResult[]): string {
   const ratios = ours.map((one, round) => one.perSecond / (raws[round]?.perSecond ?? Number.NaN));
   return `(${median(ratios).toFixed(2)})`;
@@ -114,7 +112,7 @@ async function memory(): Promise<void> {
   }
 }
 
-/** On a node of its own, with room for all that is written: dropping what is old is not what is measured. */
+/** Uses a fresh node with capacity for all written data, so that eviction is not measured. */
 async function memoryRun(count: number, inFlight: number): Promise<LoopResult> {
   const limit = `engines.memory.limitBytes=${Math.ceil(seconds * 2)}GiB`;
   const node = await storageNode(join(directory, 'memory'), ['defaults.engine=memory', limit]);
@@ -125,7 +123,7 @@ async function memoryRun(count: number, inFlight: number): Promise<LoopResult> {
   return { ...result, perSecond: result.perSecond * 100 };
 }
 
-/** Each has been written to once: its segment is open. */
+/** Writes to each shard once, so that its segment is open. */
 async function openShards(node: RunningNode, name: string, count: number): Promise<readonly Shard[]> {
   const topic = await node.storage.createTopic(name, { overrides: { shards: count } });
   const shards = node.storage.shards(topic);

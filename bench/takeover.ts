@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- takeover [--shards 1000 --full 10 --dir /tmp --drop-caches]`: open segments of which the last 4 MiB
- * are behind any checkpoint, some with 128 MB in all, then kill -9; and how long the next start takes to own every
- * shard.
+ * `npm run bench -- takeover [--shards 1000 --full 10 --dir /tmp --drop-caches]`: writes open segments whose last 4 MiB
+ * are not covered by a checkpoint, some of them 128 MB in total, then kills the node with SIGKILL. Measures how long
+ * the next start takes to own every shard.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -19,14 +19,14 @@ const { values: flags } = parseArgs({
     full: { type: 'string', default: '10' },
     dir: { type: 'string', default: tmpdir() },
     'drop-caches': { type: 'boolean', default: false },
-    /** What a child of this script does, and where. */
+    /** For a child process: its task and its data directory. */
     child: { type: 'string' },
     data: { type: 'string', default: '' },
   },
 });
 const SHARDS = Number(flags.shards);
 const TOPIC = 'bench';
-/** A little less than brings a checkpoint. */
+/** Slightly below the size that triggers a checkpoint. */
 const REST_BYTES = 4 * 2 ** 20 - 200_000;
 const FULL_BYTES = 128_000_000;
 const AT_ONCE = 64;

@@ -1,8 +1,8 @@
 /**
- * `npm run bench -- tenfold [--only topics,amqp] [--scale 1] [--profile]`: each job runs against a new node, at a usual
- * number and at ten times that. For each step: the node's processor time, with what it then does in the background, and
- * its memory. Exits with 1 when a step grows much faster than the job. `--scale 10` begins at ten times the usual
- * numbers. `limits` goes beyond limits that the manual states, and prints what clients are told.
+ * `npm run bench -- tenfold [--only topics,amqp] [--scale 1] [--profile]`: runs each job against a new node, at a
+ * typical size and at ten times that size. For each step it reports the node's CPU time, including the background work
+ * that follows, and its memory. Exits with 1 if a step's cost grows much faster than the job. `--scale 10` starts at
+ * ten times the typical sizes. The `limits` job exceeds the manual's limits and prints the errors that clients get.
  */
 import { readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -24,7 +24,7 @@ import { rocketmq } from './tenfold/rocketmq.ts';
 const JOBS: Readonly<Record<string, Job>> = { topics, partitions, groups, members, clients, sessions, amqp, rocketmq };
 const NAMES = [...Object.keys(JOBS), 'limits'];
 const MAX_FACTOR = 15;
-/** Less is noise: the kernel counts in steps of 10 ms. */
+/** Shorter times are noise, because the kernel counts in steps of 10 ms. */
 const LEAST_SECONDS = 0.05;
 const LOOK_MS = 300;
 const MAX_LOOKS = 200;
@@ -56,7 +56,7 @@ for (const name of flags.only.split(',')) {
   const usual = await run(job, count, false);
   for (const [step, cost] of await run(job, 10 * count, flags.profile)) print(step, usual.get(step) ?? cost, cost);
 }
-// what is left are connections to nodes that have ended
+// only connections to stopped nodes remain
 process.exit();
 
 async function run(job: Job, count: number, isProfiled: boolean): Promise<Map<string, Cost>> {
@@ -111,7 +111,7 @@ async function exceedLimits(): Promise<void> {
   }
 }
 
-/** Until its main thread sleeps much longer than it runs. Waiting for a processor is neither. */
+/** Waits until the process's main thread sleeps much longer than it runs. Time waiting for a CPU counts as neither. */
 async function settled(pid: number): Promise<void> {
   const timesMs = (): { running: number; sleeping: number } => {
     const [running = 0, waiting = 0] = readFileSync(`/proc/${pid}/schedstat`, 'latin1').split(' ').map(Number);

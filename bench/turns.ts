@@ -3,9 +3,9 @@ import { setImmediate as turnOver } from 'node:timers/promises';
 
 /** The longest turn of an event loop, in ms. */
 export interface LongestTurn {
-  /** In processor time, which other processes on the machine do not lengthen. */
+  /** In CPU time, which other processes on the machine do not affect. */
   readonly all: number;
-  /** Without what V8 spent in it on collecting garbage. */
+  /** Excluding V8's garbage collection time. */
   readonly work: number;
 }
 
@@ -18,10 +18,10 @@ interface Turn extends Span {
   readonly processor: number;
 }
 
-/** Shorter turns need not be remembered. */
+/** Shorter turns are not recorded. */
 const SHORT_MS = 1;
 
-/** The longest turns of this process's event loop, since they were taken last. */
+/** Tracks the longest turns of this process's event loop since the last `take`. */
 export function longestTurns(): { take(): Promise<LongestTurn>; stop(): void } {
   let turns: Turn[] = [];
   let collections: Span[] = [];
@@ -45,7 +45,7 @@ export function longestTurns(): { take(): Promise<LongestTurn>; stop(): void } {
   turn();
   return {
     async take() {
-      // the observer hears of a collection a turn later
+      // the observer is notified of a collection one turn later
       await turnOver();
       await turnOver();
       noted(observer.takeRecords());
@@ -57,8 +57,8 @@ export function longestTurns(): { take(): Promise<LongestTurn>; stop(): void } {
         for (let at = next; (collections[at]?.from ?? one.to) < one.to; at++)
           collecting += (collections[at]?.to ?? 0) - (collections[at]?.from ?? 0);
         longest.all = Math.max(longest.all, one.processor);
-        // V8 tells how long it took by the clock: if other processes came in between, that is too much or too little,
-        // but not both
+        // V8 reports collections in wall-clock time. If other processes ran in between, either estimate can be off, but
+        // not both
         longest.work = Math.max(longest.work, Math.min(one.processor, one.to - one.from - collecting));
       }
       turns = [];

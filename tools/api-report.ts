@@ -1,6 +1,6 @@
-// The public types of every published package, one page each in docs/api/: node tools/api-report.ts compares them with
-// what the build has written, --write writes them. test/packed/api-report.long.test.ts compares too, so that a break is
-// a decision: docs/versioning.md.
+// Reports the public types of every published package, one page each in docs/api/. `node tools/api-report.ts` compares
+// the pages with the build output, and `--write` updates them. test/packed/api-report.long.test.ts also compares them,
+// so that a breaking change is always deliberate. See docs/versioning.md.
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ import { publishedPackages } from './published.ts';
 const ROOT = join(import.meta.dirname, '..');
 const PAGES = 'docs/api';
 
-/** Path and text of every report, from `.d.ts` files that are built first. */
+/** Builds the `.d.ts` files and returns the path and text of every report. */
 export function reports(): Map<string, string> {
   execFileSync('tsc', ['-b'], {
     cwd: ROOT,
@@ -26,7 +26,7 @@ export function reports(): Map<string, string> {
   return found;
 }
 
-/** The reports that are in the repository. */
+/** The reports checked into the repository. */
 export function writtenReports(): Map<string, string> {
   const names = readdirSync(join(ROOT, PAGES)).toSorted();
   return new Map(names.map((name) => [`${PAGES}/${name}`, readFileSync(join(ROOT, PAGES, name), 'utf8')]));
@@ -55,7 +55,7 @@ function reportOf(folder: string, name: string, exports: Readonly<Record<string,
   return `${lines.join('\n')}\n`;
 }
 
-/** By name, so that a declaration may move between files. */
+/** Sorts by name, so that moving a declaration between files does not change the report. */
 function sorted(declarations: Iterable<Declaration>): string[] {
   const texts = [...declarations].toSorted((a, b) => order(a.name, b.name) || order(a.text, b.text));
   return ['```ts', ...texts.map(({ text }) => text), '```'];

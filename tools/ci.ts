@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util';
 import { ALL, CI, FIRST, type Step } from './plans.ts';
 import { LOGS, runStep, type StepResult } from './run-step.ts';
 
-/** Of each failed step's output. */
+/** Lines of output shown for each failed step. */
 const SHOWN_LINES = 80;
 
 const { values: flags, positionals: names } = parseArgs({
@@ -19,7 +19,7 @@ const unknown = names.find((name) => !plan.some(({ suite }) => suite === name));
 if (unknown !== undefined)
   usage(`There is no suite "${unknown}". Choose from: ${plan.map(({ suite }) => suite).join(' ')}`);
 if (!/^[1-9]\d?$/.test(flags.jobs)) usage('--jobs takes a number from 1 to 99.');
-// exiting ends the running steps
+// exiting kills the running steps
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
 
 if (!flags.short) {

@@ -1,6 +1,6 @@
-// Three nodes on this machine that are one cluster: npm run cluster [-- FOLDER] [flags of `robust-server start`, for
-// each of them] What they store, their configurations and their logs are in FOLDER (data/cluster), and there again at
-// the next start.
+// Runs a three-node cluster on this machine: npm run cluster [-- FOLDER] [flags of `robust-server start`, for every
+// node]
+// Data, configuration and logs are kept in FOLDER (default data/cluster) and reused at the next start.
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
@@ -25,7 +25,7 @@ const folder = resolve(words[0]?.startsWith('-') === false ? (words.shift() ?? '
 const tokenFile = join(folder, 'token');
 const processes: ChildProcess[] = [];
 let isStopping = false;
-// a terminal tells the nodes, too, and a second signal would cut them short
+// the terminal also sends SIGINT to the nodes, and a second signal would abort their shutdown
 process.on('SIGINT', () => {
   isStopping = true;
 });
@@ -35,7 +35,7 @@ await mkdir(folder, { recursive: true });
 if (!existsSync(tokenFile)) await writeFile(tokenFile, randomUUID() + randomUUID(), { mode: 0o600 });
 const ports = new Map<number, Ports>();
 for (const node of NODES) ports.set(node, await portsOf(node));
-// members need each other; who is to join needs one that is there
+// existing members must start together, and a joining node needs a running member
 const members = NODES.filter((node) => existsSync(join(folder, `${node}/data/raft`)));
 const first = members.length > 0 ? members : NODES.slice(0, 1);
 try {
@@ -53,7 +53,7 @@ function stop(): void {
   for (const child of processes) child.kill('SIGTERM');
 }
 
-/** The first start chooses them, and writes them into the configuration. */
+/** The first start chooses the ports and writes them to the node's configuration. */
 async function portsOf(node: number): Promise<Ports> {
   const file = join(folder, `${node}/robust.yaml`);
   if (!existsSync(file)) {
@@ -68,7 +68,7 @@ async function portsOf(node: number): Promise<Ports> {
   return parse(await readFile(file, 'utf8')) as Ports; // written above
 }
 
-/** Resolves when the node serves. */
+/** Resolves when the node is ready. */
 async function start(node: number): Promise<void> {
   const home = join(folder, `${node}`);
   const founder = `127.0.0.1:${ports.get(1)?.meta.port}`;
@@ -79,7 +79,7 @@ async function start(node: number): Promise<void> {
   processes.push(child);
   const ready = once(createInterface({ input: child.stdout }), 'line');
   const ended = once(child, 'exit').then(() => {
-    throw new Error(`node ${node} has ended: ${relative('', join(home, 'log'))} says why`);
+    throw new Error(`node ${node} exited: see ${relative('', join(home, 'log'))}`);
   });
   await Promise.race([ready, ended]);
   ended.catch((error: Error) => {

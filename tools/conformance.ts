@@ -1,10 +1,10 @@
-// Runs the conformance suite over the engines of this repository and prints one row each: `npm run conformance`.
-//   --docs          writes conformance/promises.md instead
-//   --engine NAME   only this one
-//   --only ID,ID    only these checks
-//   --short of the journal and the template only the checks that copies on several disks could get wrong, as in CI
-//   --seed N        of the random parts
-// For one engine at a time, with everything it has to say: conformance/bin/robust-conformance.js
+// `npm run conformance` runs the conformance suite on this repository's engines and prints one row per engine.
+//   --docs          write conformance/promises.md instead
+//   --engine NAME   run only this engine
+//   --only ID,ID    run only these checks
+//   --short         for the journal and the template, run only the checks that replication could break, as in CI
+//   --seed N        seed for the randomized checks
+// For full output on a single engine, use conformance/bin/robust-conformance.js.
 import { existsSync, readdirSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -34,11 +34,11 @@ const { values } = parseArgs({
   },
 });
 
-/** Proven against real servers. */
+/** These engines are tested against real servers. */
 const NEEDS_SERVERS: readonly string[] = ['s3', 'hdfs'];
 /**
- * Three nodes in one process; three processes over TCP; an owner that has no replica. Each takes as long as all other
- * engines.
+ * Three nodes in one process, three processes over TCP, and an owner without a local replica. Each takes as long as all
+ * other engines together.
  */
 const JOURNALS: ReadonlyMap<string, string> = new Map([
   ['journal', './engines/journal/test/ensemble.ts'],
@@ -50,11 +50,11 @@ const SHORT: readonly string[] = checks
   .filter((id) =>
     /^SHARD-(002|01[01]|021|026|033|04\d|05[02]|06[368]|075|10[01]|12[12]|216|27[012]|286|290)$/.test(id),
   );
-/** What engines share is none. */
+/** Shared libraries, not engines. */
 const SHARED: readonly string[] = ['objects', 'segment-store'];
 
 /**
- * By name: what the house ships, what a new author starts from, and what was written by others from the guide alone.
+ * By name: the built-in engines, the template for new authors, and the examples that others wrote from the guide alone.
  */
 function engines(): ReadonlyMap<string, string> {
   const own = readdirSync(join(ROOT, 'engines'))
@@ -72,11 +72,12 @@ if (values.docs) await writeFile(join(ROOT, 'conformance/promises.md'), describe
 else {
   const named = new Map([...engines(), ...JOURNALS]);
   const chosen = [...named].filter(([name]) => (values.engine ?? name) === name);
-  if (chosen.length === 0) throw new Error(`no engine ${values.engine}: there is ${[...named.keys()].join(', ')}`);
+  if (chosen.length === 0)
+    throw new Error(`unknown engine ${values.engine}: choose from ${[...named.keys()].join(', ')}`);
   let broken = false;
   for (const [name, path] of chosen) {
     const subject = await loadSubject(path, { cwd: ROOT });
-    // `packed` puts the template through all checks
+    // the `packed` suite runs all checks on the template
     const isShortened = JOURNALS.has(name) || name === 'template';
     const only = values.only?.split(',') ?? (values.short && isShortened ? SHORT : undefined);
     const proof = await prove(subject, { seed: Number(values.seed), only, processes: defaultJobs() });

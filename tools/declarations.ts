@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
-/** A declaration as users see it: where it stands and what it says, without comments and private members. */
+/** A declaration as users see it: its location and its text, without comments and private members. */
 export interface Declaration {
   readonly file: string;
   readonly name: string;
@@ -9,15 +9,14 @@ export interface Declaration {
 }
 
 /**
- * Reads `.d.ts` files as the compiler writes them: every statement begins at the start of a line. Throws on a form it
- * does not know, so that nothing public is passed over in silence.
+ * Parses compiler-generated `.d.ts` files, in which every statement starts in the first column. Throws on unknown
+ * syntax, so that no public declaration is silently skipped.
  */
 export class Declarations {
   readonly #modules = new Map<string, Module>();
 
   /**
-   * What an entry exports: the name that users import, and what it stands for (nothing for what comes from another
-   * package).
+   * Maps each name that an entry point exports to its declaration, or to undefined if it comes from another package.
    */
   exportsOf(entry: string): ReadonlyMap<string, Declaration | undefined> {
     const found = new Map<string, Declaration | undefined>();
@@ -28,7 +27,7 @@ export class Declarations {
     return found;
   }
 
-  /** Every declaration that the types of these name, and so on; not these themselves. */
+  /** All declarations that the given ones reference, directly or transitively, excluding the given ones. */
   reachedFrom(declarations: Iterable<Declaration>): Declaration[] {
     const seen = new Map<string, Declaration>();
     const queue = [...declarations];
@@ -59,7 +58,7 @@ export class Declarations {
     return names;
   }
 
-  /** Follows exports and imports to the file that declares the name; undefined when that is in another package. */
+  /** Follows exports and imports to the file that declares the name. Returns undefined if it is in another package. */
   #locate(file: string, name: string): Place | undefined {
     const module = this.#module(file);
     const target = module.exports.get(name);
@@ -95,7 +94,7 @@ interface Place {
 }
 
 interface Module {
-  /** By name; more than one text for overloads. */
+  /** Keyed by name. Overloads have several texts. */
   readonly statements: Map<string, string[]>;
   readonly exports: Map<string, Place | 'elsewhere'>;
   readonly imports: Map<string, Place>;
@@ -144,7 +143,7 @@ function readModule(file: string, source: string): Module {
   return module;
 }
 
-/** `{ a, type b as c }`, also after a default import: pairs of the name there and the name here. */
+/** Parses `{ a, type b as c }`, optionally after a default import, into pairs of original name and alias. */
 function namesIn(list: string): [string, string][] {
   const [, first, inside] = /^(?:([\w$]+),? ?)?(?:\{(.*)\}|\* as [\w$]+)?$/s.exec(list.replace(/^type /, '')) ?? [];
   const names = (inside ?? '').split(',').flatMap((item): [string, string][] => {
@@ -164,7 +163,7 @@ function statementsOf(source: string): string[] {
   );
   const statements: string[] = [];
   for (const line of bare.split('\n').map((text) => text.trimEnd())) {
-    // what is private is nobody's but the class's; that nobody may construct it concerns everybody
+    // private members are not public API, but a private constructor is, because it forbids construction
     if (line === '' || /^\s+(#private;|private (?!constructor))/.test(line)) continue;
     if (/^[a-z]/.test(line)) statements.push(line);
     else statements.push(`${statements.pop() ?? ''}\n${line}`);
@@ -172,7 +171,7 @@ function statementsOf(source: string): string[] {
   return statements;
 }
 
-/** Names that may stand for types: no member's, no parameter's. */
+/** Identifiers that may be type names, excluding member and parameter names. */
 function typeNames(text: string): Set<string> {
   return new Set(
     [...text.matchAll(/(?<![\w$.'"])([A-Za-z_$][\w$]*)(?![\w$'"])(?!\??[:(])/g)].map(([, name = '']) => name),

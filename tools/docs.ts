@@ -1,5 +1,5 @@
-// The pages of docs/ that follow from the source: error codes, metrics, settings. `npm run docs` writes them;
-// test/docs.node.test.ts compares.
+// Generates the parts of docs/ that derive from the source: error codes, metrics and settings. `npm run docs` writes
+// them, and test/docs.node.test.ts checks that they are current.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { STORAGE_CODES } from '@robustmq/core';
@@ -17,10 +17,7 @@ import { ERRORS } from '../server/src/errors-explained.ts';
 
 export const ROOT: string = join(import.meta.dirname, '..');
 
-/**
- * The parts of our pages that follow from the source: path and the text each page should have. What stands outside of
- * the marks is kept.
- */
+/** The path and expected text of each page with generated sections. Text outside the markers is kept. */
 export async function pages(): Promise<readonly { readonly path: string; readonly text: string }[]> {
   return [
     {
@@ -53,11 +50,11 @@ function errorsExplained(): string {
   return entries.join('\n');
 }
 
-/** Codes that the source throws or reports, wherever that is. */
+/** All error codes that the source throws or reports. */
 export function codesInSource(): Set<string> {
   const codes = new Set<string>(Object.keys(STORAGE_CODES));
   const patterns = [
-    /new (?!AmqpError|RocketError)\w*Error\(\s*'([A-Z][A-Z0-9_]+)'/g, // these two name a reply of their protocol
+    /new (?!AmqpError|RocketError)\w*Error\(\s*'([A-Z][A-Z0-9_]+)'/g, // these two classes take protocol reply codes
     /\bcode: '([A-Z][A-Z0-9_]+)'/g,
     /'((?:CONFIG|PLUGIN|KAFKA|MQTT|AMQP|ROCKETMQ)_[A-Z_]+)'/g,
   ];
@@ -70,10 +67,10 @@ export function codesInSource(): Set<string> {
   return codes;
 }
 
-/** Kinds of messages between threads, and the names that Kafka's protocol has for its codes. */
+/** Message kinds used between threads, and names of Kafka protocol error codes. */
 const NO_ERRORS = new Set(['THREAD', 'KAFKA_STORAGE_ERROR']);
 
-/** Node's and the operating system's own, and one that is Kafka's. */
+/** Error codes from outside this project, such as Node's and the operating system's. */
 const SYSTEM_CODES = /^(E[A-Z0-9]{2,}|ERR_.*|LEVEL_.*)$/;
 
 // ---- metrics
@@ -84,7 +81,7 @@ export interface MetricInSource {
   readonly help: string;
 }
 
-/** What the source registers: `counter('robust_x_total', 'help')`. */
+/** Finds the metrics that the source registers, as in `counter('robust_x_total', 'help')`. */
 export function metricsInSource(): MetricInSource[] {
   const found = new Map<string, MetricInSource>();
   for (const { text } of sources())
@@ -92,14 +89,14 @@ export function metricsInSource(): MetricInSource[] {
       const [, name = '', plain, quoted, constant] = match;
       const before = text.slice(Math.max(0, match.index - 80), match.index);
       const type = [...before.matchAll(/(counter|gauge|histogram)s?\(/g)].at(-1)?.[1] ?? 'counter';
-      // `HELP.wal` stands for `wal: '...'` in the same file
+      // `HELP.wal` refers to `wal: '...'` in the same file
       const help = plain ?? quoted ?? new RegExp(`\\b${constant}:\\s*'((?:[^'\\\\]|\\\\.)*)'`).exec(text)?.[1];
       if (help !== undefined) found.set(name, { name, type, help: help.replaceAll("\\'", "'") });
     }
   return [...found.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** Names of metrics that stand in the source in any form: none may hide from the scan above. */
+/** Metric names that appear in the source in any form, to verify that the scan above misses none. */
 export function metricNamesInSource(): Set<string> {
   const names = new Set<string>();
   for (const { text } of sources())
@@ -116,7 +113,7 @@ function metricsTable(): string {
 
 type Keywords = Readonly<Record<string, unknown>>;
 
-/** All of core's own but those of topics, engines and brokers, which have tables of their own. */
+/** All core settings except those for topics, engines and brokers, which have their own tables. */
 function nodeSettings(): string {
   const { defaults, topics, engines, brokers, ...own } = recordOf(CORE_SCHEMA.properties);
   return settingsTable({ properties: own });
@@ -152,7 +149,7 @@ function settingsTable(schema: Keywords): string {
         .replace(/\.$/, '')
         .replaceAll('|', '\\|');
       if (Object.keys(inner).length > 0) {
-        // one that need not be there says what it is for
+        // an optional section gets its own row with its description
         if (keywords.default === undefined) rows.push(`| \`${path}${name}\` | map |  | ${what} |`);
         walk(inner, `${path}${name}.`);
         continue;
@@ -195,7 +192,7 @@ function isUnit(unit: unknown): unit is Unit {
 
 // ---- files
 
-/** The page as it is, with each text between the two marks of its name. */
+/** Returns the page with each text inserted between the pair of markers of that name. */
 function filled(path: string, texts: Readonly<Record<string, string>>): string {
   let page = readFileSync(join(ROOT, path), 'utf8');
   for (const [mark, text] of Object.entries(texts)) {
@@ -209,7 +206,7 @@ function filled(path: string, texts: Readonly<Record<string, string>>): string {
 }
 
 export interface SourceFile {
-  /** From the root. */
+  /** Relative to the repository root. */
   readonly path: string;
   readonly text: string;
 }
@@ -217,7 +214,7 @@ export interface SourceFile {
 const PACKAGES = ['core', 'conformance', 'create-robust-engine', 'meta', 'meta/raft-core', 'proto', 'server'];
 let cached: readonly SourceFile[] | undefined;
 
-/** The TypeScript of all packages, tests left out. */
+/** The TypeScript sources of all packages, excluding tests. */
 export function sources(): readonly SourceFile[] {
   cached ??= packageFolders().flatMap((folder) =>
     filesBelow(join(ROOT, folder, 'src')).filter(({ path }) => path.endsWith('.ts')),

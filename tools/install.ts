@@ -1,11 +1,11 @@
 /**
- * A need names a script `tools/install-NAME.sh` and its arguments: `kafka`, `commands kcat`. Each script does nothing
- * when all is there.
+ * A need names a script `tools/install-NAME.sh` and its arguments, such as `kafka` or `commands kcat`. A script does
+ * nothing if everything is already installed.
  */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 
-/** Exits if a script fails: it has said why. */
+/** Exits if a script fails. The script prints the reason. */
 export function install(...needs: readonly string[]): void {
   for (const need of new Set(needs)) {
     const [script, ...words] = installCommand(need);

@@ -1,14 +1,14 @@
-// Runs the conformance suite over engines and wrappers with one thing wrong, each in a process of its own: `npm test --
-// mutants`.
-//   --only NAME   those with NAME in their name or file
-//   --quick       without the checks that take long, but the one that is meant
-//   --meant       the check meant for each, alone
-//   --some N      only N of them, drawn by --seed (which is printed)
-//   --sample N    for all but N of them, drawn by --seed, too, the check meant for each alone
-//   --search      also the checks that search by chance
-//   --seeds N     then the sound engines, with N seeds: none may fail
-//   --jobs N      processes at once; 2 by default
-//   --docs        writes conformance/mutants/README.md instead
+// `npm test -- mutants` runs the conformance suite on engines and wrappers with one injected bug, each in its own
+// process.
+//   --only NAME   run mutants with NAME in their name or file
+//   --quick       skip slow checks, except the one intended to catch the mutant
+//   --meant       run only the check intended to catch each mutant
+//   --some N      run only N mutants, chosen by --seed (which is printed)
+//   --sample N    run only the intended check, except on N mutants chosen by --seed
+//   --search      also run the randomized search checks
+//   --seeds N     then run the correct engines with N seeds; none may fail
+//   --jobs N      concurrent processes; 2 by default
+//   --docs        write conformance/mutants/README.md instead
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
@@ -111,7 +111,7 @@ async function eachOf<T>(all: readonly T[], run: (one: T) => Promise<void>): Pro
   await Promise.all(Array.from({ length: Number(values.jobs) }, lane));
 }
 
-/** A mutant may hang, crash or keep what it likes: its process ends with it. */
+/** Runs a mutant in its own process, because it may hang, crash or leak resources. */
 function inProcess(file: string, scope: Scope, seed: number): Promise<Verdict> {
   const program = fileURLToPath(new URL('../conformance/mutants/run-one.ts', import.meta.url));
   return new Promise((resolve) => {
@@ -120,7 +120,7 @@ function inProcess(file: string, scope: Scope, seed: number): Promise<Verdict> {
       const nothing = { file, caught: false, surprises: ['its process'], missed: [], found: [], passed: 0, seconds: 0 };
       if (error !== null || stdout === '')
         resolve({ ...nothing, message: `${error?.message} ${stderr}`.slice(0, 2000) });
-      else resolve(JSON.parse(stdout) as Verdict); // as run-one prints it
+      else resolve(JSON.parse(stdout) as Verdict); // the format that run-one prints
     });
   });
 }

@@ -2,14 +2,14 @@ import { execFileSync } from 'node:child_process';
 
 const TRIES = 3;
 /**
- * npm (11.19, seen twice in one evening) may wait for ever with no connection open: one that takes so long is ended,
- * and begun again.
+ * npm (seen with 11.19) can hang forever with no connection open. An attempt that takes this long is killed and
+ * retried.
  */
 const TRY_MS = 150_000;
 
 /**
- * `npm install` of `words` in `cwd`, from npm's cache where it can.
- * @throws when it fails, or has been ended each time
+ * Runs `npm install` with the arguments `words` in `cwd`, preferring npm's cache.
+ * @throws if it fails, or if every attempt times out
  */
 export function npmInstall(
   cwd: string,
@@ -30,6 +30,6 @@ export function npmInstall(
       return;
     } catch (error) {
       if ((error as { readonly code?: string }).code !== 'ETIMEDOUT' || tried === TRIES) throw error;
-      console.error(`npm install did not end in ${tryMs / 1000} s: once more`);
+      console.error(`npm install did not finish in ${tryMs / 1000} s: retrying`);
     }
 }

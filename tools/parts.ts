@@ -1,10 +1,10 @@
-/** What `npm test -- NAME` runs, and `tools/ci.ts` by the same names. */
+/** The targets of `npm test -- NAME`. `tools/ci.ts` uses the same names. */
 
 export interface Part {
   readonly what: string;
   /** What to install first: see install.ts. */
   readonly needs?: readonly string[];
-  /** For a shell, with `node_modules/.bin` in its path. */
+  /** A shell command, run with `node_modules/.bin` on the PATH. */
   readonly run: string;
 }
 
@@ -26,8 +26,8 @@ export const SUITES: Readonly<Record<string, Part>> = {
     what: '*.long.test.ts: slower tests that need nothing installed',
     run: 'tsc -b && vitest run --project long',
   },
-  conformance: { what: 'every engine, the template and the examples keep every MUST', run: CONFORMANCE },
-  mutants: { what: 'engines with one thing wrong are each caught', run: 'node tools/mutants.ts' },
+  conformance: { what: 'every engine, the template and the examples pass every MUST check', run: CONFORMANCE },
+  mutants: { what: 'the conformance suite catches each engine with an injected bug', run: 'node tools/mutants.ts' },
   crash: { what: 'kill -9 of a node under load loses nothing acknowledged', run: CRASH },
   chaos: {
     what: 'three nodes lose nothing to kills, partitions, bad disks and power cuts',
@@ -35,7 +35,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
     run: 'node test/chaos/run.ts',
   },
   'three-hosts': {
-    what: 'docs/cluster.md works as typed on three hosts; as root',
+    what: 'the commands in docs/cluster.md work on three hosts; needs root',
     needs: ['commands kcat mosquitto_pub openssl ip'],
     run: 'node test/three-hosts/run.ts',
   },
@@ -45,7 +45,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
     run: 'node test/upgrade/run.ts',
   },
   'crash-delayed': {
-    what: 'delayed messages on three nodes come once, through kills and pauses',
+    what: 'delayed messages on three nodes arrive exactly once despite kills and pauses',
     run: 'node test/crash/delayed-cluster.ts',
   },
   'crash-cluster': {
@@ -55,15 +55,15 @@ export const SUITES: Readonly<Record<string, Part>> = {
   'crash-amqp': { what: 'AMQP queues on three nodes, each killed and paused', run: 'node test/crash/amqp-cluster.ts' },
   'crash-rocketmq': { what: 'RocketMQ on three nodes, each killed', run: 'node test/crash/rocketmq-cluster.ts' },
   matrix: {
-    what: 'topics move live between every two engines',
+    what: 'topics move live between every pair of engines',
     needs: ['s3-servers minio', 'hdfs'],
     run: 'node test/matrix/run.ts',
   },
   's3-model': { what: 'the S3 engine against a model, by seed', run: MODEL },
-  'hdfs-model': { what: 'the HDFS engine against the same', run: `${MODEL} --kind files` },
-  's3-mutants': { what: 'the model catches each broken line', run: 'node engines/objects/test/mutants/run.ts' },
+  'hdfs-model': { what: 'the HDFS engine against the same model', run: `${MODEL} --kind files` },
+  's3-mutants': { what: 'the model catches each injected bug', run: 'node engines/objects/test/mutants/run.ts' },
   sim: {
-    what: 'nodes over one Meta and members of Meta on Raft, seed after seed, and each rule broken',
+    what: 'seeded simulations of nodes sharing Meta and of Raft members, also with each rule broken',
     run: `tsc -b && node core/test/sim/run.ts`,
   },
   interop: {
@@ -72,12 +72,12 @@ export const SUITES: Readonly<Record<string, Part>> = {
     run: 'vitest run --project interop',
   },
   dashboard: {
-    what: 'each task of the dashboard in Chromium; alerts and panels in Prometheus',
+    what: 'each dashboard task in Chromium; alerts and panels in Prometheus',
     needs: ['dashboard'],
     run: 'vitest run --project dashboard',
   },
   'kafka-clients': {
-    what: 'all that ten Kafka clients offer, and wrong requests',
+    what: 'all features of ten Kafka clients, and invalid requests',
     needs: ['kafka-clients'],
     run: 'vitest run --project kafka-clients',
   },
@@ -87,23 +87,23 @@ export const SUITES: Readonly<Record<string, Part>> = {
     run: 'node test/librdkafka/run.ts',
   },
   'mqtt-clients': {
-    what: 'all that five MQTT clients offer, bridges, Node-RED',
+    what: 'all features of five MQTT clients, bridges, Node-RED',
     needs: ['mqtt-clients'],
     run: 'vitest run --project mqtt-clients',
   },
   'amqp-clients': {
-    what: 'amqplib, pika, Celery and Spring AMQP, and right and wrong requests',
+    what: 'amqplib, pika, Celery and Spring AMQP, and valid and invalid requests',
     needs: ['amqp-clients'],
     run: 'vitest run --project amqp-clients',
   },
   differential: {
-    what: 'generated scenarios show clients the same as the original brokers, also through faults',
+    what: 'generated scenarios give the same results as on the original brokers, also under faults',
     needs: ['commands mosquitto', 'rabbitmq', 'kafka'],
     run: 'node test/differential/run.ts',
   },
   'amqp-fuzz': { what: 'a million mutated frames of AMQP 0-9-1', run: 'node test/amqp-fuzz/run.ts' },
   'amqp-suites': {
-    what: 'the own tests of two AMQP clients for Go',
+    what: 'the test suites of two AMQP clients for Go',
     needs: ['amqp-suites'],
     run: 'node test/amqp-suites/run.ts',
   },
@@ -113,17 +113,20 @@ export const SUITES: Readonly<Record<string, Part>> = {
     run: 'vitest run --project rocketmq-clients',
   },
   applications: {
-    what: 'clients and programs of others on three nodes, through restarts, kills and expiry',
+    what: 'third-party clients and applications on three nodes, with restarts, kills and expiry',
     needs: ['kafka-clients', 'mqtt-clients', 'rsyslog', 'telegraf'],
     run: 'node test/applications/run.ts',
   },
   'paho-go': { what: "Eclipse Paho's own tests for Go", needs: ['paho-go'], run: 'node test/paho-go/run.ts' },
   'raft-core': {
-    what: "Raft's WebAssembly file comes from its source, and etcd's own tests pass",
+    what: "Raft's WebAssembly file matches its source, and etcd's own tests pass",
     needs: ['raft-core'],
     run: 'node test/raft-core/run.ts',
   },
-  'mqtt-sequences': { what: 'packets from a folder, byte for byte', run: 'node test/mqtt-sequences/run.ts' },
+  'mqtt-sequences': {
+    what: 'MQTT packet sequences from a folder, compared byte for byte',
+    run: 'node test/mqtt-sequences/run.ts',
+  },
   native: {
     what: 'MinIO, versitygw, HDFS and etcd as processes',
     needs: ['commands kcat etcd', 's3-servers', 'hdfs', 'kerberos'],
@@ -139,33 +142,33 @@ export const SUITES: Readonly<Record<string, Part>> = {
     needs: ['s3-servers', 'hdfs'],
     run: 'tools/start-docker.sh && docker/build-s3-images.sh && docker/build-hdfs-images.sh && vitest run --project containers',
   },
-  examples: { what: 'the engines of examples/ carry topics', run: 'tsc -b && vitest run --project examples' },
+  examples: { what: 'topics work on the engines in examples/', run: 'tsc -b && vitest run --project examples' },
   released: {
     what: 'data and engines of earlier versions work unchanged',
     needs: ['commands kcat mosquitto_pub xz'],
     run: 'vitest run --project released',
   },
-  root: { what: 'full disks; as root', needs: ['commands kcat mosquitto_sub'], run: 'vitest run --project root' },
+  root: { what: 'full disks; needs root', needs: ['commands kcat mosquitto_sub'], run: 'vitest run --project root' },
   fsync: {
-    what: 'the disk has a record before the reply is sent',
+    what: 'a record is on disk before the reply is sent',
     needs: ['commands strace'],
     run: 'vitest run --project fsync',
   },
   packed: {
-    what: 'the packages, and all as one, as users get them on Node 20, 22 and 24',
+    what: 'the packed packages, separately and as one, on Node 20, 22 and 24',
     run: 'npm run pack && node tools/publish-checks.ts packed && node tools/try-packed.ts packed',
   },
   coverage: {
-    what: "branches that tests of core's guard and of local-file reach",
+    what: "branch coverage of core's guard and of local-file",
     run: 'NODE_DISABLE_COMPILE_CACHE=1 ROBUST_CONFORMANCE_WHOLE=1 vitest run --coverage --testTimeout 120000 core/test/guard/ engines/local-file/test/ engines/segment-store/test/',
   },
   stryker: {
-    what: 'what these tests notice, one operator at a time',
+    what: 'mutation testing of the same code, one operator at a time',
     needs: ['stryker'],
     run: 'ROBUST_TEST_PROJECT=mutation stryker run tools/stryker.config.mjs',
   },
   'stryker-engine': {
-    what: 'the same of parts that need an engine that runs',
+    what: 'mutation testing of the parts that need a running engine',
     needs: ['stryker'],
     run: 'ROBUST_TEST_PROJECT=mutation-engine stryker run tools/stryker.config.mjs',
   },
@@ -185,10 +188,10 @@ function withSuites(what: string, run: string, ...names: string[]): Part {
   };
 }
 
-/** All that a change to a package needs, the quickest first. */
+/** The checks to run after changing each package, quickest first. */
 export const PACKAGES: Readonly<Record<string, Part>> = {
   core: {
-    what: 'its tests, an engine below it, kill -9',
+    what: 'its tests, conformance on the memory engine, kill -9',
     run: `${tests('core')} && ${CONFORMANCE} --engine memory && ${CRASH} --rounds 5`,
   },
   memory: {
@@ -216,7 +219,7 @@ export const PACKAGES: Readonly<Record<string, Part>> = {
   kafka: withSuites('its tests, ten clients', tests('brokers/kafka', 'brokers/common'), 'kafka-clients'),
   mqtt: withSuites('its tests, five clients', tests('brokers/mqtt', 'brokers/common'), 'mqtt-clients'),
   amqp: withSuites(
-    'its tests, four clients, the tests of two more',
+    'its tests, four clients, the test suites of two more',
     tests('brokers/amqp', 'brokers/common'),
     'amqp-clients',
     'amqp-suites',

@@ -2,17 +2,17 @@
 import { LOCAL_FILE_CONFORMANCE } from './parts.ts';
 
 export interface Step {
-  /** A name of `SUITES` in parts.ts. */
+  /** A key of `SUITES` in parts.ts. */
   readonly suite: string;
-  /** Tells two steps of one suite apart. */
+  /** Distinguishes two steps of the same suite. */
   readonly label?: string;
   readonly flags?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
-  /** It counts as hung after this time, which does not include installation. */
+  /** The step counts as hung after this time, excluding installation. */
   readonly minutes: number;
   /**
-   * It selects tests by name, or has some that need optional reference files. Elsewhere a skipped test counts as
-   * failed.
+   * The step selects tests by name, or has tests that need optional reference files. In other steps a skipped test
+   * counts as failed.
    */
   readonly maySkip?: true;
 }
@@ -26,10 +26,10 @@ export const FIRST: Step = { suite: 'check', minutes: 8 };
  */
 const NOT_IN_CI = [LOCAL_FILE_CONFORMANCE, 'conformance/test/**'];
 
-/** It keeps three nodes and two cores busy for half a minute, so it has a step of its own. */
+/** This test keeps three nodes and two cores busy for half a minute, so it has its own step. */
 const ACCESS_TABLE = 'test/access/';
 
-/** With the default seed, so that a commit passes or fails by its own changes. */
+/** Uses the default seed, so that a commit passes or fails only because of its own changes. */
 export const CI: readonly Step[] = [
   { suite: 'long', minutes: 25, env: { ROBUST_TEST_EXCLUDE_LONG: [...NOT_IN_CI, `${ACCESS_TABLE}**`].join(' ') } },
   { suite: 'conformance', flags: ['--short'], minutes: 20 },

@@ -1,6 +1,6 @@
-// What a package must be before anybody may install it: node tools/publish-checks.ts DIRECTORY_OF_TARBALLS, after `npm
-// run pack`. Our own rules are in tools/publish-rules.ts; publint and are-the-types-wrong look at how others' tools
-// will see the package.
+// Checks packages before they are published: `node tools/publish-checks.ts DIRECTORY_OF_TARBALLS`, after `npm run
+// pack`. Our own rules are in tools/publish-rules.ts. publint and are-the-types-wrong check how other tools will see
+// the package.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -19,7 +19,7 @@ for (const file of files) {
   try {
     execFileSync('tar', ['xzf', join(tarballs, file), '-C', folder]);
     const unpacked = join(folder, 'package');
-    // a manifest npm itself has just packed
+    // npm has just packed this manifest
     const manifest = JSON.parse(readFileSync(join(unpacked, 'package.json'), 'utf8')) as Manifest;
     const problems = [
       ...brokenRules(unpacked, manifest),
@@ -42,12 +42,12 @@ async function publintProblems(pkgDir: string, manifest: Manifest): Promise<stri
     messages
       .filter(({ type }) => type !== 'suggestion')
       .map((message) => `publint: ${formatMessage(message, { ...manifest }, { color: false })}`)
-      // a template's manifest is one of its own, once it is where it belongs
+      // the template's manifest belongs to the project generated from it
       .filter((problem) => !problem.startsWith('publint: ./template/'))
   );
 }
 
-/** ESM only: what a `require` in old module resolutions would get is not asked. */
+/** The packages are ESM only, so `require` under older module resolutions is not checked. */
 function typeProblems(tarball: string): string[] {
   const attw = join(import.meta.dirname, '../node_modules/.bin/attw');
   const { status, stdout, stderr } = spawnSync(attw, [tarball, '--profile', 'esm-only', '--no-emoji', '--no-color'], {

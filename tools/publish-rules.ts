@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize, relative } from 'node:path';
 
-/** What is looked at of a packed `package.json`. */
+/** The fields of a packed `package.json` that are checked. */
 export interface Manifest {
   readonly name: string;
   readonly version: string;
@@ -22,7 +22,9 @@ export interface Manifest {
   readonly devDependencies?: Readonly<Record<string, string>>;
 }
 
-/** The rules of the house for a published package that this one, unpacked in `folder`, breaks; each as a sentence. */
+/**
+ * Checks the package unpacked in `folder` against this project's publishing rules. Returns one sentence per violation.
+ */
 export function brokenRules(folder: string, manifest: Manifest): string[] {
   const files = filesBelow(folder);
   return [
@@ -61,7 +63,7 @@ function manifestRules(manifest: Manifest): string[] {
   return broken;
 }
 
-/** Every entry is built, has types, and no pattern opens a folder. */
+/** Every entry point must be built and have types, and no wildcard may expose a folder. */
 function entryRules({ exports = {}, bin = {} }: Manifest, files: readonly string[]): string[] {
   const broken: string[] = [];
   const isThere = (path: string | undefined): boolean => path !== undefined && files.includes(normalize(path));
@@ -80,14 +82,14 @@ function entryRules({ exports = {}, bin = {} }: Manifest, files: readonly string
 
 function fileRules(files: readonly string[]): string[] {
   const broken = files
-    // a template's tests are what it is for
+    // the template ships its tests on purpose
     .filter((file) => !file.startsWith('template'))
     .filter((file) => /(^|\/)(test|bench|node_modules|\.[^/]+)(\/|$)|\.test\.|tsbuildinfo|\.tgz$/.test(file))
     .map((file) => `ships ${file}`);
   return files.includes('LICENSE') ? broken : [...broken, 'ships no LICENSE'];
 }
 
-/** A title, what it is, and lines that use it. */
+/** The README needs a title, a description and a usage example. */
 function readmeRules(folder: string): string[] {
   const path = join(folder, 'README.md');
   const readme = existsSync(path) ? readFileSync(path, 'utf8') : '';
@@ -99,7 +101,7 @@ function readmeRules(folder: string): string[] {
   return broken;
 }
 
-/** What is built has its types, its map, and the source that the map names. */
+/** Every built file needs its types, its source map, and the source that the map refers to. */
 function buildRules(folder: string, files: readonly string[]): string[] {
   const broken: string[] = [];
   const known = new Set(files);
@@ -110,7 +112,7 @@ function buildRules(folder: string, files: readonly string[]): string[] {
       if (!known.has(`${file}.map`)) broken.push(`${file} has no map`);
       continue;
     }
-    // a source map, as the compiler wrote it
+    // a source map written by the compiler
     const { sources } = JSON.parse(readFileSync(join(folder, file), 'utf8')) as { readonly sources: readonly string[] };
     for (const source of sources)
       if (!known.has(join(dirname(file), source))) broken.push(`${file} names ${source}, which is not in the package`);

@@ -19,7 +19,9 @@ export interface StepResult extends Tally {
 export const LOGS = '.cache/logs';
 
 const ROOT = join(import.meta.dirname, '..');
-/** The exit code of a suite that needs what this machine cannot have, such as a Docker engine (EX_UNAVAILABLE). */
+/**
+ * The exit code of a suite that needs something unavailable on this machine, such as a Docker engine (EX_UNAVAILABLE).
+ */
 const UNAVAILABLE = 69;
 const TIMED_OUT = 124;
 const INSTALL_MINUTES = 20;
@@ -83,7 +85,7 @@ async function execute(
     ([code]) => code ?? 1,
     () => TIMED_OUT,
   );
-  // with the servers that a failed suite may have left
+  // also kills any servers that a failed suite left running
   killGroup(group);
   return exitCode;
 }
@@ -93,6 +95,6 @@ function killGroup(group: number): void {
   try {
     process.kill(-group, 'SIGKILL');
   } catch {
-    // no process of it is left
+    // the group has no processes left
   }
 }

@@ -2,12 +2,12 @@ import type { Facts, Proof } from '@robustmq/conformance';
 import { countInWords, inWords } from '../conformance/src/cli/verdict.ts';
 
 /**
- * Engines whose every step of I/O goes through `ctx.fs`: were it not seen any more, the suite would call that "not
+ * Engines that do all I/O through `ctx.fs`. If one stopped doing so, the suite would report the fault checks as "not
  * claimed" and pass.
  */
 const SHOWN: ReadonlySet<string> = new Set(['local-file', 'template']);
 
-/** What each of these leaves on the card once it was asked. */
+/** The scorecard fact that each of these checks records when it runs. */
 const COUNTED_BY: readonly (readonly [fact: keyof Facts, ids: readonly string[]])[] = [
   ['crashPoints', ['SHARD-200']],
   ['faultSteps', ['SHARD-210']],
@@ -17,16 +17,19 @@ const COUNTED_BY: readonly (readonly [fact: keyof Facts, ids: readonly string[]]
   ['bitFlipsOpen', ['SHARD-223']],
   ['failedReads', ['SHARD-287']],
 ];
-/** There is time for all of these; of the others as many are tried as there is time for. */
+/** Facts whose cases must all be tried. For the others, the suite tries as many as time allows. */
 const WHOLE: ReadonlySet<string> = new Set<keyof Facts>(['crashPoints']);
 
-/** What 32 bits count. */
+/** The size at which 32-bit byte offsets overflow. */
 const LARGE_MIB = 4096;
 
-/** @returns what is wrong, a line each, where an engine that must show what its faults do had its chance and did not */
+/**
+ * @returns one line per problem, if an engine that must support fault injection ran a fault check without exercising
+ * its faults
+ */
 export function unshownFaults(name: string, { cards, facts }: Pick<Proof, 'cards' | 'facts'>): string[] {
   if (!SHOWN.has(name)) return [];
-  // one that failed says enough
+  // a failed check is already reported
   const asked = new Set(cards.flatMap(({ passed, notClaimed }) => [...passed, ...notClaimed]));
   const wrong: string[] = [];
   for (const [fact, ids] of COUNTED_BY) {

@@ -1,9 +1,10 @@
 /**
- * For `npm test -- stryker` and `npm test -- stryker-engine`. engines/segment-store/test/README.md says what survives.
+ * For `npm test -- stryker` and `npm test -- stryker-engine`. engines/segment-store/test/README.md lists the surviving
+ * mutants.
  */
 const project = process.env.ROBUST_TEST_PROJECT ?? 'mutation';
 
-/** What is mutated, by the project of `vitest.config.ts` that has its tests. */
+/** The files to mutate, keyed by the project in `vitest.config.ts` that tests them. */
 const MUTATED = {
   mutation: [
     'core/src/guard/**/*.ts',

@@ -1,4 +1,4 @@
-/** Counts what a suite passed and failed. */
+/** Counts a suite's passed and failed tests. */
 
 export interface Tally {
   readonly passed: number;
@@ -19,7 +19,8 @@ export interface Outcome {
 }
 
 /**
- * A suite that does not count its tests counts as one. A suite that exits with an error, or ran no test, has a failure.
+ * A suite that reports no counts is treated as one test. A suite that exits with an error or runs no tests has at least
+ * one failure.
  */
 export function tally({ exitCode, output, report, maySkip = false }: Outcome): Tally {
   const counted = report === undefined ? fromOutput(output) : fromReport(report, maySkip);

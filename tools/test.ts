@@ -1,7 +1,7 @@
 /**
- * `npm test` runs the quick tests. `npm test -- NAME [flags]` runs one suite, or all that a change to one package
- * needs; `npm test -- help` lists the names. `npm test -- PATH... [flags]` runs the tests of these files, with vitest's
- * flags.
+ * `npm test` runs the quick tests. `npm test -- NAME [flags]` runs one suite, or the checks for a change to one
+ * package. `npm test -- help` lists the names. `npm test -- PATH... [flags]` runs the tests in these files, with
+ * vitest's flags.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -28,15 +28,16 @@ async function run(part: Omit<Part, 'what'>, flags: readonly string[] = []): Pro
 }
 
 function list(name: string, flags: readonly string[]): number {
-  if (Object.hasOwn(PACKAGES, name)) console.error(`${name} runs several programs: it takes no ${flags.join(' ')}\n`);
+  if (Object.hasOwn(PACKAGES, name))
+    console.error(`${name} runs several programs, so it does not accept ${flags.join(' ')}\n`);
   else if (name !== 'help') console.error(`There is no suite, package or file "${name}".\n`);
   const rows = (parts: typeof PACKAGES): string =>
     Object.entries(parts)
       .map(([each, { what }]) => `  ${each.padEnd(18)}${what}`)
       .join('\n');
   console.log(`npm test                      the quick tests
-npm test -- PATH... [flags]   the tests of these files, with vitest's flags
-npm test -- PACKAGE           all that a change to it needs:
+npm test -- PATH... [flags]   the tests in these files, with vitest's flags
+npm test -- PACKAGE           the checks for a change to one package:
 ${rows(PACKAGES)}
 npm test -- SUITE [flags]     one suite:
 ${rows(SUITES)}`);

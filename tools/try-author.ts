@@ -1,12 +1,12 @@
-// What an author of an engine has before anything else, from tarballs alone: an engine that passes, and failures that
-// lead to the line. Part of try-packed.ts.
+// Tests a new engine author's first steps, using only the tarballs: the generated engine passes, and failure reports
+// point to the faulty line. Part of try-packed.ts.
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { npmInstall } from './npm-install.ts';
 
 export interface Author {
-  /** Does not exist yet. */
+  /** Must not exist yet. */
   readonly folder: string;
   readonly tarballs: string;
   readonly isShort: boolean;
@@ -19,9 +19,9 @@ interface Break {
   readonly text: string;
   readonly instead: string;
   readonly caughtBy: string;
-  /** The line of the file that the failure must name. */
+  /** The source line that the failure report must point to. */
   readonly line?: string;
-  /** Where no error comes out of the engine: what the failure must say. */
+  /** The text that the failure report must contain, for cases where the engine throws no error. */
   readonly seen?: RegExp;
 }
 
@@ -52,14 +52,14 @@ const BREAKS: readonly Break[] = [
   },
 ];
 
-/** @returns of each promise whether it was kept */
+/** @returns whether each check passed */
 export function tryAsAuthor(author: Author): readonly boolean[] {
   mkdirSync(author.folder);
   const engine = join(author.folder, 'robust-engine-mine');
   const first = told('from an empty folder: the template, and its whole scorecard', () => firstCard(author, engine));
-  // without one there is nothing to break
+  // without an installed engine there is nothing to break
   if (!existsSync(join(engine, 'node_modules'))) return [false];
-  // its tests are the suite that has just passed
+  // the `test` script runs the suite that has just passed
   const scripts = author.isShort ? ['check', 'build'] : ['check', 'test', 'build'];
   return [
     first,
@@ -97,7 +97,7 @@ function catches(one: Break, engine: string, env: NodeJS.ProcessEnv, { again }: 
     for (const pattern of [new RegExp(`^FAILED engine ${one.caughtBy} `, 'm'), ...wanted, one.seen ?? /./])
       wants(card, pattern);
     if (!again) return '';
-    // as it stands there, pasted into a shell
+    // run the printed command verbatim, as if pasted into a shell
     const run = /^ {2}run {3}(npx .*)$/m.exec(card)?.[1] ?? '';
     wants(fail(env, engine, 'sh', '-c', run), new RegExp(`^FAILED engine ${one.caughtBy} `, 'm'));
     return 'and again by its run line';
@@ -141,7 +141,7 @@ function ended(
   code: number,
   [command, ...words]: readonly [string, ...string[]],
 ): string {
-  // a busy machine takes its time for the whole suite
+  // the whole suite can take long on a busy machine
   const { status, error, stdout, stderr } = spawnSync(command, words, { cwd, env, encoding: 'utf8', timeout: 600_000 });
   if (status === code) return stdout;
   throw new Error(`${[command, ...words].join(' ')}: ${error?.message ?? status}, not ${code}\n${stdout}${stderr}`);

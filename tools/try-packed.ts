@@ -1,6 +1,6 @@
-// Uses the packed packages as strangers would: node tools/try-packed.ts DIRECTORY_OF_TARBALLS [--short] [MAJOR...]. For
-// each Node an empty folder outside the workspace, the tarballs installed with npm, and the programs of
-// test/packed/user run there, in JavaScript and TypeScript.
+// Tests the packed packages as outside users would: `node tools/try-packed.ts DIRECTORY_OF_TARBALLS [--short]
+// [MAJOR...]`. For each Node version, it installs the tarballs with npm into an empty folder outside the workspace, and
+// runs the JavaScript and TypeScript programs of test/packed/user there.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,7 +16,7 @@ interface Step {
 }
 
 const ROOT = join(import.meta.dirname, '..');
-// `--short`: only the oldest Node that each way supports
+// `--short` tests only the oldest Node version that each installation method supports
 const { values, positionals } = parseArgs({ options: { short: { type: 'boolean' } }, allowPositionals: true });
 const [directory = 'packed', ...majors] = positionals;
 const isShort = values.short === true;
@@ -29,7 +29,7 @@ const { devDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 
   readonly devDependencies: Readonly<Record<string, string>>;
 };
 
-/** What a careful user has. */
+/** The strict compiler settings of a careful user. */
 const TSCONFIG = {
   compilerOptions: {
     strict: true,
@@ -49,7 +49,7 @@ const TSCONFIG = {
 let failures = 0;
 const wanted = majors.length > 0 ? majors : ['22', ...newest];
 for (const major of wanted) failures += tryOn(major);
-// the oldest Node that npm may run on here, and the one that the package brings
+// Node 20 is the oldest that may run npm here, and 24 is the version that the package bundles
 if (majors.length === 0) for (const major of ['20', ...newest]) failures += tryRootOn(major);
 process.exitCode = failures === 0 ? 0 : 1;
 
@@ -62,7 +62,7 @@ function tryOn(major: string): number {
     install(user, env);
     const results = [
       ...steps(user).map((step) => succeeds(step, user, env)),
-      // once: it takes as long as all the rest
+      // run only once, because it takes as long as everything else
       ...(major === wanted.at(-1) ? tryAsAuthor({ folder: join(home, 'author'), tarballs, env, isShort }) : []),
     ];
     const failed = results.filter((result) => !result).length;
@@ -74,7 +74,7 @@ function tryOn(major: string): number {
   }
 }
 
-/** The whole repository as one package. */
+/** Tests the whole repository installed as one package. */
 function tryRootOn(major: string): number {
   const home = mkdtempSync(join(tmpdir(), `robust-root-${major}-`));
   try {
@@ -89,7 +89,7 @@ function tryRootOn(major: string): number {
   }
 }
 
-/** The Node that runs this when it is the right one, and npm's otherwise. */
+/** Returns the running Node if it has this major version. Otherwise installs that version from npm. */
 function nodeOf(major: string, home: string): string {
   if (process.versions.node.startsWith(`${major}.`)) return process.execPath;
   const folder = join(home, 'node');
@@ -114,7 +114,7 @@ function install(user: string, env: NodeJS.ProcessEnv): void {
   );
 }
 
-/** A module whose types are those of all entries of all packages. */
+/** Generates a module that re-exports the types of every entry point of every package. */
 function everyEntry(): string {
   return files
     .map((file) => execFileSync('tar', ['xzOf', join(tarballs, file), 'package/package.json'], { encoding: 'utf8' }))

@@ -1,20 +1,20 @@
-// Installs the root as users do who have no clone: from the tarball of `npm pack` and from a git URL, each in an empty
-// folder. Part of try-packed.ts.
+// Installs the root package like a user without a clone: from the `npm pack` tarball and from a git URL, each into an
+// empty folder. Part of try-packed.ts.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { npmInstall } from './npm-install.ts';
 
-/** Longer than others: there are 150 packages, and a git URL is built first. */
+/** Longer than other install timeouts, because there are 150 packages and a git URL must be built first. */
 const INSTALL_MS = 600_000;
 const LEFT_OUT = ['.git', 'node_modules', 'dist', 'built', 'packed', 'data', '.cache'];
 const ROOT = join(import.meta.dirname, '..');
 
 export interface RootInstall {
-  /** Does not exist yet. */
+  /** Must not exist yet. */
   readonly folder: string;
   readonly env: NodeJS.ProcessEnv;
-  /** `git`: npm installs all that the development of this repository needs first, which takes two minutes. */
+  /** With `git`, npm first installs this repository's development dependencies, which takes two minutes. */
   readonly from: 'tarball' | 'git';
   /** The Node on the `PATH` of `env` is too old to import the package. */
   readonly isOldNode: boolean;
@@ -33,7 +33,7 @@ export function installsAsOne({ folder, env, from, isOldNode }: RootInstall): bo
       [from === 'git' ? `git+file://${repository(`${folder}-repository`)}` : packed(folder)],
       INSTALL_MS,
     );
-    // the Node that has come with it
+    // the Node that was installed with the package
     runProgram(join(folder, 'node_modules/node/bin/node'), 'program.mjs', folder, env);
     if (isOldNode) runProgram('node', 'old-node.mjs', folder, env);
   } catch (error) {
@@ -49,7 +49,10 @@ function runProgram(node: string, file: string, cwd: string, env: NodeJS.Process
   if (status !== 0) throw new Error(`${file}: ${error?.message ?? status}\n${stdout}${stderr}`);
 }
 
-/** One of its own, with what lies here: whoever has only the files, or not under his name, can try it too. */
+/**
+ * Creates a fresh git repository from the working tree, so that the test also works without `.git` or in a checkout
+ * owned by another user.
+ */
 function repository(folder: string): string {
   const isLeftOut = (path: string): boolean => LEFT_OUT.includes(basename(path));
   cpSync(ROOT, folder, { recursive: true, filter: (path) => path === ROOT || !isLeftOut(path) });

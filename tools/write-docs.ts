@@ -1,4 +1,4 @@
-// `npm run docs`: writes the pages of docs/ that follow from the source.
+// `npm run docs`: writes the generated sections of docs/.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pages, ROOT } from './docs.ts';

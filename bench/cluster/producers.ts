@@ -1,4 +1,4 @@
-/** Producers of records of 1 KB with acks=all, each for one broker. */
+/** Producers of 1 KB records with acks=all. Each writes to one broker. */
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
@@ -10,18 +10,18 @@ import { paced } from '../peers/paced.ts';
 import type { Leader } from './systems.ts';
 
 const RECORD = Buffer.alloc(1000, 'x');
-/** Requests on their way, as Kafka's own producer has them. */
+/** Requests in flight, the same as in Kafka's own producer. */
 export const IN_FLIGHT = 5;
-/** Of a batch, within the 1 MB that Kafka takes. */
+/** Records per batch, to stay within Kafka's 1 MB limit. */
 const MAX_RECORDS = 900;
 const STEADY_RECORDS_PER_SECOND = 10_000;
 const FILE_RECORDS = 32_000;
 
-/** Told how many bytes of records were acknowledged so far. */
+/** Decides whether to continue, given the record bytes acknowledged so far. */
 export type GoesOn = (bytes: number) => boolean;
 
 /**
- * As fast as they are taken: each request has a batch of so many records for each partition.
+ * Produces at full speed. Each request has one batch of `records` records per partition.
  * @returns bytes acknowledged
  */
 export async function flood(leader: Leader, records: number, goesOn: GoesOn, inFlight = IN_FLIGHT): Promise<number> {
@@ -38,7 +38,9 @@ export async function flood(leader: Leader, records: number, goesOn: GoesOn, inF
   return bytes;
 }
 
-/** The same by librdkafka with its own defaults, to one partition. `file`: of {@link writeRecords} */
+/**
+ * Produces at full speed to one partition, using librdkafka with its defaults. `file` comes from {@link writeRecords}.
+ */
 export async function floodByKcat({ port, topic, partitions }: Leader, file: string, goesOn: GoesOn): Promise<number> {
   const flags = ['-P', '-b', `127.0.0.1:${port}`, '-t', topic, '-p', `${partitions[0]}`, '-X', 'acks=all', '-l', file];
   let bytes = 0;
@@ -51,8 +53,8 @@ export function writeRecords(file: string): Promise<void> {
 }
 
 /**
- * 10 MB a second to one partition, in batches of what has come meanwhile. A record's time includes its wait for a free
- * request.
+ * Produces 10 MB/s to one partition, batching the records that accumulate between requests. A record's latency includes
+ * its wait for a free request slot.
  */
 export async function steady(leader: Leader, seconds: number): Promise<Latencies> {
   const wire = await KafkaWire.open(leader.port);
@@ -63,7 +65,7 @@ export async function steady(leader: Leader, seconds: number): Promise<Latencies
   let sending = 0;
   const send = async (): Promise<void> => {
     sending++;
-    // the records of this millisecond are made first
+    // let this millisecond's records be created first
     await null;
     while (madeAt.length > 0) {
       const batch = madeAt.splice(0, MAX_RECORDS);
@@ -79,7 +81,7 @@ export async function steady(leader: Leader, seconds: number): Promise<Latencies
     if (madeAt.push(performance.now()) > 1 || sending === IN_FLIGHT) return;
     const sender = send();
     senders.add(sender);
-    // one that fails stays, and is heard below
+    // a failed sender stays in the set, and its error is thrown below
     sender.then(
       () => senders.delete(sender),
       () => {},

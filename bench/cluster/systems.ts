@@ -6,7 +6,7 @@ import { ServerProcess } from '../../test/support/server-process.ts';
 import { startApacheKafkaCluster } from '../../test/support/servers/apache-kafka.ts';
 import { until } from '../../test/support/wait.ts';
 
-/** What one broker leads of a topic. */
+/** The partitions of a topic that one broker leads. */
 export interface Leader {
   readonly port: number;
   readonly topic: string;
@@ -16,17 +16,17 @@ export interface Leader {
 /** Three brokers on this machine. */
 export interface System {
   readonly pids: readonly number[];
-  /** Makes a topic of which each broker leads so many partitions. */
+  /** Creates a topic in which each broker leads `partitionsEach` partitions. */
   topic(name: string, partitionsEach: number): Promise<Leader[]>;
 }
 
 const NODES = 3;
 const RETAINED_BYTES = 512_000_000;
 const SETS = [`defaults.retention.bytes=${RETAINED_BYTES}`];
-/** As the engine has it: three. */
+/** Uses the engine's default of three replicas. */
 const DEFAULT_REPLICAS = -1;
 
-/** In a folder of its own, and ended by `stack`. */
+/** Starts a system in its own folder. Disposing of `stack` stops it. */
 type Start = (folder: string, stack: AsyncDisposableStack) => Promise<System>;
 
 /** `bin`: the server of another commit. */
@@ -40,7 +40,7 @@ export function journal(bin?: string): Start {
 export const SYSTEMS: Readonly<Record<string, Start>> = {
   journal: journal(),
 
-  /** Nodes that know nothing of each other. */
+  /** Independent standalone nodes. */
   async 'local-file'(folder, stack) {
     const servers = Array.from({ length: NODES }, (_, at) =>
       stack.adopt(new ServerProcess({ data: join(folder, `${at}`), sets: SETS }), (server) => server.kill()),
@@ -61,7 +61,7 @@ export const SYSTEMS: Readonly<Record<string, Start>> = {
       'log.flush.interval.messages': 1,
       'min.insync.replicas': 2,
       'log.retention.bytes': RETAINED_BYTES,
-      // its own defaults: the short ones of tests would take a busy broker for dead
+      // Kafka's defaults: the short timeouts used in tests would mark a busy broker as dead
       'broker.session.timeout.ms': 9000,
       'broker.heartbeat.interval.ms': 2000,
     };
@@ -89,10 +89,10 @@ export async function startCluster(
   return nodes;
 }
 
-/** As {@link System.topic}. */
+/** See {@link System.topic}. */
 export async function journalTopic(nodes: ClusterNodes, name: string, each: number): Promise<Leader[]> {
   const ownerOf = (shard: number): number => 1 + (shard % NODES);
-  // or the cluster does it by itself, in the middle of a measurement
+  // balance now, or the cluster would do so in the middle of a measurement
   await until('even nodes', async () => JSON.parse(await nodes.admin(1, 'POST', 'cluster/balance')).moving === 0);
   await create(nodes.portsOf(1).kafka, name, NODES * each, DEFAULT_REPLICAS);
   for (let shard = 0; shard < NODES * each; shard++)

@@ -101,7 +101,7 @@ function fanout(queues: number, options: Options.AssertQueue, messages: number, 
   });
 }
 
-/** `how` settles all messages of a queue at once, which sends `letters` to its dead-letter queue. */
+/** `how` settles all messages of a queue at once, which sends `letters` messages to its dead-letter queue. */
 function settle(
   options: Options.AssertQueue,
   how: (channel: ConfirmChannel, last: Message) => void,

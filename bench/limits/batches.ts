@@ -8,7 +8,7 @@ export const TOPIC = 'heavy';
 
 export interface Shape {
   readonly records: number;
-  /** Of each record. */
+  /** Headers per record. */
   readonly headers?: number;
   readonly valueBytes?: number;
   readonly codec?: Codec;

@@ -5,13 +5,13 @@ export const MIB: number = 1024 * 1024;
 export interface Case {
   readonly node?: Omit<StartOptions, 'data'>;
   /**
-   * Not measured.
-   * @returns the request, which resolves when the node has done its work and throws if the node refused it
+   * Sets up the case. This is not measured.
+   * @returns the request, which resolves when the node has done its work and throws if the node rejects it
    */
   prepare(ports: Ports): Promise<() => Promise<unknown>>;
 }
 
-/** By name. */
+/** Keyed by name. */
 export type Cases = Readonly<Record<string, Case>>;
 
 export function times<T>(count: number, make: (at: number) => T): T[] {

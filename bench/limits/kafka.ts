@@ -6,7 +6,7 @@ import { KafkaWire } from '../../test/support/kafka-wire.ts';
 import { batchOf, producer, type Shape, TOPIC } from './batches.ts';
 import { type Case, type Cases, MIB, repeated, times } from './case.ts';
 
-/** The limit, less room for the arrays around the long one. */
+/** The limit, minus an allowance for the enclosing arrays. */
 const ELEMENTS = 99_990;
 const names = (count = ELEMENTS): string[] => times(count, (at) => `name-${at}`);
 

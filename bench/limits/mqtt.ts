@@ -29,7 +29,7 @@ export const mqtt: Cases = {
   },
 };
 
-/** Done when a PINGREQ behind the packets is answered. */
+/** The request is complete when a PINGREQ sent after the packets is answered. */
 function packets(make: () => Buffer, isWebSocket = false): Case {
   return {
     ...(isWebSocket && { node: WEB_SOCKET }),

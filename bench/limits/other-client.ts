@@ -6,8 +6,7 @@ import { encodeBatch } from '@robustmq/core';
 import { KafkaWire } from '../../test/support/kafka-wire.ts';
 
 /**
- * Produces one record after the other to a topic of its own. It has its own thread, so that the work of a case does not
- * delay it.
+ * Produces one record at a time to its own topic. It runs in its own thread so that a case's work does not delay it.
  */
 export class OtherClient {
   readonly #worker: Worker;
@@ -22,7 +21,7 @@ export class OtherClient {
     this.#worker = worker;
   }
 
-  /** Since the last call, including the record that is in flight. */
+  /** The longest wait since the last call, including the record in flight. */
   async longestWaitMs(): Promise<number> {
     this.#worker.postMessage('report');
     const [ms] = await once(this.#worker, 'message');

@@ -1,4 +1,4 @@
-/** Heavy batches, as the readers of other protocols meet them. */
+/** Cases in which readers of other protocols encounter expensive batches. */
 import assert from 'node:assert/strict';
 import mqtt from 'mqtt';
 import { Request } from '../../brokers/rocketmq/src/remoting/codes.ts';
@@ -16,7 +16,7 @@ const SHAPES: Readonly<Record<string, Shape>> = {
   'a record of 60 MiB': { records: 1, valueBytes: 60 * MIB },
 };
 
-/** Each gets ready, and returns a function that reads up to the last record. */
+/** Each sets up a reader and returns a function that reads up to the last record. */
 const READERS: Readonly<Record<string, (ports: Ports, records: number) => Promise<() => Promise<unknown>>>> = {
   async MQTT(ports, records) {
     const options = { protocolVersion: 5, reconnectPeriod: 0, keepalive: 0 } as const;

@@ -8,21 +8,24 @@ import { Latencies } from './latencies.ts';
 import type { Outcome } from './row.ts';
 
 export interface AmqpShape {
-  /** Each has a publisher and a consumer. */
+  /** Each queue has one publisher and one consumer. */
   readonly queues: number;
   readonly bytes: number;
   /** Messages that a publisher sends before it waits for a confirm. */
   readonly unconfirmed: number;
 }
 
-/** Where tools/install-perf-test.sh puts it. */
+/** Installed by tools/install-perf-test.sh. */
 const CLASS_PATH = join(import.meta.dirname, '../../.cache/perf-test/lib/*');
-/** In which Java compiles the client. They are not counted. */
+/** Time for the client's JIT to warm up. It is not counted. */
 const WARM_SECONDS = 3;
 const PREFETCH = 1000;
 let runs = 0;
 
-/** PerfTest: persistent messages with confirms through durable queues. What counts is both confirmed and consumed. */
+/**
+ * Runs PerfTest with persistent messages, confirms and durable queues. A message counts when it is both confirmed and
+ * consumed.
+ */
 export async function amqpLoad(port: number, shape: AmqpShape, seconds: number): Promise<Outcome> {
   const { queues, bytes, unconfirmed } = shape;
   const url = `${trusted(port) ? 'amqps' : 'amqp'}://127.0.0.1:${port}`;
@@ -55,7 +58,7 @@ export async function amqpLoad(port: number, shape: AmqpShape, seconds: number):
   if (code !== 0 || sums.received === 0)
     throw new Error(`PerfTest ended with ${code}, and got ${sums.received} messages`);
   await deleteQueues(url, port, names);
-  // the broker's processor time is that of the whole run, so the amount is, too; the rate is that of the warm part
+  // the amount covers the whole run, like the broker's CPU time; the rate excludes the warm-up
   const rate = Math.min(sums.confirmed, sums.received) / sums.seconds;
   return { amount: sums.all, seconds: sums.all / rate, latencies: new Latencies(), lost: 0 };
 }

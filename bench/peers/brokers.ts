@@ -13,10 +13,10 @@ import type { Row } from './row.ts';
 
 export interface RunningBroker {
   readonly port: number;
-  /** Of RocketMQ, whose `port` is that of remoting. */
+  /** RocketMQ's gRPC port. Its `port` is the remoting port. */
   readonly grpc?: number;
   readonly pid: number;
-  /** How late the event loop was since the last call: the 99th percentile in ms. Of this node alone. */
+  /** The p99 event loop lag since the last call, in ms. Available only for this project's node. */
   lag?(): Promise<number>;
   stop(): Promise<void>;
 }
@@ -75,7 +75,7 @@ const kafka = (name: string, settings: Readonly<Record<string, string | number>>
   start: () => startApacheKafka({ settings: { 'log.retention.bytes': 2_000_000_000, ...settings }, isQuick: false }),
 });
 
-/** This node first: the others are what it is held against. */
+/** This node comes first, followed by the brokers it is compared with. */
 export const BROKERS: Readonly<Record<Row['protocol'], readonly BrokerKind[]>> = {
   kafka: [
     node('kafka'),
@@ -94,16 +94,16 @@ export const BROKERS: Readonly<Record<Row['protocol'], readonly BrokerKind[]>> =
   ],
 };
 
-/** What TLS costs. */
+/** Measures the cost of TLS. */
 export const SECURED: typeof BROKERS = {
   kafka: [node('kafka', true), node('kafka')],
   mqtt: [node('mqtt', true), node('mqtt')],
   amqp: [node('amqp', true), node('amqp')],
-  // its load speaks no TLS
+  // the RocketMQ load generator does not support TLS
   rocketmq: [],
 };
 
-/** Beside the `robust-server` of another checkout. */
+/** Compares this node with the `robust-server` of another checkout. */
 export function beside(bin: string): typeof BROKERS {
   const both = (protocol: Row['protocol']): BrokerKind[] => [node(protocol), node(protocol, false, bin)];
   return { kafka: both('kafka'), mqtt: both('mqtt'), amqp: both('amqp'), rocketmq: both('rocketmq') };
@@ -114,7 +114,7 @@ async function startRocketMq(): Promise<RunningBroker> {
   return { ...broker, port: broker.remoting };
 }
 
-/** So that it drops nothing that a subscriber has not read yet. */
+/** Keeps mosquitto from dropping messages that a subscriber has not read yet. */
 const MOSQUITTO = ['max_queued_messages 0', 'max_inflight_messages 1000'];
 
 const AEDES = `
@@ -125,7 +125,7 @@ const aedes = await Aedes.createBroker();
 const server = createServer(aedes.handle).listen(0, '127.0.0.1', () => console.log(server.address().port));
 `;
 
-/** Where tools/install-aedes.sh puts it. */
+/** Starts the aedes that tools/install-aedes.sh installs. */
 async function startAedes(): Promise<RunningBroker> {
   const folder = join(process.env.ROBUST_CACHE ?? join(homedir(), '.cache/robustmq'), 'aedes');
   const child: ChildProcess = spawn(process.execPath, ['--input-type=module', '-', folder], {
@@ -141,7 +141,7 @@ async function startAedes(): Promise<RunningBroker> {
 }
 
 export interface Usage {
-  /** Of the processor, by all threads. */
+  /** CPU time of all threads. */
   readonly seconds: number;
   readonly residentBytes: number;
 }

@@ -1,14 +1,14 @@
-/** What one broker did of a kind of work. */
+/** One broker's result for one workload. */
 export interface Bar {
   readonly broker: string;
-  /** Of whatever the work is measured in. */
+  /** In the workload's unit. */
   readonly value: number;
   readonly label: string;
 }
 
 export interface Group {
   readonly title: string;
-  /** The first is this node. */
+  /** The first bar is this node. */
   readonly bars: readonly Bar[];
 }
 
@@ -20,7 +20,7 @@ const BAR = 16;
 const GROUP_GAP = 26;
 const TOP = 40;
 
-/** Bars of each kind of work, the longest as long as any other kind's longest. */
+/** Draws a group of bars per workload. Each group is scaled so that its longest bar has the full width. */
 export function chartOf(groups: readonly Group[], facts: string): string {
   const parts: string[] = [];
   let y = TOP;

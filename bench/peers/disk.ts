@@ -8,7 +8,7 @@ import { paced } from './paced.ts';
 const FILE_BYTES = 16 * 1024 * 1024;
 const RECORD_BYTES = 1024;
 
-/** What the disk alone takes for so many synced writes a second, each the size of a small record in the log. */
+/** Measures the raw disk's latency at `rate` synced writes per second, each the size of a small log record. */
 export async function diskLatencies(rate: number, seconds: number): Promise<Latencies> {
   const directory = await mkdtemp(join(tmpdir(), 'robust-bench-'));
   const raw = new RawGroupCommit(directory, RECORD_BYTES, FILE_BYTES);

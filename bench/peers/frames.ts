@@ -1,12 +1,12 @@
-/**
- * Finds MQTT packets in a stream and looks at no more of them than their length, so that the client is not what is
- * measured.
- */
+/** Splits a stream into MQTT packets with minimal parsing, so that the client is not the bottleneck. */
 export class Frames {
   readonly #on: (type: number, packetId: number) => void;
   #rest: Buffer = Buffer.alloc(0);
 
-  /** `packetId`: of what has one behind its header, and of a PUBLISH of QoS 1 and 2; else 0. */
+  /**
+   * `packetId` is set for packets that have one after the fixed header, and for a PUBLISH with QoS 1 or 2. Otherwise it
+   * is 0.
+   */
   constructor(on: (type: number, packetId: number) => void) {
     this.#on = on;
   }

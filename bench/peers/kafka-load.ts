@@ -7,16 +7,16 @@ import { paced } from './paced.ts';
 import type { Outcome } from './row.ts';
 
 const RECORD = Buffer.alloc(1000, 'x');
-/** Requests on their way, as Kafka's own producer has them. */
+/** Requests in flight, the same as in Kafka's own producer. */
 const IN_FLIGHT = 5;
 const READ_BYTES = 1_048_576;
-/** Of what is read. */
+/** Records per batch in the read workloads. */
 const BATCH_RECORDS = 64;
 const FILLED_BYTES = 256e6;
 
 let topics = 0;
 
-/** Writes batches of so many records of 1 KB to one partition, each acknowledged. */
+/** Writes acknowledged batches of `records` 1 KB records to one partition. */
 export function produce(port: number, records: number, seconds: number): Promise<Outcome> {
   const batch = encodeBatch(
     Array.from({ length: records }, () => ({ timestamp: Date.now(), key: null, value: RECORD })),
@@ -44,7 +44,7 @@ export async function produceBatch(port: number, batch: Uint8Array, seconds: num
   return { amount: latencies.count * batch.length, seconds: took, latencies, lost: 0 };
 }
 
-/** Writes so many records of 1 KB a second, each in a batch and a request of its own. */
+/** Writes `rate` 1 KB records per second, each in its own batch and request. */
 export async function produceAlone(port: number, rate: number, seconds: number): Promise<Outcome> {
   const { wire, topic } = await newTopic(port);
   const batch = encodeBatch([{ timestamp: Date.now(), key: null, value: RECORD }]);
@@ -63,7 +63,7 @@ export async function produceAlone(port: number, rate: number, seconds: number):
   return { amount: latencies.count * batch.length, seconds, latencies, lost: 0 };
 }
 
-/** Reads a partition of 256 MB from its beginning, again and again. */
+/** Repeatedly reads a 256 MB partition from the start. */
 export async function consume(port: number, seconds: number): Promise<Outcome> {
   const { wire, topic, batch, end } = await filledTopic(port);
   const began = performance.now();
@@ -80,7 +80,7 @@ export async function consume(port: number, seconds: number): Promise<Outcome> {
   return { amount: bytes, seconds: took, latencies: new Latencies(), lost: 0 };
 }
 
-/** The same by kcat, which does with each record what a client does. */
+/** Like `consume`, but with kcat, which decodes each record as a real client does. */
 export async function consumeByKcat(port: number, seconds: number): Promise<Outcome> {
   const { wire, topic, batch, end } = await filledTopic(port);
   wire.close();
@@ -98,7 +98,7 @@ export async function consumeByKcat(port: number, seconds: number): Promise<Outc
 interface Filled {
   readonly wire: KafkaWire;
   readonly topic: string;
-  /** Of which it has many. */
+  /** The batch that the topic is filled with. */
   readonly batch: Uint8Array;
   readonly end: number;
 }
@@ -118,7 +118,7 @@ async function newTopic(port: number): Promise<{ wire: KafkaWire; topic: string 
   const topic = `bench-${process.pid}-${++topics}`;
   const error = await wire.createTopic(topic, 1);
   if (error !== 0) throw new Error(`creating a topic: error ${error}`);
-  // Apache Kafka answers before the partition has its leader
+  // Apache Kafka responds before the partition has a leader
   while ((await wire.listOffset(topic, 0, -1)).error !== 0) await new Promise((resolve) => setTimeout(resolve, 10));
   return { wire, topic };
 }

@@ -1,6 +1,6 @@
 /**
- * Preloaded into a node that is measured (`--import`): whenever SIGUSR2 comes, it writes how late timers were since the
- * last time, the 99th percentile in ms, into the file that ROBUST_BENCH_LAG names.
+ * Preloaded with `--import` into a node under test. On each SIGUSR2 it writes the p99 timer delay since the previous
+ * signal, in ms, to the file named by ROBUST_BENCH_LAG.
  */
 import { renameSync, writeFileSync } from 'node:fs';
 import { monitorEventLoopDelay } from 'node:perf_hooks';

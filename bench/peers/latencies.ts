@@ -1,6 +1,6 @@
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
 
-/** Of any number of answers, to three digits. */
+/** A latency histogram for any number of samples, with three significant digits. */
 export class Latencies {
   readonly #microseconds: RecordableHistogram = createHistogram({ lowest: 1, highest: 600_000_000, figures: 3 });
 

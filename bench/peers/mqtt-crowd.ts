@@ -6,13 +6,13 @@ import type { Outcome } from './row.ts';
 
 const CLIENTS = 10_000;
 const FILTERS = 10;
-/** Connections that are being made at once. */
+/** Number of concurrent connection attempts. */
 const AT_ONCE = 100;
 const PAYLOAD = Buffer.alloc(200, 'x');
 
 let runs = 0;
 
-/** Many clients, each with some subscriptions of its own, and now and then a message for one of them. */
+/** Connects many clients, each with its own subscriptions, and publishes to one of them at a time. */
 export async function mqttCrowd(port: number, rate: number, seconds: number): Promise<Outcome> {
   const name = `crowd-${++runs}`;
   const latencies = new Latencies();

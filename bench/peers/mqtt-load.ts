@@ -8,20 +8,20 @@ import { paced } from './paced.ts';
 import type { Outcome } from './row.ts';
 
 const PAYLOAD = Buffer.alloc(200, 'x');
-/** PUBLISHes of a client that are not acknowledged. */
+/** Maximum unacknowledged PUBLISH packets per client. */
 const WINDOW = 100;
 
 export interface MqttShape {
   readonly qos: 0 | 1;
   readonly publishers: number;
   readonly subscribers: number;
-  /** Messages a second of all publishers; without it as fast as they are taken. */
+  /** Messages per second across all publishers. If omitted, they publish at full speed. */
   readonly rate?: number;
 }
 
 let runs = 0;
 
-/** Publishes for so long, and waits until everything has arrived, or nothing more does. */
+/** Publishes for `seconds`, then waits until all messages have arrived or delivery stops. */
 export async function mqttLoad(port: number, shape: MqttShape, seconds: number): Promise<Outcome> {
   const { qos, publishers, subscribers, rate } = shape;
   const topic = `bench/${++runs}`;
@@ -91,7 +91,7 @@ export async function mqttLoad(port: number, shape: MqttShape, seconds: number):
   return { amount: received, seconds: took, latencies, lost: wanted - received };
 }
 
-/** A client that knows just enough of MQTT. */
+/** A minimal MQTT client. */
 export class Peer {
   readonly socket: Socket;
   readonly #came = new Set<number>();
@@ -106,7 +106,7 @@ export class Peer {
       } else on(type, packetId);
     });
     socket.on('data', (bytes: Buffer) => frames.push(bytes));
-    socket.on('error', () => {}); // seen by what does not arrive
+    socket.on('error', () => {}); // an error shows up as lost messages
   }
 
   static async open(port: number, clientId: string, on: (type: number, packetId: number) => void): Promise<Peer> {
@@ -117,7 +117,7 @@ export class Peer {
   }
 
   write(packet: object): void {
-    this.socket.write(mqttPacket.generate(packet as mqttPacket.Packet)); // the callers above write them out
+    this.socket.write(mqttPacket.generate(packet as mqttPacket.Packet)); // callers pass complete packets
   }
 
   acknowledge(packetId: number): void {

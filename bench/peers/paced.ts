@@ -1,6 +1,6 @@
 /**
- * Calls `send` so many times a second, whatever becomes of it. Asleep in between: a client that looks at the clock all
- * the time takes a processor from the broker, and what it measures is the scheduler.
+ * Calls `send` `rate` times per second without waiting for results. It sleeps in between, because a busy-waiting client
+ * would take a core from the broker and end up measuring the scheduler.
  */
 export async function paced(rate: number, seconds: number, send: () => void): Promise<void> {
   const began = performance.now();

@@ -12,26 +12,26 @@ import type { Outcome } from './row.ts';
 export interface RocketShape {
   readonly protocol: keyof RocketPorts;
   readonly bytes: number;
-  /** Messages that the producer sends before it waits for an answer. */
+  /** Maximum unacknowledged messages from the producer. */
   readonly underWay: number;
 }
 
-/** In which Java compiles the client. They are not counted. */
+/** Time for the client's JIT to warm up. It is not counted. */
 const WARM_SECONDS = 2;
-/** Beyond those: for a start, and a first message. */
+/** Extra time allowed for startup and the first message. */
 const PATIENCE_SECONDS = 90;
 let runs = 0;
 
 /**
- * Apache's clients for Java: a producer and a push consumer on a topic of four queues. What counts is both acknowledged
- * and consumed.
+ * Runs Apache's Java clients: a producer and a push consumer on a topic with four queues. A message counts when it is
+ * both acknowledged and consumed.
  */
 export async function rocketLoad(ports: RocketPorts, shape: RocketShape, seconds: number): Promise<Outcome> {
   const { protocol, bytes, underWay } = shape;
   const topic = `bench-${runs++}`;
   await prepare(ports.remoting, [topic], [topic]);
   const home = await mkdtemp(join(tmpdir(), 'robust-bench-'));
-  // the optimising compiler would take the broker's core for longer than a run lasts
+  // the optimising compiler would occupy the broker's core for longer than a run lasts
   const flags = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
   const [file = '', ...command] = java(protocol === 'grpc' ? 'Load5' : 'Load4', home, flags);
   const words = [`127.0.0.1:${ports[protocol]}`, topic, bytes, underWay, WARM_SECONDS, seconds].map(String);
@@ -39,7 +39,7 @@ export async function rocketLoad(ports: RocketPorts, shape: RocketShape, seconds
   const running = promisify(execFile)(file, [...command, ...words], { timeout, killSignal: 'SIGKILL' });
   const { stdout } = await running.finally(() => rm(home, { recursive: true }));
   const [acknowledged = 0, received = 0, all = 0] = stdout.split('counted ')[1]?.split(' ').map(Number) ?? [];
-  // the broker's processor time is that of the whole run, so the amount is, too; the rate is that of the warm part
+  // the amount covers the whole run, like the broker's CPU time; the rate excludes the warm-up
   const rate = Math.min(acknowledged, received) / seconds;
   return { amount: all, seconds: all / rate, latencies: new Latencies(), lost: 0 };
 }

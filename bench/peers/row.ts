@@ -9,25 +9,25 @@ export interface Outcome {
   /** Bytes, or messages delivered. */
   readonly amount: number;
   readonly seconds: number;
-  /** Empty where they say nothing. */
+  /** Empty if latency is not meaningful for the workload. */
   readonly latencies: Latencies;
   readonly lost: number;
 }
 
-/** One kind of work that every broker of a protocol is given. */
+/** A workload that runs on every broker of a protocol. */
 export interface Row {
   readonly name: string;
   readonly protocol: 'kafka' | 'mqtt' | 'amqp' | 'rocketmq';
   readonly what: string;
   /** What to install for its client (see tools/install.ts). */
   readonly needs?: string;
-  /** {@link PACED_RATE} a second are sent, and no more. */
+  /** The load is limited to {@link PACED_RATE} messages per second. */
   readonly isPaced?: boolean;
   /** @param grpc RocketMQ's second port */
   run(port: number, seconds: number, grpc?: number): Promise<Outcome>;
 }
 
-/** Messages a second. */
+/** Messages per second. */
 export const PACED_RATE = 1000;
 
 const mqtt = (name: string, what: string, shape: MqttShape): Row => ({

@@ -1,6 +1,7 @@
 /**
- * Loaded into the node that is watched: says each minute what its heap holds once it is collected, which at a low rate
- * V8 would not do for hours. SIGUSR2 writes a heap snapshot: two of them, hours apart, show what grows.
+ * Preloaded into the node under test. Each minute it forces a garbage collection, which V8 would not run for hours
+ * under light load, and reports heap usage. SIGUSR2 writes a heap snapshot; compare two taken hours apart to see what
+ * grows.
  */
 import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +15,7 @@ if (isMainThread && folder !== undefined && process.argv[2] === 'start') {
   const collect = runInNewContext('gc');
   const look = () => {
     collect();
-    // the first leaves buffers to a thread, for which the second waits
+    // the first collection frees buffers on a background thread, and the second waits for that
     collect();
     const file = join(folder, 'memory.json');
     writeFileSync(`${file}.new`, JSON.stringify(process.memoryUsage()));

@@ -7,14 +7,15 @@ const GROUP = 'soak';
 const PATIENCE_MS = 60_000;
 
 /**
- * Producers that write numbers at their own offsets, and a consumer group that reads them while members come and go.
+ * Producers write each record's offset as its value, and a consumer group reads the records while members join and
+ * leave.
  */
 export class KafkaLoad {
   readonly #kafka: Kafka;
   readonly #topics: readonly string[];
   readonly #partitions: number;
   readonly #tally: Tally;
-  /** Of `topic/partition`: what the next record has to say, for its producer and for the group. */
+  /** The next number to write and to read, keyed by `topic/partition`. */
   readonly #written = new Map<string, number>();
   readonly #read = new Map<string, number>();
 
@@ -25,7 +26,10 @@ export class KafkaLoad {
     this.#tally = tally;
   }
 
-  /** Until `signal`, and then until all is read. @param perSecond records of all topics together */
+  /**
+   * Runs until `signal` aborts, then waits until everything is read.
+   * @param perSecond records per second across all topics
+   */
   async run(perSecond: number, memberMs: number, signal: AbortSignal): Promise<void> {
     const admin = this.#kafka.admin();
     await admin.connect();
@@ -42,7 +46,7 @@ export class KafkaLoad {
     await stays.disconnect();
   }
 
-  /** Everything that a topic still has, from its beginning: also what only the archive has. */
+  /** Reads all that a topic still holds from the start, including records that exist only in the archive. */
   async readAll(topic: string): Promise<void> {
     const admin = this.#kafka.admin();
     const consumer = this.#kafka.consumer({ groupId: `${GROUP}-all` });
@@ -57,7 +61,7 @@ export class KafkaLoad {
           const expected = next[partition] ?? -1;
           this.#tally.counted('kafka read again', 1);
           if (Number(offset) > expected && expected >= 0) {
-            // retention may have taken what was being read
+            // retention may have deleted the records being read
             const offsets = await admin.fetchTopicOffsets(topic);
             const low = Number(offsets.find((one) => one.partition === partition)?.low);
             if (low < Number(offset)) this.#tally.lost(`kafka, read again at ${expected}`, Number(offset) - expected);
@@ -86,7 +90,7 @@ export class KafkaLoad {
       try {
         await producer.send({ topic, acks: -1, messages });
       } catch (error) {
-        // what the log has of it nobody knows: numbers and offsets would differ from here on
+        // the outcome of the send is unknown, so numbers and offsets could differ from here on
         this.#tally.failed(`kafka produce to ${topic}, which ends here`, error);
         break;
       }
@@ -105,7 +109,7 @@ export class KafkaLoad {
     return consumer;
   }
 
-  /** A second member: there for a while, away for a while. */
+  /** Runs a second member that alternately joins and leaves. */
   async #membersThatPass(memberMs: number, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       await sleep(memberMs, undefined, { signal }).catch(() => {});
@@ -120,7 +124,7 @@ export class KafkaLoad {
     }
   }
 
-  /** A record may come again after a rebalance; none may be passed over. */
+  /** A record may be redelivered after a rebalance, but none may be skipped. */
   #take({ batch: { topic, partition, messages } }: EachBatchPayload): void {
     const shard = `${topic}/${partition}`;
     for (const { offset, value } of messages) {

@@ -9,15 +9,15 @@ const LEVELS = [0, 1, 2] as const;
 type Qos = (typeof LEVELS)[number];
 
 /**
- * One publisher of numbers at each QoS; a subscriber that stays, one with a kept session that comes and goes, and
- * newcomers who look at what is retained.
+ * Publishes numbered messages at each QoS. One subscriber stays connected, one with a persistent session disconnects
+ * and reconnects, and new clients check the retained messages.
  */
 export class MqttLoad {
   readonly #port: number;
   readonly #tally: Tally;
-  /** By QoS: how many are acknowledged. */
+  /** Acknowledged messages per QoS. */
   readonly #written = [0, 0, 0];
-  /** By name: the newest acknowledged number. */
+  /** The latest acknowledged number per topic name. */
   readonly #retained = Array.from({ length: RETAINED_NAMES }, () => -1);
 
   constructor(port: number, tally: Tally) {
@@ -25,7 +25,10 @@ export class MqttLoad {
     this.#tally = tally;
   }
 
-  /** Until `signal`, and then until all is read. @param perSecond messages of all levels together */
+  /**
+   * Runs until `signal` aborts, then waits until everything is read.
+   * @param perSecond messages per second across all QoS levels
+   */
   async run(perSecond: number, awayMs: number, signal: AbortSignal): Promise<void> {
     const stays = new Reader('mqtt', [0, 1, 2], this.#tally);
     const sleeps = new Reader('mqtt kept session', [1, 2], this.#tally);
@@ -54,7 +57,7 @@ export class MqttLoad {
   async #connect(clientId: string, options: IClientOptions): Promise<MqttClient> {
     const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${this.#port}`, { clientId, ...options });
     client.on('error', (error) => {
-      // while it leaves it still tries to acknowledge
+      // a disconnecting client still tries to acknowledge messages
       if (!client.disconnecting) this.#tally.failed(clientId, error);
     });
     return client;
@@ -97,7 +100,7 @@ export class MqttLoad {
     }
   }
 
-  /** Each time as somebody new. */
+  /** Periodically checks the retained messages, each time as a new client. */
   async #look(everyMs: number, signal: AbortSignal): Promise<void> {
     for (let visit = 0; ; visit++) {
       await sleep(everyMs, undefined, { signal }).catch(() => {});
@@ -119,7 +122,7 @@ export class MqttLoad {
   }
 }
 
-/** What one subscriber has had: in order, nothing passed over, and repeated at QoS 1 alone. */
+/** Checks that a subscriber receives messages in order, without gaps, and with duplicates only at QoS 1. */
 class Reader {
   readonly #name: string;
   readonly #levels: readonly Qos[];

@@ -4,16 +4,16 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Tally } from './tally.ts';
 
-/** A line of the raw data; memory and disk in MB. */
+/** One line of the raw data. Memory and disk are in MB. */
 export interface Sample {
   readonly hours: number;
   readonly residentMB: number;
-  /** JavaScript objects that are in use, and buffers outside of the heap. */
+  /** Live JavaScript objects, and buffers outside the heap. */
   readonly heapMB: number;
   readonly externalMB: number;
   readonly openFiles: number;
   readonly loopDelayP99Ms: number;
-  /** Of one core. */
+  /** Percent of one core. */
   readonly processorPercent: number;
   readonly clientProcessorPercent: number;
   readonly writtenPerSecond: number;
@@ -33,7 +33,7 @@ export class Samples {
   readonly #startedAt = performance.now();
   #before = { at: performance.now(), processor: 0, client: process.cpuUsage(), written: 0, read: 0 };
 
-  /** @param folder where the node has its data and says what it holds */
+  /** @param folder holds the node's data and its memory report */
   constructor(file: string, folder: string, admin: number, tally: Tally) {
     this.#file = file;
     this.#folder = folder;
@@ -82,7 +82,7 @@ export class Samples {
   }
 }
 
-/** What `key` gains in an hour: the median over all pairs of samples, which single peaks do not move. */
+/** Growth of `key` per hour: the median slope over all pairs of samples, which is robust to single peaks. */
 export function slope(samples: readonly Sample[], key: keyof Sample): number {
   const slopes = samples.flatMap((one, at) =>
     samples.slice(at + 1).map((other) => (other[key] - one[key]) / (other.hours - one.hours)),

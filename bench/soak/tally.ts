@@ -1,6 +1,6 @@
 const MOST_TOLD = 100;
 
-/** What clients saw. */
+/** Counts what the clients observed. */
 export class Tally {
   readonly counts = new Map<string, number>();
   lostCount = 0;

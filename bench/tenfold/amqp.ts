@@ -17,7 +17,7 @@ export const amqp: Job = {
         channel.publish(EXCHANGE, `tenant.${at}.${at % BINDINGS}.created`, BODY, { persistent: true });
         await channel.waitForConfirms();
       });
-    // the consumers stay until each has had its message
+    // the consumers stay open until each has received its message
     const read = () =>
       ask(ports(), count, (channel, at) => {
         return new Promise((resolve, reject) => {
@@ -48,7 +48,7 @@ async function ask(
   const open = () => amqplib.connect(`amqp://127.0.0.1:${ports.amqp}?heartbeat=0`, { noDelay: true });
   const connections = await Promise.all(Array.from({ length: AT_ONCE }, open));
   const channels = await Promise.all(connections.map((connection) => connection.createConfirmChannel()));
-  // what waits for them is rejected
+  // errors surface as rejections of pending calls
   for (const one of [...channels, ...connections]) one.on('error', () => {});
   await each(count, (at, lane) => work(channels[lane] ?? assert.fail('no channel'), at));
   for (const one of [...channels, ...connections]) await one.close();

@@ -1,23 +1,23 @@
 import assert from 'node:assert/strict';
 import type { Ports, StartOptions } from '../../test/support/server-process.ts';
 
-/** In this order. `restart` follows a kill -9 and a start, and uses everything once more. */
+/** Steps run in this order. `restart` follows a kill -9 and a start, and uses every resource once more. */
 export const STEPS = ['make', 'write', 'read', 'list', 'restart', 'delete'] as const;
 
 export type Steps = Readonly<Record<(typeof STEPS)[number], () => Promise<unknown>>>;
 
 export interface Job {
-  /** Of which there are `usual` many. */
+  /** The things that `usual` counts. */
   readonly what: string;
   readonly usual: number;
   readonly node?: Omit<StartOptions, 'data'>;
-  /** Each step throws when the node has refused or lost something. */
+  /** Each step throws if the node rejected or lost something. */
   steps(count: number, ports: () => Ports): Steps;
 }
 
 export const AT_ONCE = 16;
 
-/** For 0 up to `count`, `lanes` at a time. */
+/** Runs `work` for each index below `count`, `lanes` at a time. */
 export async function each(
   count: number,
   work: (at: number, lane: number) => Promise<unknown>,
@@ -31,7 +31,7 @@ export async function each(
   );
 }
 
-/** As operators and their monitoring do. */
+/** Fetches the paths and `/metrics`, as operators and their monitoring do. */
 export async function lookAt({ admin }: Ports, ...paths: readonly string[]): Promise<void> {
   for (const path of [...paths, '/metrics']) {
     const answer = await fetch(`http://127.0.0.1:${admin}${path}`);

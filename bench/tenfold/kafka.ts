@@ -18,7 +18,7 @@ import { AT_ONCE, each, type Job, lookAt, type Steps } from './job.ts';
 
 const RECORD = encodeBatch([{ timestamp: Date.now(), key: null, value: Buffer.alloc(200) }]);
 const API = { metadata: 3, listGroups: 16, deleteTopics: 20, deleteGroups: 42 };
-/** Nobody sends heartbeats meanwhile. */
+/** Long, because members send no heartbeats between steps. */
 const SESSION_MS = 1_800_000;
 const COORDINATOR_NOT_READY: ReadonlySet<number> = new Set([14, 15, 16]);
 const TOPIC = 'events';
@@ -105,7 +105,7 @@ function groupSteps(count: number, size: number, ports: () => Ports): Steps {
   return {
     async make() {
       await ask(ports(), 1, (wire) => wire.createTopic(TOPIC, size));
-      // members of one group wait for each other
+      // members of a group wait for each other, so all must join concurrently
       await ask(ports(), count * size, join, Math.max(size, AT_ONCE));
     },
     write: () => eachMember((wire, member, at) => commitOffset(wire, member, shardOf(at), 1)),
@@ -136,7 +136,7 @@ async function ask(
   for (const wire of wires) wire.close();
 }
 
-/** One topic or one group: the answers are alike. */
+/** Deletes one topic or one group. Both responses have the same layout. */
 async function remove(wire: KafkaWire, api: number, body: Fields): Promise<void> {
   const reply = await wire.request(api, 1, body);
   reply.takeInt32(); // throttle

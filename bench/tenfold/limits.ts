@@ -10,7 +10,7 @@ import { each } from './job.ts';
 const MEMBER_ID_REQUIRED = 79;
 const COORDINATOR_LOADING = 14;
 
-/** Each goes just beyond a default limit of the manual. @returns what the client is told */
+/** Each just exceeds a default limit from the manual. @returns the error that the client gets */
 export const LIMITS: Readonly<Record<string, (ports: Ports) => Promise<string>>> = {
   async '10,001 partitions'(ports) {
     const error = await (await KafkaWire.open(ports.kafka)).createTopic('wide', 10_001);

@@ -38,7 +38,7 @@ export const sessions: Job = {
   what: `kept MQTT sessions with ${FILTERS} subscriptions each`,
   usual: 1000,
   steps(count, ports) {
-    // all come back at once: the node reads for them together
+    // all reconnect at once, so the node reads for them together
     const read = async (): Promise<void> => {
       const served: Promise<void>[] = [];
       await each(count, async (at) => {
@@ -67,7 +67,7 @@ async function writeToEach(ports: Ports, count: number): Promise<void> {
   for (const writer of writers) await writer.leave();
 }
 
-/** Speaks QoS 1, one packet at a time. */
+/** An MQTT client that uses QoS 1, one packet at a time. */
 class Device {
   readonly #socket: ReturnType<typeof dial>;
   readonly #came: number[] = [];
@@ -111,7 +111,7 @@ class Device {
     this.#came.splice(this.#came.indexOf(type), 1);
   }
 
-  /** The node closes first: else this side would run out of ports. */
+  /** Lets the node close the connection first, or this side would run out of ports. */
   async leave(): Promise<void> {
     this.#send({ cmd: 'disconnect' });
     await once(this.#socket, 'close');

@@ -32,7 +32,7 @@ export const rocketmq: Job = {
         assert.equal(messagesOf(body).length, 1);
         const commit = () => wire.ask(Request.UPDATE_CONSUMER_OFFSET, { ...place, commitOffset: 1 });
         let answer = await commit();
-        // the node has waited for its state to be read, and not for long enough
+        // the node timed out waiting for its state to load, so retry
         while (answer.code === Status.SERVICE_NOT_AVAILABLE) answer = await commit();
         assert.equal(answer.code, Status.SUCCESS);
       });

@@ -1,10 +1,10 @@
 import type { Topic } from './adapter.ts';
 import type { Manifests } from './archive/manifests.ts';
+import { Loop, type Round } from './async/loop.ts';
+import { Pace } from './async/pace.ts';
 import { sweepDrops } from './cluster/drops.ts';
 import type { SegmentConfigs } from './engine.ts';
 import { isStorageError } from './errors.ts';
-import { Loop, type Round } from './loop.ts';
-import { Pace } from './pace.ts';
 import type { ShardEnvironment } from './shard/environment.ts';
 import { needsOperator } from './shard/failure.ts';
 import type { ShardLog } from './shard/log.ts';

@@ -1,3 +1,11 @@
 /** Code that the packages of this repository share. It is not public API, and may change in any release. */
+
+export { Backoff } from './async/backoff.ts';
+export { Condition } from './async/condition.ts';
+export { Loop } from './async/loop.ts';
+export { settlesWithin } from './async/timeout.ts';
 export { CHANGE_OPERATIONS, wouldAllow } from './authorization.ts';
+export { errorMessage } from './error-message.ts';
+export { scopedMeta } from './guard/scoped-meta.ts';
+export { rowsOf } from './meta/rows-of.ts';
 export { holdAnnotations, holdOn } from './topics/hold.ts';

@@ -1,7 +1,7 @@
 /** What `/readyz` and `status` report about the storage layer. */
 import { NO_ARCHIVE, type Topic } from './adapter.ts';
+import type { Loop } from './async/loop.ts';
 import { messageWithHint, type StorageError } from './errors.ts';
-import type { Loop } from './loop.ts';
 import type { ShardLog } from './shard/log.ts';
 import type { EngineInstance, StorageProblem, StorageStatus } from './storage-options.ts';
 

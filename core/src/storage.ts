@@ -17,6 +17,8 @@ import type {
 import type { AppendGuard, AppendRoom } from './append-guard.ts';
 import { Manifests } from './archive/manifests.ts';
 import { type ArchiveStatus, archiveStatusOf, watchArchives } from './archive/status.ts';
+import { Pace } from './async/pace.ts';
+import { sleep } from './async/sleep.ts';
 import { Background } from './background.ts';
 import type { Listener } from './broker.ts';
 import { Cluster } from './cluster/cluster.ts';
@@ -32,7 +34,6 @@ import { topicReplication } from './cluster/topic-replication.ts';
 import { clusterWarnings, ownProblems } from './cluster/warnings.ts';
 import type { SegmentReader } from './engine.ts';
 import { StorageError } from './errors.ts';
-import { Pace } from './pace.ts';
 import { AppendGuards } from './shard/append-guards.ts';
 import { liveKey } from './shard/chain.ts';
 import { ColdReads } from './shard/cold-reads.ts';
@@ -43,7 +44,6 @@ import { ReaderCache } from './shard/reader-cache.ts';
 import { offsetsWithGaps } from './shard/reading.ts';
 import { LogShard } from './shard/shard.ts';
 import { Shards } from './shard/shards.ts';
-import { sleep } from './sleep.ts';
 import { type PauseAnswer, type PauseRequest, SnapshotPause } from './snapshot/pause.ts';
 import type {
   Appended,

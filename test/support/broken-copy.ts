@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 
 /**
- * Imports `file` of a copy of a package's source beside it, with each of `changes` made in it, and gives it to `use`,
- * with the folder of the copy.
+ * Copies a package's source into a folder next to it, applies `changes` to the copy, and imports `file` from it. Passes
+ * the module and the copy's folder to `use`.
  */
 export async function withBrokenCopy(folder, { name, changes }, file, use) {
   const dir = await mkdtemp(join(folder, '.mutant-'));

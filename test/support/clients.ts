@@ -8,7 +8,7 @@ import type { Ports } from './server-process.ts';
 const run = promisify(execFile);
 const BIN = join(import.meta.dirname, '../../bin/robust-server');
 
-/** Real clients of a node, each as a user would type it. */
+/** Runs real clients against a node, with the command lines that a user would type. */
 export class Clients {
   readonly #ports: Ports;
 
@@ -20,13 +20,13 @@ export class Clients {
     await run('mosquitto_pub', ['-h', '127.0.0.1', '-p', String(this.#ports.mqtt), '-t', topic, '-q', '1', ...words]);
   }
 
-  /** mosquitto_pub that publishes each line of its input, and ends when all are acknowledged. */
+  /** Starts a mosquitto_pub that publishes each input line and exits when all are acknowledged. */
   mosquittoLines(topic: string): ChildProcess {
     const words = ['-h', '127.0.0.1', '-p', String(this.#ports.mqtt), '-t', topic, '-q', '1', '-l'];
     return spawn('mosquitto_pub', words, { stdio: ['pipe', 'inherit', 'inherit'] });
   }
 
-  /** What kcat prints when it reads a partition from its beginning to its end. */
+  /** Returns kcat's output for a whole partition. */
   async kcatAll(topic: string, format: string, partition = 0): Promise<string[]> {
     const words = [
       '-b',
@@ -47,14 +47,14 @@ export class Clients {
     return stdout.split('\n').slice(0, -1);
   }
 
-  /** What kcat prints as a member of a consumer group that reads to the end and leaves. */
+  /** Returns kcat's output as a consumer group member that reads to the end and leaves. */
   async kcatGroup(group: string, topic: string, format: string): Promise<string[]> {
     const words = ['-b', this.#kafka, '-G', group, '-X', 'auto.offset.reset=earliest', '-e', '-q', '-f', format, topic];
     const { stdout } = await run('kcat', words, { maxBuffer: 64 * 1024 * 1024 });
     return stdout.split('\n').slice(0, -1);
   }
 
-  /** kcat that reads on; `lines` grows. */
+  /** Starts a kcat that follows the partition and appends to `lines`. */
   kcatFollow(topic: string, format: string): { readonly lines: string[]; stop(): Promise<void> } {
     const words = ['-b', this.#kafka, '-C', '-t', topic, '-p', '0', '-o', 'beginning', '-u', '-q', '-f', format];
     const child = spawn('kcat', words, { stdio: ['ignore', 'pipe', 'inherit'] });
@@ -78,7 +78,7 @@ export class Clients {
     if (code !== 0) throw new Error(`kcat ended with ${code}`);
   }
 
-  /** Our own command line. */
+  /** Runs the `robust-server` CLI. */
   async robust(...words: string[]): Promise<string> {
     const { stdout } = await run(BIN, [...words, '--admin', this.admin]);
     return stdout;

@@ -14,18 +14,18 @@ const COMMAND_TIMEOUT_MS = 300_000;
 
 export interface ClusterOptions {
   readonly folder: string;
-  /** Settings of each node, `path=value`. */
+  /** Settings for every node, as `path=value`. */
   readonly sets: readonly string[];
-  /** They speak AMQP, too. */
+  /** Also enables AMQP. */
   readonly amqp?: boolean;
   readonly rocketmq?: boolean;
-  /** Another server than the repository's own. */
+  /** A server executable to use instead of the repository's. */
   readonly bin?: string | undefined;
-  /** How long a start may take. */
+  /** Timeout for a node's start. */
   readonly startMs?: number;
-  /** The group that a node runs in. */
+  /** The Unix group that a node runs as. */
   readonly gidOf?: ((id: number) => number) | undefined;
-  /** Before the first start of a node, with the folder that its data directory will be in. */
+  /** Called before a node's first start, with the parent folder of its data directory. */
   readonly prepare?: (disk: string) => Promise<void> | undefined;
 }
 
@@ -34,7 +34,7 @@ export interface NodePorts extends Ports {
   readonly cluster: number;
 }
 
-/** A cluster of real servers on this machine. It starts with three. */
+/** A cluster of real servers on this machine. It starts with three nodes. */
 export class ClusterNodes {
   ids: readonly number[] = [];
   readonly #options: ClusterOptions;
@@ -77,12 +77,12 @@ export class ClusterNodes {
     return ['--join', `127.0.0.1:${this.portsOf(seed).meta}`, '--token-file', this.#token];
   }
 
-  /** The node runs this server from its next start on. */
+  /** Sets the server executable for the node's next start. */
   install(id: number, bin: string): void {
     this.#bins.set(id, bin);
   }
 
-  /** The node uses new ports from its next start on. */
+  /** Assigns new ports for the node's next start. */
   async assignPorts(id: number): Promise<void> {
     const [kafka, mqtt, amqp, admin, rocketmq, remoting, meta, cluster] = await freePorts(8);
     this.#ports.set(id, { kafka, mqtt, amqp, admin, rocketmq, remoting, meta, cluster });
@@ -103,18 +103,18 @@ export class ClusterNodes {
       bin: this.#binOf(id),
       sets: [`node.id=${id}`, `meta.port=${ports.meta}`, `cluster.port=${ports.cluster}`, ...sets],
     });
-    // also one that does not start is to be ended
+    // register first, so that a node that fails to start is also killed
     this.#running.set(id, server);
     await server.ready(this.#options.startMs);
   }
 
-  /** As an operator does it. */
+  /** Stops the node gracefully, as an operator would. */
   async stop(id: number): Promise<void> {
     const code = await inTime(`node ${id} to stop`, this.node(id).stop());
     if (code !== 0) throw new Error(`a clean stop of node ${id} ended with code ${code}`);
   }
 
-  /** As the manual says: a node that is dead is given up, and a new one joins. */
+  /** Follows the manual: removes a dead node and joins a new one. */
   async replace(id: number): Promise<void> {
     await this.remove(id);
     await this.grow(1);
@@ -124,14 +124,14 @@ export class ClusterNodes {
   async remove(id: number): Promise<void> {
     this.forget(id);
     const [asked = 0] = this.ids;
-    // refused until the others have noticed
+    // rejected until the other nodes notice that it is down
     await until(`node ${id} to be removed`, async () => {
       await this.admin(asked, 'POST', `cluster/nodes/${id}/remove`, { machineIsOff: true });
       return true;
     });
   }
 
-  /** The node is no longer one of {@link ids}. */
+  /** Removes the node from {@link ids}. */
   forget(id: number): void {
     this.ids = this.others(id);
   }
@@ -160,12 +160,12 @@ export class ClusterNodes {
     return ports;
   }
 
-  /** Of any node, another one each time. */
+  /** Returns the port of a different node on each call, round-robin. */
   port(protocol: 'kafka' | 'mqtt' | 'amqp'): number {
     return this.portsOf(this.#any())[protocol];
   }
 
-  /** @param path below `/api/v1/`, unless it begins with `/` */
+  /** @param path relative to `/api/v1/`, unless it begins with `/` */
   async admin(id: number, method: string, path: string, body?: object): Promise<string> {
     const answer = await fetch(new URL(path, `http://127.0.0.1:${this.portsOf(id).admin}/api/v1/`), {
       method,
@@ -177,7 +177,7 @@ export class ClusterNodes {
     return text;
   }
 
-  /** Runs the node's own command line against its Admin HTTP. @returns standard output */
+  /** Runs the node's own CLI against its Admin API. @returns standard output */
   async command(id: number, ...words: string[]): Promise<string> {
     const admin = ['--admin', `http://127.0.0.1:${this.portsOf(id).admin}`];
     const options = { timeout: COMMAND_TIMEOUT_MS, killSignal: 'SIGKILL' } as const;
@@ -196,12 +196,12 @@ export class ClusterNodes {
       );
   }
 
-  /** What a node knows of the members of Meta. */
+  /** A node's view of Meta's membership. */
   async meta(id: number): Promise<ClusterJson['meta']> {
     return (await this.status(id)).meta;
   }
 
-  /** Of Meta, once there is one. */
+  /** Waits until Meta has a leader and returns its ID. */
   async leader(): Promise<number> {
     let leader = 0;
     await until('a leader', async () => {
@@ -212,7 +212,8 @@ export class ClusterNodes {
   }
 
   /**
-   * Who serves the partition, once one alone does: a former owner that has not heard yet shows an old end, as in Kafka.
+   * Returns the Kafka port of the partition's owner, once exactly one node serves it. As in Kafka, a former owner that
+   * has not yet noticed the change reports a stale end offset.
    */
   async portOf(topic: string, partition: number): Promise<number> {
     let found = 0;
@@ -232,7 +233,7 @@ export class ClusterNodes {
     return found;
   }
 
-  /** Waits until the node serves the shard. */
+  /** Moves the shard and waits until the target node serves it. */
   async move(topic: string, shard: number, to: number): Promise<void> {
     await until(`${topic}/${shard} to be at node ${to}`, async () => {
       if ((await this.portOf(topic, shard)) === this.portsOf(to).kafka) return true;
@@ -250,7 +251,7 @@ export class ClusterNodes {
     await this.kill();
   }
 
-  /** The last words of each. */
+  /** The last log lines of each node. */
   get log(): string {
     return [...this.#running].map(([id, server]) => `-- node ${id}\n${server.log}`).join('\n');
   }
@@ -263,7 +264,7 @@ export class ClusterNodes {
     return this.ids[this.#turn++ % this.ids.length] ?? 1;
   }
 
-  /** @returns its id */
+  /** @returns the new node's ID */
   async #add(): Promise<number> {
     const id = this.#ports.size + 1;
     await this.assignPorts(id);

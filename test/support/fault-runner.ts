@@ -20,7 +20,7 @@ export interface FaultSteps {
 }
 
 /**
- * What the three-node crash scripts share: `--rounds` and `--seed`, a cluster on the journal, the faults, the report.
+ * Shared by the three-node crash scripts: `--rounds` and `--seed`, a cluster on the journal, the faults and the report.
  */
 export class FaultRunner {
   readonly nodes: ClusterNodes;
@@ -64,7 +64,7 @@ export class FaultRunner {
     return until(`${topic}/${shard} to move to node ${to}`, () => request().then(() => true));
   }
 
-  /** In each round, each node suffers each fault once and comes back. */
+  /** In each round, applies each fault once to each node and then restores the node. */
   async run({ faults, counts, before, during }: FaultSteps): Promise<void> {
     for (let round = 0; round < this.#rounds; round++)
       for (const id of this.nodes.ids)

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
 
-/** Below the ports that the system gives to clients: while a server is down, a client could otherwise take its port. */
+/** Below the ephemeral port range. Otherwise a client could take a server's port while the server is down. */
 const FIRST_PORT = 10_000;
 const RANGE_SIZE = 25;
 const RANGES = 600;
@@ -12,9 +12,9 @@ const unused: number[] = [];
 let nextRange = process.pid;
 
 /**
- * A port that no other test is given while this process lives, so a server can stop and start on it again. Each
- * process takes its ports from ranges of its own. It reserves a range by listening on the range's first port, and the
- * system releases that however the process ends.
+ * Returns a port that no other test gets while this process lives, so a server can restart on it. Each process takes
+ * ports from its own ranges. It reserves a range by listening on the range's first port, which the system releases
+ * however the process exits.
  */
 export async function freePort(): Promise<number> {
   for (;;) {

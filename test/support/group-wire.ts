@@ -1,7 +1,7 @@
 import { Fields } from './kafka-fields.ts';
 import { type KafkaWire, takePartition } from './kafka-wire.ts';
 
-/** Requests of a consumer group's member, in versions without flexible fields. */
+/** Consumer group requests, in non-flexible protocol versions. */
 
 export interface Shard {
   readonly topic: string;
@@ -20,7 +20,7 @@ export interface Joined {
   readonly generation: number;
   readonly leader: string;
   readonly memberId: string;
-  /** Only the leader is told. */
+  /** Sent only to the leader. */
   readonly members: readonly string[];
 }
 
@@ -52,7 +52,7 @@ export async function joinGroup(
   return { error, generation, leader, memberId: own, members };
 }
 
-/** @param shares by member id; only the leader sends some */
+/** @param shares assignments by member ID; only the leader sends any */
 export async function syncGroup(
   wire: KafkaWire,
   member: Membership,
@@ -90,7 +90,7 @@ export async function commitOffset(
   return takePartition(reply, () => reply.takeInt16());
 }
 
-/** What the group has committed; -1: nothing. */
+/** The group's committed offset, or -1 if there is none. */
 export async function committedOffset(
   wire: KafkaWire,
   group: string,

@@ -1,7 +1,4 @@
-/**
- * Kafka's non-flexible field types, written one behind the other or taken from the front. Throws RangeError when there
- * is too little.
- */
+/** Writes or reads Kafka's non-flexible field types in sequence. Throws RangeError if the input is too short. */
 export class Fields {
   readonly #parts: Buffer[] = [];
   readonly #bytes: Buffer;
@@ -66,7 +63,7 @@ export class Fields {
     return this.#bytes.toString('utf8', this.#move(length), this.#at);
   }
 
-  /** No bytes for null. */
+  /** Returns an empty buffer for null. */
   takeBytes(): Buffer {
     const length = Math.max(0, this.takeInt32());
     return this.#bytes.subarray(this.#move(length), this.#at);

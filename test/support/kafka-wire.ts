@@ -4,19 +4,19 @@ import { dial } from './dial.ts';
 import { Fields } from './kafka-fields.ts';
 
 /**
- * A Kafka connection of few words, so that the crash rounds know exactly what was sent and what was answered: client
- * libraries retry and time out on their own. Old, non-flexible versions; one node. The requests of consumer groups are
+ * A minimal Kafka connection. Client libraries retry and time out on their own, but the crash rounds must know exactly
+ * what was sent and acknowledged. It uses old, non-flexible versions and talks to one node. Consumer group requests are
  * in group-wire.ts.
  */
 export class KafkaWire {
-  /** Resolves when the connection is gone, whoever ended it. */
+  /** Resolves when either side closes the connection. */
   readonly closed: Promise<void>;
   readonly #socket: Socket;
   readonly #waiting = new Map<number, { resolve: (body: Fields) => void; reject: (error: Error) => void }>();
-  /** Put together when a whole reply is there: a large one comes in hundreds of pieces. */
+  /** Concatenated only when a response is complete, because a large one arrives in hundreds of chunks. */
   #pieces: Buffer[] = [];
   #bytes = 0;
-  /** Of the next reply, once it is known. */
+  /** Size of the next response, once known. */
   #wanted = LENGTH_BYTES;
   #nextId = 1;
   #isDeaf = false;
@@ -44,7 +44,7 @@ export class KafkaWire {
     this.#socket.destroy();
   }
 
-  /** What is answered from now on is not heard: to the server all is well. Ends with the connection. */
+  /** Discards all further responses on this connection. The server notices nothing. */
   goDeaf(): void {
     this.#isDeaf = true;
   }
@@ -66,10 +66,10 @@ export class KafkaWire {
       const error = reply.takeInt16();
       reply.takeString();
       return error;
-    })[0] as number; // one topic asked for
+    })[0] as number; // one topic was requested
   }
 
-  /** The node that leads each partition; -1: none. */
+  /** The leader of each partition, or -1 if it has none. */
   async leaders(topic: string): Promise<number[]> {
     const reply = await this.request(3, 1, new Fields().int32(1).string(topic));
     reply.takeArray(() => [reply.takeInt32(), reply.takeString(), reply.takeInt32(), reply.takeString()]); // brokers
@@ -83,7 +83,7 @@ export class KafkaWire {
         reply.takeInt16();
         leaders[reply.takeInt32()] = reply.takeInt32();
         reply.takeArray(() => reply.takeInt32()); // replicas
-        reply.takeArray(() => reply.takeInt32()); // those in sync
+        reply.takeArray(() => reply.takeInt32()); // in-sync replicas
       });
     });
     return leaders;
@@ -107,7 +107,7 @@ export class KafkaWire {
     });
   }
 
-  /** The first offset (-2), the end (-1), or the first at or after a time. */
+  /** The first offset (-2), the end offset (-1), or the first offset at or after a timestamp. */
   async listOffset(topic: string, partition: number, which: number): Promise<{ error: number; offset: number }> {
     const body = new Fields().int32(-1).int32(1).string(topic).int32(1).int32(partition).int64(which);
     const reply = await this.request(2, 1, body);
@@ -143,7 +143,7 @@ export class KafkaWire {
     });
   }
 
-  /** @returns the answer behind its correlation id */
+  /** @returns the response after its correlation ID */
   request(apiKey: number, version: number, body: Fields): Promise<Fields> {
     const id = this.#nextId++;
     const payload = Buffer.concat([
@@ -180,7 +180,7 @@ export class KafkaWire {
 
 const LENGTH_BYTES = 4;
 
-/** The one partition of the one topic asked for. */
+/** Reads the response for a request with one topic and one partition. */
 export function takePartition<T>(reply: Fields, take: () => T): T {
   const [partitions] = reply.takeArray(() => {
     reply.takeString();

@@ -4,7 +4,7 @@ import { dial } from './dial.ts';
 import { eventually } from './wait.ts';
 
 export interface Command {
-  /** Of a request what is asked; of an answer 0, or why not. */
+  /** In a request, the request code. In a response, 0 or an error code. */
   readonly code: number;
   readonly remark?: string;
   readonly extFields?: Readonly<Record<string, string>>;
@@ -30,17 +30,17 @@ export const CODES = {
   setGroup: 200,
 } as const;
 
-/** As 4.9.8 says it. */
+/** The version that RocketMQ 4.9.8 sends. */
 const VERSION = 409;
 const IS_ANSWER = 1;
 const ONE_WAY = 2;
 
 /**
- * RocketMQ's remoting with headers in JSON, written without the broker's code. It repeats nothing, so a test knows what
- * was sent.
+ * A RocketMQ remoting client with JSON headers that shares no code with the broker. It never retries, so a test knows
+ * exactly what was sent.
  */
 export class RemotingWire {
-  /** Requests of the broker. */
+  /** Handles requests from the broker. */
   onRequest: (request: Command) => void = () => {};
   readonly #socket: Socket;
   readonly #waiting = new Map<number, { resolve(answer: Command): void; reject(error: Error): void }>();
@@ -62,7 +62,7 @@ export class RemotingWire {
     return new Promise((resolve, reject) => this.#waiting.set(opaque, { resolve, reject }));
   }
 
-  /** @throws also when the broker refuses */
+  /** @throws also if the broker responds with an error code */
   async must(code: number, fields?: object, body?: string | object): Promise<Command> {
     const answer = await this.ask(code, fields, body);
     if (answer.code !== 0) throw new Error(`request ${code} was answered with ${answer.code}: ${answer.remark}`);
@@ -112,7 +112,7 @@ export class RemotingWire {
   }
 }
 
-/** The body of a pull's answer or of a check, where hosts have addresses of IPv4. */
+/** Decodes the body of a pull response or a transaction check. Assumes IPv4 host addresses. */
 export function messagesOf(bytes: Buffer): WireMessage[] {
   const [offsetAt, bodyAt] = [20, 88];
   const messages: WireMessage[] = [];
@@ -123,14 +123,14 @@ export function messagesOf(bytes: Buffer): WireMessage[] {
   return messages;
 }
 
-/** Makes topics of four queues, and groups that give a message one more try, on the broker that a name server knows. */
+/** Creates topics with four queues, and groups with one retry, on the broker that the name server lists. */
 export async function prepare(nameServer: number, topics: readonly string[], groups: readonly string[]): Promise<void> {
   const names = new RemotingWire(nameServer);
   const brokerPort = async () => Number(/127\.0\.0\.1:(\d+)/.exec(`${(await names.must(CODES.cluster)).body}`)?.[1]);
   // Apache's broker registers with the name server after it has started
   const broker = new RemotingWire(await eventually(brokerPort));
   for (const topic of topics) await broker.setTopic(topic, 4);
-  // Node's client knows no other kind
+  // the Node client supports no other retry policy
   const groupRetryPolicy = { type: 'EXPONENTIAL', exponentialRetryPolicy: { initial: 1000, max: 2000, multiplier: 2 } };
   for (const groupName of groups) {
     const group = { groupName, retryMaxTimes: 1, consumeMessageOrderly: groupName.endsWith('fifo'), groupRetryPolicy };

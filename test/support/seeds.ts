@@ -1,6 +1,6 @@
 const DEFAULT_SEED = 1;
 
-/** The seed of every random test: fixed, unless `ROBUSTMQ_SEED` names another. `npm run test:all` draws a new one. */
+/** The seed of every randomized test. It is fixed unless `ROBUSTMQ_SEED` is set. `npm run test:all` picks a new one. */
 export const seed: number = Number(process.env.ROBUSTMQ_SEED || DEFAULT_SEED);
 if (!Number.isSafeInteger(seed)) throw new Error(`ROBUSTMQ_SEED must be an integer, not ${process.env.ROBUSTMQ_SEED}.`);
 

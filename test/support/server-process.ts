@@ -13,9 +13,9 @@ const STDERR_LINES = 40;
 export interface Ports {
   readonly kafka: number;
   readonly mqtt: number;
-  /** 0 where it was not asked for. */
+  /** 0 if AMQP is not enabled. */
   readonly amqp: number;
-  /** RocketMQ's gRPC and remoting; the same. */
+  /** RocketMQ's gRPC and remoting ports, or 0 if it is not enabled. */
   readonly rocketmq: number;
   readonly remoting: number;
   readonly admin: number;
@@ -23,26 +23,26 @@ export interface Ports {
 
 export interface StartOptions {
   readonly data: string;
-  /** Those of the life before, so that clients find it again; free ones else. */
+  /** The previous run's ports, so that clients can reconnect. Free ports by default. */
   readonly ports?: Partial<Ports>;
-  /** More settings, `path=value`. */
+  /** Additional settings, as `path=value`. */
   readonly sets?: readonly string[];
-  /** More flags of `start`. */
+  /** Additional flags for `start`. */
   readonly flags?: readonly string[];
-  /** It speaks AMQP, too. */
+  /** Also enables AMQP. */
   readonly amqp?: boolean;
   readonly rocketmq?: boolean;
-  /** All protocols speak TLS: see dial.ts. */
+  /** Enables TLS for all protocols. See dial.ts. */
   readonly tls?: boolean;
-  /** Another server than the repository's own, say one that is installed elsewhere. */
+  /** A server executable to use instead of the repository's, such as an installed one. */
   readonly bin?: string;
-  /** Its configuration file. */
+  /** Path of the configuration file. */
   readonly config?: string;
-  /** Where it is started: what `./` in its settings means. */
+  /** Working directory, against which relative paths in the settings are resolved. */
   readonly cwd?: string;
-  /** The group that it runs in; only root may name one. */
+  /** The Unix group to run as. Only root may set it. */
   readonly gid?: number | undefined;
-  /** All that it writes to standard error is appended there. */
+  /** The server's standard error is appended to this file. */
   readonly logFile?: string;
 }
 
@@ -52,7 +52,7 @@ interface Listener {
   readonly port: number;
 }
 
-/** The real server, as a user starts it. */
+/** The real server process, started as a user would start it. */
 export class ServerProcess {
   readonly #child: ChildProcess;
   readonly #exit: Promise<unknown>;
@@ -60,7 +60,7 @@ export class ServerProcess {
   readonly #isSecure: boolean;
   #listeners: readonly Listener[] = [];
 
-  /** Only spawned: it may be killed before it is ready. */
+  /** Only spawns the process, so it can be killed before it is ready. */
   constructor(options: StartOptions) {
     const { data, ports, sets = [], flags = [], amqp, tls = false, bin = BIN, config, cwd, gid, logFile } = options;
     this.#isSecure = tls;
@@ -104,7 +104,7 @@ export class ServerProcess {
   }
 
   get ports(): Ports {
-    // `kafka-tls` is one of Kafka, too
+    // `kafka-tls` also counts as a Kafka listener
     const portOf = (name: string) => this.#port(({ protocol }) => protocol.split('-')[0] === name);
     return {
       kafka: portOf('kafka'),
@@ -116,17 +116,17 @@ export class ServerProcess {
     };
   }
 
-  /** Of one among several: `brokers.mqtt.listeners.1.port`. */
+  /** Selects one of several listeners by its setting, such as `brokers.mqtt.listeners.1.port`. */
   portOf(setting: string): number {
     return this.#port((listener) => listener.setting === setting);
   }
 
-  /** The last lines it wrote to standard error. */
+  /** The last lines of standard error. */
   get log(): string {
     return this.#stderr.join('\n');
   }
 
-  /** Resolves when it says that it is ready. */
+  /** Resolves when the server prints its ready line. */
   async ready(withinMs: number = START_TIMEOUT_MS): Promise<void> {
     const { stdout } = this.#child;
     if (stdout === null) throw new Error('no stdout');
@@ -147,7 +147,7 @@ export class ServerProcess {
     await this.#exit;
   }
 
-  /** It stands still, and its connections stay. */
+  /** Suspends the process. Its connections stay open. */
   async pause(): Promise<void> {
     await stopProcess(this.pid);
   }
@@ -156,7 +156,7 @@ export class ServerProcess {
     this.#child.kill('SIGCONT');
   }
 
-  /** As an operator stops it. @returns the exit code */
+  /** Stops the server gracefully with SIGTERM. @returns the exit code */
   async stop(): Promise<number | null> {
     this.#child.kill('SIGTERM');
     await this.#exit;

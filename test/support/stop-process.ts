@@ -1,7 +1,10 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-/** SIGSTOP, and waits until every thread stands still: one that runs on the other core may answer for a moment. */
+/**
+ * Sends SIGSTOP and waits until every thread has stopped. A thread on another core may otherwise keep responding for a
+ * moment.
+ */
 export async function stopProcess(pid: number): Promise<void> {
   process.kill(pid, 'SIGSTOP');
   while (!states(pid).every((state) => state === 'T')) await sleep(1);
@@ -11,7 +14,7 @@ function states(pid: number): string[] {
   const tasks = `/proc/${pid}/task`;
   return readdirSync(tasks).map((thread) => {
     const stat = readFileSync(`${tasks}/${thread}/stat`, 'latin1');
-    // behind its name, which may hold anything
+    // the state follows the thread's name, which may contain any character
     return stat.charAt(stat.lastIndexOf(')') + 2);
   });
 }

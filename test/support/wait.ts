@@ -6,7 +6,8 @@ const TIMEOUT_MS = 120_000;
 const MAX_POLL_INTERVAL_MS = 100;
 
 /**
- * Calls `ask` until its answer satisfies `holds`, and returns that answer. On a timeout the error shows the last one.
+ * Calls `ask` until its result satisfies `holds`, and returns that result. On a timeout, the error shows the last
+ * result.
  */
 export async function eventually<T>(
   ask: () => Promise<T> | T,

@@ -5,9 +5,9 @@
  * makes no node look dead. The shards of a node that is down or impaired get new owners.
  */
 import type { Topic } from '../adapter.ts';
+import { Pace } from '../async/pace.ts';
 import { META_LIMITS, type Meta, type MetaEntry, type MetaGuard } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import { Pace } from '../pace.ts';
 import { headKey, isUnsealed, type SegmentRow, segmentCodec } from '../shard/chain.ts';
 import { epochOfHead } from '../shard/stored-epochs.ts';
 import type { EngineInstance } from '../storage-options.ts';

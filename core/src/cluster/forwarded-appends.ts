@@ -8,13 +8,13 @@
  *        +---------+  not applied or outcome unknown: resent in order once nothing is in flight
  */
 import type { AppendResult } from '../adapter.ts';
+import { sleep } from '../async/sleep.ts';
 import { checkBatch, writeCrc } from '../batch/check.ts';
 import { patchProducer } from '../batch/header.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import { REMEMBERED_BATCHES } from '../fold/producers.ts';
 import type { ShardCounters } from '../shard/environment.ts';
 import { asStorageError } from '../shard/failure.ts';
-import { sleep } from '../sleep.ts';
 import type { Clock } from '../world.ts';
 
 /** Bytes per shard that this node may have queued or in flight. */

@@ -1,9 +1,9 @@
 import type { Topic } from '../adapter.ts';
+import { Loop } from '../async/loop.ts';
+import { sleep } from '../async/sleep.ts';
 import { StorageError } from '../errors.ts';
-import { Loop } from '../loop.ts';
 import { FollowedRows } from '../meta/followed-rows.ts';
 import type { Meta, MetaGuard } from '../meta/port.ts';
-import { sleep } from '../sleep.ts';
 import type { Clock, Logger, Metrics, Random } from '../world.ts';
 import { Balancer } from './balancer.ts';
 import { Controller } from './controller.ts';

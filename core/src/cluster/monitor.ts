@@ -1,4 +1,4 @@
-import { Loop } from '../loop.ts';
+import { Loop } from '../async/loop.ts';
 import type { StorageProblem } from '../storage-options.ts';
 import type { Logger, Metrics } from '../world.ts';
 import type { DepartureOptions } from './departure.ts';

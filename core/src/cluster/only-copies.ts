@@ -1,9 +1,9 @@
 /** Records that are stored on one node's own disk, or in its memory, and nowhere else. */
 import type { Topic } from '../adapter.ts';
+import { Pace } from '../async/pace.ts';
 import { RobustError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import { Pace } from '../pace.ts';
 import { chainPrefix, type SegmentRow, segmentCodec } from '../shard/chain.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import type { Clock } from '../world.ts';

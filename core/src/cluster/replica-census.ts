@@ -1,6 +1,7 @@
 /** Which segments of replicating engines lack replicas, read from Meta's current rows. */
+
+import { Pace } from '../async/pace.ts';
 import type { SegmentConfigs, SegmentReplicas } from '../engine.ts';
-import { Pace } from '../pace.ts';
 import { type ScanOptions, storedSegments } from './only-copies.ts';
 import { hasRole, type RegisteredNode } from './roles.ts';
 

@@ -10,12 +10,12 @@ import type {
   Topic,
   TransactionEnd,
 } from '../adapter.ts';
+import { sleep } from '../async/sleep.ts';
 import type { SegmentReader } from '../engine.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import type { GivenUp } from '../shard/give-up.ts';
 import type { ShardLog } from '../shard/log.ts';
 import { LogShard } from '../shard/shard.ts';
-import { sleep } from '../sleep.ts';
 import { ownerDown } from './errors.ts';
 import { ForwardedAppends, type Route } from './forwarded-appends.ts';
 import type { OwnerRow } from './rows.ts';

@@ -39,12 +39,12 @@
  * Merging small neighbours without compaction needs nothing from here: ingest their chunks in order.
  */
 import type { TopicSettings } from '../adapter.ts';
+import type { Pace } from '../async/pace.ts';
 import { checkShape } from '../batch/check.ts';
 import { MAX_DECOMPRESSED_BYTES } from '../batch/codec/codec.ts';
 import { BATCH_HEADER_BYTES, type BatchHeader, hasDeleteHorizon, isControl, nextOffset } from '../batch/header.ts';
 import { RecordCursor } from '../batch/records-cursor.ts';
 import { expiresAt } from '../expiry.ts';
-import type { Pace } from '../pace.ts';
 import { endingOf } from '../transactions/control-batch.ts';
 import type { DecidedTransactions } from './decided-transactions.ts';
 import { KeptRecords, rebuild } from './kept-records.ts';

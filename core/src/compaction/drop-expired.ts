@@ -5,6 +5,7 @@
  */
 
 import type { TopicSettings } from '../adapter.ts';
+import type { Pace } from '../async/pace.ts';
 import { checkShape } from '../batch/check.ts';
 import { MAX_DECOMPRESSED_BYTES } from '../batch/codec/codec.ts';
 import { isControl, nextOffset } from '../batch/header.ts';
@@ -12,7 +13,6 @@ import { RecordCursor } from '../batch/records-cursor.ts';
 import { someRecords } from '../batch/some-records.ts';
 import { isStorageError } from '../errors.ts';
 import { expiresAt } from '../expiry.ts';
-import type { Pace } from '../pace.ts';
 import type { AbortedIndex } from '../transactions/aborted.ts';
 
 export interface DropExpiredOptions {

@@ -1,3 +1,4 @@
+import type { Pace } from '../async/pace.ts';
 import { writeCrc } from '../batch/check.ts';
 import { compressAsync } from '../batch/codec/async.ts';
 import {
@@ -12,7 +13,6 @@ import { RecordCursor } from '../batch/records-cursor.ts';
 import { encodeBatch } from '../batch/records-encode.ts';
 import { sizeOfInt32, sizeOfInt64, VarintReader, writeInt32, writeInt64 } from '../batch/varint.ts';
 import { EXPIRY_HEADERS } from '../expiry.ts';
-import type { Pace } from '../pace.ts';
 
 /** The most that a record can grow when its timestamp delta and length are rewritten. */
 const MAX_GROWTH_BYTES = 10;

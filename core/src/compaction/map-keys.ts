@@ -1,7 +1,7 @@
+import type { Pace } from '../async/pace.ts';
 import { checkShape } from '../batch/check.ts';
 import { MAX_DECOMPRESSED_BYTES } from '../batch/codec/codec.ts';
 import { nextOffset } from '../batch/header.ts';
-import type { Pace } from '../pace.ts';
 import type { DecidedTransactions } from './decided-transactions.ts';
 import { KeyMap } from './key-map.ts';
 import { isMarkerOrUncommitted, readable } from './readable.ts';

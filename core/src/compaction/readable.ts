@@ -1,7 +1,7 @@
+import type { Pace } from '../async/pace.ts';
 import { type BatchHeader, isControl, isTransactional } from '../batch/header.ts';
 import { RecordCursor } from '../batch/records-cursor.ts';
 import { isStorageError } from '../errors.ts';
-import type { Pace } from '../pace.ts';
 import type { DecidedTransactions } from './decided-transactions.ts';
 
 /**

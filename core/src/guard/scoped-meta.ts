@@ -6,7 +6,7 @@ export function metaOfInstance(meta: Meta, instance: string): Meta {
 }
 
 /** A plug-in's view of Meta: every key is prefixed with `prefix`, and no other key is reachable. */
-function scopedMeta(meta: Meta, prefix: string): Meta {
+export function scopedMeta(meta: Meta, prefix: string): Meta {
   const inner = (key: string): string => prefix + key;
   const outer = (key: string): string => key.slice(prefix.length);
   const entry = (found: MetaEntry): MetaEntry => ({ ...found, key: outer(found.key) });

@@ -1,5 +1,5 @@
+import { sleep } from '../async/sleep.ts';
 import { isStorageError, StorageError } from '../errors.ts';
-import { sleep } from '../sleep.ts';
 import type { Clock, Logger, Random } from '../world.ts';
 import type { Meta, MetaGuard } from './port.ts';
 import type { RowCodec } from './row.ts';

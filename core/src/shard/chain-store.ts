@@ -1,9 +1,9 @@
+import { sleep } from '../async/sleep.ts';
 import { notOwner } from '../cluster/errors.ts';
 import { OWNERS, ownerCodec, shardName } from '../cluster/rows.ts';
 import { StorageError } from '../errors.ts';
 import type { Meta, MetaMutation } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import { sleep } from '../sleep.ts';
 import type { Clock, Random } from '../world.ts';
 import {
   chainPrefix,

@@ -2,11 +2,12 @@
  * Decides when a topic is compacted and in which order its segments are rewritten. The rewriting itself is in
  * `../compaction`.
  */
+
+import { Pace } from '../async/pace.ts';
 import { compact } from '../compaction/compact.ts';
 import { DecidedTransactions } from '../compaction/decided-transactions.ts';
 import { mapKeys } from '../compaction/map-keys.ts';
 import { deletionTime } from '../deletion-clock.ts';
-import { Pace } from '../pace.ts';
 import { isWeaker } from '../topics/validate.ts';
 import { abortedIn } from '../transactions/aborted.ts';
 import type { SegmentRow } from './chain.ts';

@@ -1,9 +1,9 @@
+import { Pace } from '../async/pace.ts';
 import { checkShape } from '../batch/check.ts';
 import { MAX_DECOMPRESSED_BYTES } from '../batch/codec/codec.ts';
 import { codecOf, isControl } from '../batch/header.ts';
 import { RecordCursor } from '../batch/records-cursor.ts';
 import { StorageError } from '../errors.ts';
-import { Pace } from '../pace.ts';
 import type { Clock } from '../world.ts';
 
 /** Uncompressed batches up to this size are checked synchronously. */

@@ -1,10 +1,10 @@
 /** Moves sealed segments to where they belong: into the archive, back from it, or to their topic's new engine. */
 
 import type { TopicSettings } from '../adapter.ts';
+import { Pace } from '../async/pace.ts';
 import { dropExpired } from '../compaction/drop-expired.ts';
 import { deletionTime } from '../deletion-clock.ts';
 import type { StorageError } from '../errors.ts';
-import { Pace } from '../pace.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { isWeaker } from '../topics/validate.ts';
 import { AbortedIndex, abortedIn } from '../transactions/aborted.ts';

@@ -1,6 +1,6 @@
+import { sleep } from '../async/sleep.ts';
 import { deletionTime } from '../deletion-clock.ts';
 import { StorageError } from '../errors.ts';
-import { sleep } from '../sleep.ts';
 import type { ChainRows } from './chain-rows.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import { instanceOf } from './environment.ts';

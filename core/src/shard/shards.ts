@@ -3,10 +3,10 @@
  * announced to followers.
  */
 import type { ShardFollower, ShardOwner, Topic, TopicEvent } from '../adapter.ts';
+import { Pace } from '../async/pace.ts';
 import { notOwner, ownerDown, ownerUnknown } from '../cluster/errors.ts';
 import { RoutedShard } from '../cluster/routed-shard.ts';
 import { StorageError } from '../errors.ts';
-import { Pace } from '../pace.ts';
 import { unknownTopic } from '../topics/changes.ts';
 import { Followers } from '../topics/followers.ts';
 import type { TopicTable } from '../topics/table.ts';

@@ -1,5 +1,5 @@
+import { sleep } from '../async/sleep.ts';
 import { StorageError } from '../errors.ts';
-import { sleep } from '../sleep.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import { asStorageError, needsOperator } from './failure.ts';
 import type { ShardLog } from './log.ts';

@@ -3,8 +3,9 @@
  * `<kind>-<until>-<uuid>` and then checks for one of the other kind, so at least one sees the other. The lock of a
  * killed process expires.
  */
+
+import { sleep } from '../async/sleep.ts';
 import { RobustError } from '../errors.ts';
-import { sleep } from '../sleep.ts';
 import type { Clock, Random } from '../world.ts';
 import type { SnapshotFolder } from './folder.ts';
 

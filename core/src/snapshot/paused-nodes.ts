@@ -1,5 +1,5 @@
+import { sleep } from '../async/sleep.ts';
 import { isStorageError, RobustError } from '../errors.ts';
-import { sleep } from '../sleep.ts';
 import type { Clock, Random } from '../world.ts';
 import { type AskNodes, disturbed } from './cut.ts';
 import { PAUSE_LEASE_MS } from './pause.ts';

@@ -2,7 +2,7 @@
  * Deletes snapshots: first their manifests, then the data that no other snapshot references. If interrupted, it leaves
  * data that the next run deletes.
  */
-import { Pace } from '../pace.ts';
+import { Pace } from '../async/pace.ts';
 import type { Clock, Random } from '../world.ts';
 import type { SnapshotFolder } from './folder.ts';
 import { SNAPSHOT_NAME } from './format.ts';

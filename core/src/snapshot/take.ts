@@ -7,11 +7,11 @@
  * Until the manifest is written, the stored data belongs to no snapshot, and the next one can reuse it.
  */
 import type { SegmentInfo, Topic, TopicOverrides } from '../adapter.ts';
+import { sleep } from '../async/sleep.ts';
 import type { BlobStore } from '../engine.ts';
 import { isStorageError, RobustError, StorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import { sleep } from '../sleep.ts';
 import type { Storage } from '../storage-options.ts';
 import { TOPICS, topicCodec } from '../topics/table.ts';
 import type { Clock, Random } from '../world.ts';

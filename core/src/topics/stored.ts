@@ -1,6 +1,6 @@
 /** Computes the bytes of each shard on each engine instance from the chains in Meta, without opening any shard. */
 import type { StoredOnInstance, Topic } from '../adapter.ts';
-import { Pace } from '../pace.ts';
+import { Pace } from '../async/pace.ts';
 import { type SegmentRow, segmentCodec } from '../shard/chain.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import type { ShardLog } from '../shard/log.ts';

@@ -11,28 +11,28 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { freePort } from '../free-port.ts';
 
-/** A real Apache Kafka that a test has to itself: one node that is broker and controller. */
+/** A real Apache Kafka dedicated to one test: a single node that is both broker and controller. */
 export interface ApacheKafka {
   /** On 127.0.0.1. */
   readonly port: number;
   readonly pid: number;
-  /** SIGKILL, and a start on the same port with what it had stored. */
+  /** Kills it with SIGKILL and restarts it with the same port and data. */
   restart(): Promise<void>;
-  /** Ends it, and removes what it had stored. */
+  /** Stops it and deletes its data. */
   stop(): Promise<void>;
 }
 
 export interface ApacheKafkaOptions {
-  /** More of `server.properties`, such as `num.partitions`. */
+  /** Additional `server.properties` entries, such as `num.partitions`. */
   readonly settings?: Readonly<Record<string, string | number | boolean>>;
-  /** False: it is as fast as it can be, and starts more slowly. */
+  /** If false, the JVM is tuned for peak performance and starts more slowly. */
   readonly isQuick?: boolean;
 }
 
 const run = promisify(execFile);
 const READY_MS = 90_000;
 const LOG_LINES = 40;
-/** The quick compiler alone: a test is over before the other one pays. */
+/** Uses only the C1 compiler, because a test ends before the optimizing compiler pays off. */
 const JAVA_OPTIONS = ['-Xmx512m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
 const LOG4J = `
 rootLogger=INFO, out
@@ -46,7 +46,7 @@ export async function startApacheKafka(options: ApacheKafkaOptions = {}): Promis
   return await startMember({ id: 1, cluster: clusterId(), controllerPorts: [await freePort()] }, options);
 }
 
-/** Several that are one cluster, each of them broker and controller. */
+/** Starts a cluster in which every node is both broker and controller. */
 export async function startApacheKafkaCluster(nodes: number, options: ApacheKafkaOptions): Promise<ApacheKafka[]> {
   const cluster = clusterId();
   const controllerPorts = await Array.fromAsync({ length: nodes }, () => freePort());
@@ -60,14 +60,14 @@ export async function startApacheKafkaCluster(nodes: number, options: ApacheKafk
 }
 
 interface Member {
-  /** From 1. */
+  /** Starts at 1. */
   readonly id: number;
   readonly cluster: string;
-  /** Of all members, in the order of their ids. */
+  /** The controller ports of all members, ordered by ID. */
   readonly controllerPorts: readonly number[];
 }
 
-/** It must not look like an option. */
+/** The ID must not look like a command-line option. */
 function clusterId(): string {
   return `A${randomBytes(16).toString('base64url').slice(1)}`;
 }
@@ -154,13 +154,13 @@ function propertiesOf({ id, controllerPorts }: Member, dir: string, port: number
     'share.coordinator.state.topic.replication.factor': 1,
     'share.coordinator.state.topic.min.isr': 1,
     'group.initial.rebalance.delay.ms': 0,
-    // a start after a crash waits for the end of the session before
+    // a restart after a crash waits for the previous session to expire
     'broker.session.timeout.ms': 2000,
     'broker.heartbeat.interval.ms': 500,
   };
 }
 
-/** Reads on after that: Kafka stands still when nobody takes its log. */
+/** Keeps reading the output afterwards, because Kafka blocks if its log is not consumed. */
 async function untilReady(output: Readable): Promise<void> {
   const last: string[] = [];
   const ready = new Promise<boolean>((resolve) => {

@@ -9,7 +9,7 @@ import { freePorts } from '../free-port.ts';
 /** All on 127.0.0.1. */
 export interface RocketPorts {
   readonly grpc: number;
-  /** Of the name server, which tells that of the broker. */
+  /** The name server's port. The name server supplies the broker's. */
   readonly remoting: number;
 }
 
@@ -19,18 +19,18 @@ export interface ApacheRocketMq extends RocketPorts {
 }
 
 interface Options {
-  /** More of broker.conf. */
+  /** Additional broker.conf entries. */
   readonly settings?: Readonly<Record<string, string | number | boolean>>;
-  /** Of Java. */
+  /** JVM flags. */
   readonly flags: readonly string[];
 }
 
-/** Where tools/install-rocketmq-apache.sh puts it. */
+/** Installed by tools/install-rocketmq-apache.sh. */
 const BUILT = join(import.meta.dirname, '../../../.cache/apache-rocketmq');
 const OPENED = ['java.nio', 'sun.nio.ch', 'jdk.internal.ref', 'jdk.internal.misc'];
 const START_MS = 300_000;
 
-/** A broker by other people, which acknowledges what is on its disk. */
+/** Starts a real Apache RocketMQ that flushes to disk before it acknowledges. */
 export async function startApacheRocketMq({ settings, flags }: Options): Promise<ApacheRocketMq> {
   const [grpc = 0, remoting = 0] = await freePorts(2);
   const brokerPort = await freeBrokerPort();
@@ -90,14 +90,14 @@ export async function startApacheRocketMq({ settings, flags }: Options): Promise
   };
   for (const end = performance.now() + START_MS; child.exitCode === null && performance.now() < end; await sleep(50)) {
     if (isUp) return { grpc, remoting, pid: child.pid ?? -1, stop };
-    // its threads keep it alive
+    // other threads keep the JVM alive after the main thread fails
     if (log.includes('Exception in thread "main"')) break;
   }
   await stop();
   throw new Error(`Apache RocketMQ did not start:\n${log}`);
 }
 
-/** The broker also listens two below its port (the VIP channel). */
+/** The broker also listens on its port minus two (the VIP channel). */
 async function freeBrokerPort(): Promise<number> {
   for (;;) {
     const [below = 0, , port = 0] = await freePorts(3);

@@ -4,22 +4,22 @@ import { createInterface } from 'node:readline';
 
 const LOG_CHARACTERS = 20_000;
 
-/** Somebody else's program that runs until it is killed. */
+/** A third-party program that runs until it is killed. */
 export class Daemon {
-  /** The end of what it has printed. */
+  /** The tail of its output. */
   log = '';
   readonly #command: readonly string[];
   readonly #result: ((line: string) => void) | undefined;
   #child: ChildProcess | undefined;
   #exit: Promise<unknown> | undefined;
 
-  /** @param result gets its standard output, which is then no part of the log */
+  /** @param result receives standard output, which is then left out of the log */
   constructor(command: readonly string[], result?: (line: string) => void) {
     this.#command = command;
     this.#result = result;
   }
 
-  /** After a kill -9, if it runs. */
+  /** Starts the program, first killing it with SIGKILL if it is running. */
   async restart(): Promise<void> {
     await this.kill();
     const [file = '', ...words] = this.#command;

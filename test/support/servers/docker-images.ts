@@ -1,11 +1,14 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 
-/** What testcontainers 12.2 starts beside ours, to clean up should we be killed. */
+/** The container that testcontainers 12.2 starts to clean up if this process is killed. */
 const REAPER = 'testcontainers/ryuk:0.14.0';
 const PULL_MS = 90_000;
 
-/** Where the reaper can't be had, containers still go when a test ends, but not when it is killed. */
+/**
+ * Disables the reaper if its image is unavailable. Containers are then removed when a test ends, but not when it is
+ * killed.
+ */
 export async function withoutReaper(): Promise<void> {
   if (!(await canHave(process.env.RYUK_CONTAINER_IMAGE ?? REAPER))) process.env.TESTCONTAINERS_RYUK_DISABLED ??= 'true';
 }
@@ -21,7 +24,10 @@ export async function isHere(image: string): Promise<boolean> {
 
 const asked = new Map<string, Promise<boolean>>();
 
-/** Is there, or can be pulled. Asked once: where no registry is reachable, that may take its time to show. */
+/**
+ * Whether the image is present or can be pulled. The result is cached, because an unreachable registry can take long to
+ * fail.
+ */
 export function canHave(image: string): Promise<boolean> {
   const known = asked.get(image) ?? (async () => (await isHere(image)) || (await pull(image)))();
   asked.set(image, known);

@@ -9,26 +9,26 @@ import { stopProcess } from '../stop-process.ts';
 
 const READY_MS = 30_000;
 
-/** A real etcd of one member that a test has to itself. */
+/** A real single-member etcd dedicated to one test. */
 export interface EtcdServer {
-  /** `http://127.0.0.1:2379`; with certificates a second one, with https. */
+  /** For example `http://127.0.0.1:2379`. With certificates there is also an https endpoint. */
   readonly endpoint: string;
   readonly tlsEndpoint: string;
-  /** What only an operator does, by etcd's JSON interface: `kv/compaction`, `auth/enable`. */
+  /** Sends an operator request to etcd's JSON API, such as `kv/compaction` or `auth/enable`. */
   ask(path: string, request?: object): Promise<Readonly<Record<string, unknown>>>;
-  /** SIGKILL, and waits for its end. What it had stored stays. */
+  /** Sends SIGKILL and waits for the exit. The data is kept. */
   kill(): Promise<void>;
-  /** On the same port, with what it had stored. */
+  /** Starts it again with the same port and data. */
   start(): Promise<void>;
-  /** SIGSTOP, SIGCONT: connections stay, nothing answers. */
+  /** SIGSTOP and SIGCONT. While paused, connections stay open but get no response. */
   pause(): Promise<void>;
   resume(): void;
-  /** Ends it, and removes what it had stored. */
+  /** Stops it and deletes its data. */
   stop(): Promise<void>;
 }
 
 export interface EtcdOptions {
-  /** PEM files. With an authority clients need a certificate of it. */
+  /** PEM files. If `clientAuthority` is set, clients need a certificate signed by it. */
   readonly tls?: { readonly certificate: string; readonly key: string; readonly clientAuthority?: string };
 }
 

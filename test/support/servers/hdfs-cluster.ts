@@ -11,20 +11,21 @@ export type DaemonName = 'nn1' | 'nn2' | 'dn' | 'jn' | 'zk' | 'zkfc1' | 'zkfc2';
 export type PairKind = 'no' | 'manual' | 'automatic';
 
 /**
- * Where the daemons of one cluster run: as processes, or in a container. Its words are those of docker/hdfs/hdfs.sh.
+ * Runs the daemons of one cluster, as processes or in a container. The methods mirror the commands of
+ * docker/hdfs/hdfs.sh.
  */
 export interface HdfsHost {
   readonly name: string;
   /** Leaves the daemon running. */
   spawn(daemon: DaemonName, env: Readonly<Record<string, string>>): Promise<void>;
-  /** With SIGKILL it resolves when the daemon has ended. */
+  /** With SIGKILL, resolves when the daemon has exited. */
   signal(daemon: DaemonName, signal: 'SIGKILL' | 'SIGSTOP' | 'SIGCONT'): Promise<void>;
   hasEnded(daemon: DaemonName): Promise<boolean>;
-  /** A command of Hadoop's, to its end. */
+  /** Runs a Hadoop command to completion. */
   run(...words: string[]): Promise<void>;
-  /** The end of what the daemon said. */
+  /** The tail of the daemon's log. */
   log(daemon: DaemonName): Promise<string>;
-  /** What was stored goes too. */
+  /** Also deletes the stored data. */
   remove(): Promise<void>;
 }
 
@@ -35,7 +36,7 @@ const PORT_NAMES = [
 ] as const;
 export type HdfsPorts = Readonly<Record<string, number>>;
 
-/** With Hadoop's own settings a NameNode stays in safe mode for 30 s after the last block was reported. */
+/** With Hadoop's defaults, a NameNode stays in safe mode for 30 s after the last block is reported. */
 const READY_MS = 90_000;
 const ASK_MS = 2000;
 const POLL_MS = 100;
@@ -57,7 +58,7 @@ export function environment(ports: HdfsPorts, pair: PairKind, options: HdfsOptio
   };
 }
 
-/** @throws with the end of a daemon's log, when one ends or is not ready in time; nothing is left then */
+/** @throws with the tail of a daemon's log if one exits or is not ready in time, after cleaning up */
 export async function startCluster(host: HdfsHost, ports: HdfsPorts, options: HdfsOptions): Promise<HdfsServer> {
   const server = new Cluster(host, ports, options, 'no');
   await startOrRemove(server, host);
@@ -145,12 +146,15 @@ class NameNodeDaemon extends Daemon implements PairedNameNode {
   }
 
   async transition(to: 'active' | 'standby'): Promise<void> {
-    // the other one is not asked: it may be down, or paused, and writes nothing any more once this one has the journal
+    // do not contact the other NameNode: it may be down or paused, and is fenced once this one holds the journal
     const words = to === 'active' ? ['-transitionToActive', '--forceactive'] : ['-transitionToStandby'];
     await this.cluster.host.run('org.apache.hadoop.hdfs.tools.DFSHAAdmin', ...words, this.name);
   }
 
-  /** Knows the DataNode, and would let clients write. Without a DataNode it waits for blocks, as it should. */
+  /**
+   * Whether the NameNode knows the DataNode and would accept writes. Without a DataNode it correctly keeps waiting for
+   * blocks.
+   */
   async isReady(dataNode: DataNodeDaemon): Promise<boolean> {
     if ((await this.haState()) === undefined) return false;
     const { FSState, NumLiveDataNodes } = await this.cluster.jmx(this.httpAddress, 'NameNode', 'FSNamesystemState');
@@ -179,10 +183,10 @@ class DataNodeDaemon extends Daemon implements DataNode {
     await super.spawn(capacityBytes === undefined ? env : { ...env, HDFS_CAPACITY_BYTES: String(capacityBytes) });
   }
 
-  /** The NameNode has answered to a heartbeat of this process. */
+  /** Whether the NameNode has answered a heartbeat from this DataNode process. */
   async serves(rpcPort: number): Promise<boolean> {
     const { BPServiceActorInfo = '[]' } = await this.cluster.jmx(this.httpAddress, 'DataNode', 'DataNodeInfo');
-    // Hadoop's: a list of flat objects, all of strings
+    // Hadoop returns a list of flat objects with string values
     const actors = JSON.parse(String(BPServiceActorInfo)) as Record<string, string>[];
     return actors.some(
       ({ NamenodeAddress = '', ActorState, NamenodeHaState = '' }) =>
@@ -215,13 +219,13 @@ class Cluster implements HdfsServer {
   }
 
   addressOf(ports: HdfsPorts, name: (typeof PORT_NAMES)[number]): string {
-    // principals of Kerberos are those of a name
+    // Kerberos principals need a host name
     return this.#https === undefined
       ? `http://${HOST}:${portOf(ports, name)}`
       : `https://localhost:${portOf(ports, name)}`;
   }
 
-  /** The bean's properties; none where it is not there yet. */
+  /** The bean's properties, or none if it is not registered yet. */
   async jmx(httpAddress: string, service: string, name: string): Promise<Record<string, unknown>> {
     const url = `${httpAddress}/jmx?qry=Hadoop:service=${service},name=${name}`;
     const options = { signal: AbortSignal.timeout(ASK_MS), agent: false };
@@ -229,9 +233,9 @@ class Cluster implements HdfsServer {
       this.#https === undefined
         ? httpGet(url, options)
         : httpsGet(url, { ...options, ca: this.#https.ca, headers: await this.#https.headers(url) });
-    // once gives a tuple of unknown types; a response is all that comes first
+    // `once` returns an untyped tuple; this event's only argument is the response
     const [reply] = (await once(asked, 'response')) as [IncomingMessage];
-    // Hadoop's JMXJsonServlet
+    // the format of Hadoop's JMXJsonServlet
     const { beans } = (await json(reply)) as { readonly beans: readonly Record<string, unknown>[] };
     return beans[0] ?? {};
   }
@@ -262,7 +266,7 @@ class Cluster implements HdfsServer {
     await this.host.remove();
   }
 
-  /** All that runs is ready. @throws when one has ended, or is not ready in time */
+  /** Waits until all running daemons are ready. @throws if one has exited or is not ready in time */
   async untilReady(): Promise<void> {
     const until = performance.now() + READY_MS;
     while (!(await this.isReady().catch(() => false))) {
@@ -328,7 +332,7 @@ class PairCluster extends Cluster implements HdfsPair {
     if (this.zooKeeper?.state !== 'running') return true;
     const candidates = this.failoverControllers.filter(({ state }) => state === 'running').length;
     if (candidates === 0) return true;
-    // each of them watches who holds the lock
+    // each failover controller watches the lock
     const watches = await ask(portOf(this.#ports, 'ZK'), 'wchs');
     return watches.startsWith(`${candidates} connections watching`) && (await this.active()) !== undefined;
   }

@@ -15,16 +15,16 @@ import type { HdfsOptions, HdfsPair, HdfsPairOptions, HdfsServer } from './hdfs-
 const IMAGE = 'robustmq/hdfs:dev';
 const SCRIPT = '/hdfs/hdfs.sh';
 const READY_MS = 120_000;
-/** Those that we ask; all others are between daemons, which share the container. */
+/** The ports that tests connect to. The others are used only between daemons inside the container. */
 const ASKED = ['NN1_HTTP', 'NN1_RPC', 'NN2_HTTP', 'NN2_RPC', 'DN_HTTP', 'ZK'];
 
-/** As startHdfs, all daemons in one container. */
+/** Like startHdfs, with all daemons in one container. */
 export async function startHdfsContainer(options: HdfsOptions = {}): Promise<HdfsServer> {
   const ports = await freePorts();
   return startCluster(await containerHost(ports, 'no', options), ports, options);
 }
 
-/** As startHdfsPair, all daemons in one container. */
+/** Like startHdfsPair, with all daemons in one container. */
 export async function startHdfsPairContainer(options: HdfsPairOptions = {}): Promise<HdfsPair> {
   const kind = options.automatic === true ? 'automatic' : 'manual';
   const ports = await freePorts();
@@ -37,7 +37,7 @@ async function containerHost(ports: HdfsPorts, kind: PairKind, options: HdfsOpti
       `The image ${IMAGE} is not there. Build it once: tools/start-docker.sh && docker/build-hdfs-images.sh`,
     );
   await withoutReaper();
-  // inside as outside: the NameNode names the DataNode's port as the DataNode knows it
+  // use the same ports inside and outside, because the NameNode redirects to the DataNode's own port
   const mapped = ASKED.flatMap((name) => ports[name] ?? []).map((port) => ({ container: port, host: port }));
   const capacity = options.capacityBytes === undefined ? {} : { HDFS_CAPACITY_BYTES: String(options.capacityBytes) };
   let said = '';
@@ -59,7 +59,7 @@ async function containerHost(ports: HdfsPorts, kind: PairKind, options: HdfsOpti
   }
 }
 
-/** Its daemons are there when it is. */
+/** The container starts its daemons itself. */
 class ContainerHost implements HdfsHost {
   readonly name = 'HDFS in a container';
   readonly #container: StartedTestContainer;

@@ -4,19 +4,19 @@ import { buffer } from 'node:stream/consumers';
 
 const PATIENT_MS = 20_000;
 
-/** Of a NameNode: where WebHDFS answers. */
+/** A NameNode's WebHDFS address. */
 export interface At {
   readonly httpAddress: string;
 }
 
 export interface Reply {
-  /** The status, and the exception's name where there is one. */
+  /** The HTTP status, followed by the exception name if there is one. */
   readonly said: string;
   readonly location: string | undefined;
   readonly body: Buffer;
 }
 
-/** Not by fetch, which a DataNode's unasked `100 Continue` makes fail. */
+/** Does not use fetch, which fails on a DataNode's unsolicited `100 Continue`. */
 export async function ask(
   method: string,
   url: string,
@@ -26,7 +26,7 @@ export async function ask(
   const out = request(url, { method, agent: false, signal: AbortSignal.timeout(patientMs) });
   try {
     out.end(body);
-    // once gives a tuple of unknown types; a response is all that comes first
+    // `once` returns an untyped tuple; this event's only argument is the response
     const [reply] = (await once(out, 'response')) as [IncomingMessage];
     const content = await buffer(reply);
     const exception = /"exception":"(\w+)"/.exec(content.toString('latin1'))?.[1];
@@ -40,21 +40,21 @@ export async function ask(
   }
 }
 
-/** What the NameNode itself answers, without a body. */
+/** Sends a request without a body to the NameNode and does not follow redirects. */
 export function at(nameNode: At, method: string, pathAndQuery: string, patientMs?: number): Promise<Reply> {
   return ask(method, `${nameNode.httpAddress}/webhdfs/v1${pathAndQuery}`, '', patientMs);
 }
 
 /**
- * By the NameNode alone: a DataNode, which makes files for WebHDFS, may ask one that stands still, and be heard when it
- * wakes up.
+ * Involves only the NameNode. Creating a file goes through a DataNode, which may send its request to a paused NameNode
+ * that then executes it on resuming.
  */
 export async function makeDirectory(nameNode: At, path: string, user: string): Promise<string> {
   const { said } = await at(nameNode, 'PUT', `${path}?op=MKDIRS&user.name=${user}`);
   return said;
 }
 
-/** @returns `created`, or what was said instead */
+/** @returns `created`, or the error response */
 export async function put(
   nameNode: At,
   path: string,
@@ -80,13 +80,10 @@ export async function bytesOf(nameNode: At, path: string, range = '', patientMs?
   return body;
 }
 
-/**
- * All that is not a directory, and directories that are empty: by its name below the directory, these with a slash at
- * their end.
- */
+/** Lists all files and empty directories by their path relative to `directory`. Directories end with a slash. */
 export async function namesBelow(nameNode: At, directory: string, above = ''): Promise<string[]> {
   const { body } = await at(nameNode, 'GET', `${directory}?op=LISTSTATUS`);
-  // as WebHDFS documents it
+  // the format that WebHDFS documents
   const { FileStatuses } = JSON.parse(body.toString()) as {
     FileStatuses?: { FileStatus: readonly { readonly pathSuffix: string; readonly type: string }[] };
   };

@@ -5,10 +5,10 @@ import type { HdfsOptions, HdfsPair, HdfsPairOptions, HdfsServer } from './hdfs-
 
 const BLOCK = 1 << 20;
 const SILENT_MS = 1000;
-/** About a second where nothing else runs; a limit for one that runs beside a whole suite. */
+/** A failover takes about a second on an idle machine. This limit allows for a whole suite running alongside. */
 const FAILOVER_MS = 15_000;
 
-/** What tests may rely on of a server, however it was started. */
+/** The behaviour that tests may rely on, however the server was started. */
 export function hdfsContract(name: string, start: (options: HdfsOptions) => Promise<HdfsServer>): void {
   describe(name, () => {
     let server: HdfsServer;
@@ -60,7 +60,7 @@ export function hdfsContract(name: string, start: (options: HdfsOptions) => Prom
         await daemon.kill();
         await expect(get(server.nameNode, '/again')).rejects.toThrow();
         await daemon.start();
-        // a DataNode learns with the next request that its connection has ended, and answers 403 EOFException to it
+        // a DataNode notices its closed connection only on the next request, which fails with 403 EOFException
         const read = get(server.nameNode, '/again').catch(() => get(server.nameNode, '/again'));
         expect(await read).toBe('here');
       }
@@ -92,7 +92,7 @@ export function hdfsContract(name: string, start: (options: HdfsOptions) => Prom
   });
 }
 
-/** Two NameNodes. The time that a failover took is printed. */
+/** The contract for two NameNodes. Prints how long a failover took. */
 export function hdfsPairContract(name: string, start: (options: HdfsPairOptions) => Promise<HdfsPair>): void {
   describe(`${name}, failed over by hand`, () => {
     let pair: HdfsPair;
@@ -123,7 +123,7 @@ export function hdfsPairContract(name: string, start: (options: HdfsPairOptions)
       await second.transition('active');
       expect(await put(second, '/fenced', 'by the second')).toBe('created');
       await first.resume();
-      // it does not know yet, and ends when the journal tells it
+      // it still thinks it is active, and exits when the journal rejects its write
       expect(await first.haState()).toBe('active');
       const made = at(first, 'PUT', '/stale?op=MKDIRS').then(({ said }) => said, String);
       expect(await made).not.toBe('200');

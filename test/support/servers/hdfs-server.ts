@@ -17,52 +17,47 @@ import {
 } from './hdfs-cluster.ts';
 
 export interface HdfsOptions {
-  /** Hadoop's own, such as `{ 'dfs.blocksize': 1048576 }`. They win over those that tests get otherwise. */
+  /** Hadoop settings, such as `{ 'dfs.blocksize': 1048576 }`. They override the test defaults. */
   readonly settings?: Readonly<Record<string, string | number | boolean>>;
   /**
-   * Nothing is tuned for tests: a close sleeps 400 ms, permissions count, a block has 1 MiB at least, a restart stays
-   * in safe mode for 30 s.
+   * Disables all tuning for tests: a close sleeps 400 ms, permissions are enforced, blocks are at least 1 MiB, and a
+   * restart stays in safe mode for 30 s.
    */
   readonly hadoopDefaults?: boolean;
-  /**
-   * All that the DataNode may store. A new block takes `dfs.blocksize` of it, 128 MiB by default, until it is closed.
-   */
+  /** The DataNode's capacity. An open block reserves `dfs.blocksize`, 128 MiB by default, until it is closed. */
   readonly capacityBytes?: number;
-  /**
-   * It answers by TLS alone, as its settings say, with certificates of this authority (PEM), and to requests with these
-   * headers.
-   */
+  /** For a cluster configured for TLS only: the CA certificate (PEM) to trust, and the headers that requests need. */
   readonly https?: {
     readonly ca: string;
     headers(url: string): Promise<Readonly<Record<string, string>>>;
   };
-  /** Of its daemons. */
+  /** Environment variables for the daemons. */
   readonly environment?: Readonly<Record<string, string>>;
 }
 
 export interface HdfsDaemon {
   readonly name: string;
-  /** SIGKILL, and waits for its end. What it had stored stays. */
+  /** Sends SIGKILL and waits for the exit. The data is kept. */
   kill(): Promise<void>;
-  /** SIGSTOP, SIGCONT: connections stay, nothing answers. */
+  /** SIGSTOP and SIGCONT. While paused, connections stay open but get no response. */
   pause(): Promise<void>;
   resume(): Promise<void>;
-  /** On the same ports, with what it had stored. Ready when all that runs is. */
+  /** Starts it again with the same ports and data. Resolves when all running daemons are ready. */
   start(): Promise<void>;
 }
 
 export interface NameNode extends HdfsDaemon {
-  /** `http://127.0.0.1:9870`, of WebHDFS */
+  /** The WebHDFS address, such as `http://127.0.0.1:9870`. */
   readonly httpAddress: string;
-  /** @returns undefined while it starts */
+  /** @returns undefined during startup */
   haState(): Promise<'active' | 'standby' | undefined>;
-  /** A second or two: Java starts for it. */
+  /** Takes a second or two, because it starts a JVM. */
   safeMode(what: 'enter' | 'leave'): Promise<void>;
 }
 
 export interface PairedNameNode extends NameNode {
   /**
-   * Of a pair that does not fail over by itself. `active` does not ask the other one, which the journal shuts out. A
+   * For a pair with manual failover. `active` does not contact the other NameNode, which the journal fences. Takes a
    * second or two.
    */
   transition(to: 'active' | 'standby'): Promise<void>;
@@ -70,26 +65,27 @@ export interface PairedNameNode extends NameNode {
 
 export interface DataNode extends HdfsDaemon {
   readonly httpAddress: string;
-  /** With `capacityBytes: 0` it is full; without it has what the cluster was started with. */
+  /** `capacityBytes: 0` makes it full. The default is the capacity that the cluster was started with. */
   start(options?: { readonly capacityBytes?: number }): Promise<void>;
 }
 
-/** A real HDFS that a test has to itself. */
+/** A real HDFS dedicated to one test. */
 export interface HdfsServer {
   readonly name: string;
   readonly nameNode: NameNode;
   readonly nameNodes: readonly NameNode[];
   readonly dataNode: DataNode;
-  /** These four are of all daemons at once. */
+  /** These four methods apply to all daemons at once. */
   kill(): Promise<void>;
   pause(): Promise<void>;
   resume(): Promise<void>;
   start(): Promise<void>;
   /**
-   * A class of Hadoop's with its words, such as one of its commands, to its end. A second or two: Java starts for it.
+   * Runs a Hadoop class, such as a command, with arguments to completion. Takes a second or two, because it starts a
+   * JVM.
    */
   run(...words: string[]): Promise<void>;
-  /** Ends all, and removes what was stored. */
+  /** Stops all daemons and deletes the data. */
   stop(): Promise<void>;
 }
 
@@ -97,15 +93,15 @@ export interface HdfsPair extends HdfsServer {
   readonly nameNode: PairedNameNode;
   readonly nameNodes: readonly [PairedNameNode, PairedNameNode];
   readonly journalNode: HdfsDaemon;
-  /** These are there where failover is automatic. */
+  /** Present only with automatic failover. */
   readonly zooKeeper: HdfsDaemon | undefined;
   readonly failoverControllers: readonly HdfsDaemon[];
-  /** The first that runs and says so. */
+  /** The first running NameNode that reports itself active. */
   active(): Promise<PairedNameNode | undefined>;
 }
 
 export interface HdfsPairOptions extends HdfsOptions {
-  /** Fails over by itself, about a second after the active NameNode was killed. */
+  /** Fails over automatically, about a second after the active NameNode is killed. */
   readonly automatic?: boolean;
 }
 
@@ -116,8 +112,8 @@ export async function startHdfs(options: HdfsOptions = {}, given?: HdfsPorts): P
 }
 
 /**
- * Two NameNodes with a journal, the first active where failover is not automatic; one DataNode. Ready when the other
- * one can take over.
+ * Starts two NameNodes with a journal, and one DataNode. With manual failover the first NameNode is active. Resolves
+ * when the standby can take over.
  */
 export async function startHdfsPair(options: HdfsPairOptions = {}): Promise<HdfsPair> {
   const kind = options.automatic === true ? 'automatic' : 'manual';

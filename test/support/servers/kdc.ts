@@ -11,23 +11,23 @@ import { promisify } from 'node:util';
 const REALM = 'ROBUST.TEST';
 const READY_MS = 20_000;
 
-/** A Kerberos of its own on loopback: nothing of the machine's is read or changed. */
+/** A private Kerberos KDC on loopback. It neither reads nor changes the machine's Kerberos configuration. */
 export interface Kdc {
   readonly dir: string;
   /** `krb5.conf`, for `KRB5_CONFIG` and for Java. */
   readonly config: string;
   principal(name: string): string;
-  /** Where keys of all `names` lie. */
+  /** Creates the principals and returns the path of a keytab with their keys. */
   keytab(...names: string[]): Promise<string>;
   stop(): Promise<void>;
 }
 
-/** @param port a free one, of TCP and UDP */
+/** @param port must be free for both TCP and UDP */
 export async function startKdc(port: number): Promise<Kdc> {
   const dir = await mkdtemp(join(tmpdir(), 'robust-kdc-'));
   const config = join(dir, 'krb5.conf');
   const profile = join(dir, 'kdc.conf');
-  // Debian has its programs where users do not look
+  // Debian installs the programs in /usr/sbin, which is not on a user's PATH
   const PATH = `${process.env.PATH}:/usr/sbin`;
   const env = { ...process.env, PATH, KRB5_CONFIG: config, KRB5_KDC_PROFILE: profile };
   const run = (command: string, ...words: string[]) => promisify(execFile)(command, words, { env });
@@ -51,7 +51,7 @@ export async function startKdc(port: number): Promise<Kdc> {
     await run('kdb5_util', 'create', '-s', '-r', REALM, '-P', 'of-a-test').catch((cause: unknown) => {
       throw new Error('Kerberos is not there. Fetch it once: tools/install-kerberos.sh', { cause });
     });
-    // with this process, however it ends
+    // kill the KDC when this process exits, for whatever reason
     child = spawn('setpriv', ['--pdeathsig', 'KILL', 'krb5kdc', '-n', '-P', join(dir, 'pid')], {
       env,
       stdio: 'ignore',
@@ -78,7 +78,7 @@ export async function startKdc(port: number): Promise<Kdc> {
   };
 }
 
-// what names resolve to is the machine's matter, and principals are of localhost
+// DNS lookups are off, because results depend on the machine and the principals are for localhost
 const clientConfig = (port: number): string => `
 [libdefaults]
   default_realm = ${REALM}

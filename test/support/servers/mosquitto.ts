@@ -16,13 +16,13 @@ export interface Mosquitto {
 
 const START_MS = 30_000;
 
-/** A broker by other people. `lines`: more of its configuration file, such as bridges. */
+/** Starts a real mosquitto. `lines` are added to its configuration file, for example to define bridges. */
 export async function startMosquitto(lines: readonly string[] = []): Promise<Mosquitto> {
   const port = await freePort();
   const directory = await mkdtemp(join(tmpdir(), 'robust-mosquitto-'));
   const config = join(directory, 'mosquitto.conf');
   await writeFile(config, [`listener ${port} 127.0.0.1`, 'allow_anonymous true', ...lines, ''].join('\n'));
-  // Debian has it where only root looks
+  // Debian installs it in /usr/sbin, which is only on root's PATH
   const env = { ...process.env, PATH: `${process.env.PATH}:/usr/sbin` };
   const child = spawn('mosquitto', ['-c', config], { env, stdio: ['ignore', 'ignore', 'pipe'] });
   let log = '';

@@ -9,17 +9,17 @@ import { freePort } from '../free-port.ts';
 export interface RabbitMq {
   /** On 127.0.0.1, for guest/guest. */
   readonly port: number;
-  /** Of its management HTTP, where that was asked for. */
+  /** The management API's port, if enabled. */
   readonly managementPort: number;
   readonly pid: number;
   stop(): Promise<void>;
 }
 
-/** Where tools/install-rabbitmq.sh puts it. */
+/** Installed by tools/install-rabbitmq.sh. */
 const SERVER = join(import.meta.dirname, '../../../.cache/rabbitmq/usr/lib/rabbitmq/bin/rabbitmq-server');
 const START_MS = 180_000;
 
-/** A broker by other people, with a port mapper of its own. All its ports are on the loopback address. */
+/** Starts a real RabbitMQ with its own port mapper. All its ports are on the loopback address. */
 export async function startRabbitMq({ withManagement = false } = {}): Promise<RabbitMq> {
   const [port = 0, managementPort = 0, mapperPort = 0, nodePort = 0] = await Promise.all([1, 2, 3, 4].map(freePort));
   const directory = await mkdtemp(join(tmpdir(), 'robust-rabbitmq-'));
@@ -39,7 +39,7 @@ export async function startRabbitMq({ withManagement = false } = {}): Promise<Ra
     RABBITMQ_ENABLED_PLUGINS_FILE: join(directory, 'plugins'),
     RABBITMQ_MNESIA_BASE: join(directory, 'data'),
     RABBITMQ_LOG_BASE: directory,
-    // its script then becomes the broker, and does not stay in front of it
+    // makes the start script exec the broker instead of staying its parent
     RUNNING_UNDER_SYSTEMD: 'true',
   };
   const mapper = spawn('epmd', ['-address', '127.0.0.1'], { env, stdio: 'ignore' });

@@ -15,15 +15,15 @@ import {
 } from './s3-server.ts';
 
 /**
- * Another one, such as from a mirror: ROBUST_MINIO_IMAGE. Docker Hub gives MinIO's to nobody without an account any
- * more.
+ * Set ROBUST_MINIO_IMAGE to use another image, such as a mirror's. Docker Hub no longer serves MinIO's image without an
+ * account.
  */
 const PUBLISHED_MINIO = process.env.ROBUST_MINIO_IMAGE ?? 'quay.io/minio/minio:RELEASE.2025-09-07T16-13-09Z';
-/** Where the server listens and stores, inside. */
+/** The server's port and data directory inside the container. */
 const PORT = 9000;
 const DIR = '/data';
 
-/** The published image where it is there or can be pulled, the one that was built here where not. */
+/** The published image if it is present or can be pulled, otherwise the locally built one. */
 export async function minioImage(): Promise<string> {
   return (await canHave(PUBLISHED_MINIO)) ? PUBLISHED_MINIO : 'robustmq/minio:dev';
 }
@@ -42,7 +42,7 @@ async function startContainer(recipe: S3Recipe, image: string): Promise<S3Server
       `The image ${image} is not there. Build it once: tools/start-docker.sh && docker/build-s3-images.sh`,
     );
   await withoutReaper();
-  // a port of our choice: one that the engine chooses is another one after each start
+  // choose the port here, because a port that Docker chooses changes on each start
   const port = await freePort();
   const container = await new GenericContainer(image)
     .withEnvironment(recipe.env(ROOT_SECRET))

@@ -12,30 +12,30 @@ import { buffer } from 'node:stream/consumers';
 import { type S3Kind, type S3Request, s3Request } from './s3-request.ts';
 
 export type S3Fault =
-  /** The server has carried it out, and the reply is lost with the connection. */
+  /** The server executes the request, but the connection is reset before the reply. */
   | { readonly how: 'lose-reply' }
-  /** The server has carried it out; the reply waits for {@link S3Proxy.heal}. */
+  /** The server executes the request, and the reply is held until {@link S3Proxy.heal}. */
   | { readonly how: 'hold-reply' }
-  /** The server hears nothing of it. */
+  /** The proxy returns an error without forwarding the request. */
   | { readonly how: 'refuse'; readonly status: 403 | 409 | 500 | 503; readonly code: string }
-  /** Half of the body, then the connection ends. */
+  /** The connection closes after half of the response body. */
   | { readonly how: 'truncate' }
-  /** Right in all but the bytes: those of a range one further on. */
+  /** The headers are correct, but the bytes are shifted by one position. */
   | { readonly how: 'shift-range' }
   /**
-   * 200 and an object from its first byte, where a range was asked for. Zeros stand for what the server was not asked:
-   * Range is signed, so it is forwarded.
+   * Answers a range request with 200 and the whole object. Range is a signed header and must be forwarded, so zeros
+   * replace the bytes outside the range.
    */
   | { readonly how: 'ignore-range' }
-  /** What the same LIST was answered first, however long ago. */
+  /** Repeats the first response to the same LIST, however old. */
   | { readonly how: 'stale-list' };
 
 export interface S3Rule {
   readonly kind?: S3Kind;
   readonly key?: RegExp;
-  /** The so many-th request that matches, from now; the next one by default. */
+  /** Applies to the nth matching request from now. The default is the next one. */
   readonly nth?: number;
-  /** That one and all that match after it, until {@link S3Proxy.heal}. */
+  /** Also applies to all later matching requests, until {@link S3Proxy.heal}. */
   readonly onwards?: boolean;
   readonly fault: S3Fault;
 }
@@ -44,34 +44,35 @@ export interface S3Proxy {
   readonly host: string;
   readonly port: number;
   readonly endpoint: string;
-  /** Every request so far, in the order of arrival, also those that it spoiled. */
+  /** All requests so far in order of arrival, including those that got a fault. */
   readonly requests: readonly S3Request[];
-  /** How many of each kind so far. */
+  /** The number of requests so far, by kind. */
   count(below?: string): Readonly<Partial<Record<S3Kind, number>>>;
-  /** @returns how often it has acted */
+  /** @returns a function that reports how often the rule has fired */
   rule(rule: S3Rule): () => number;
-  /** No rule is left, and replies that are held go out. */
+  /** Removes all rules and releases held replies. */
   heal(): void;
   close(): Promise<void>;
 }
 
 /**
- * `asked`: the server has not heard of it. `half`: it was sent half of a PART. `done`: it has carried it out, nobody
- * has heard of that. `answered`: the reply is out.
+ * `asked`: not yet forwarded to the server. `half`: half of a PART has been forwarded. `done`: the server has executed
+ * the request, but the client has no reply yet. `answered`: the reply has been sent.
  */
 export type S3Moment = 'asked' | 'half' | 'done' | 'answered';
 
 export interface S3ProxyOptions {
   /**
-   * Called at each moment of each request, which waits for it. A client that has gone when it resolves is not asked
-   * for: the server hears nothing more of what it wanted.
+   * Called at each stage of each request, which waits for the result. If the client has disconnected by then, nothing
+   * more of the request is forwarded.
    */
   pause?(what: S3Request, moment: S3Moment): Promise<void> | undefined;
 }
 
 /**
- * Counts the requests to an S3 server, and spoils those that a rule names. What it forwards is what came, the Host
- * header with it: it is part of what the client has signed, and neither MinIO nor versitygw asks it to be its own.
+ * Counts the requests to an S3 server and injects faults into those that match a rule. Requests are forwarded
+ * unchanged, including the Host header: it is part of the client's signature, and neither MinIO nor versitygw requires
+ * it to be their own address.
  *
  *     const proxy = await s3Proxy(server);
  *     const lost = proxy.rule({ kind: 'PUT', key: /\/wal\//, nth: 3, fault: { how: 'lose-reply' } });
@@ -108,7 +109,7 @@ class RecordingProxy implements S3Proxy {
     this.#target = target;
     this.#options = options;
     this.#server = createServer((asked, answer) => {
-      // a client that went away, a server that is down: the connection ends, as it would without a proxy
+      // the client disconnected or the server is down: close the connection, as would happen without a proxy
       this.#serve(asked, answer).catch(() => void answer.socket?.resetAndDestroy());
     });
   }
@@ -211,7 +212,7 @@ class RecordingProxy implements S3Proxy {
     return { status: reply.statusCode ?? 0, headers: reply.rawHeaders, body: await buffer(reply) };
   }
 
-  /** @param ends what the middle of a part does not outlast: its server, its client */
+  /** @param ends promises that end the pause early: the server responding or the client disconnecting */
   async #halfway(what: S3Request, out: ClientRequest, body: Buffer, ends: readonly Promise<unknown>[]): Promise<void> {
     out.write(body.subarray(0, body.length >> 1));
     await Promise.race([this.#options.pause?.(what, 'half'), ...ends]);
@@ -258,7 +259,7 @@ function shifted(reply: Reply): Reply {
   return { ...reply, body: Buffer.concat([body.subarray(1), body.subarray(0, 1)]) };
 }
 
-/** The request is read to its end: a client that is cut off while it sends may never see the answer. */
+/** Reads the whole request first, because a client that is cut off while sending may never see the response. */
 async function refuse(
   asked: IncomingMessage,
   answer: ServerResponse,

@@ -16,15 +16,15 @@ export type S3Kind =
 export interface S3Request {
   readonly kind: S3Kind;
   readonly bucket: string;
-  /** Of a LIST the prefix that was asked for; empty where a request is of a bucket. */
+  /** For a LIST, the requested prefix. Empty for a request on a bucket. */
   readonly key: string;
-  /** Of the body, as the request says. */
+  /** The body size from Content-Length. */
   readonly bytes: number;
 }
 
 /**
- * What a request is, from its first lines alone. Addresses with the bucket in the path only: that is how tests reach a
- * server.
+ * Classifies a request from its request line and headers. Supports only path-style addresses, which is what the tests
+ * use.
  */
 export function s3Request({ method = 'GET', url = '/', headers }: IncomingMessage): S3Request {
   const { pathname, searchParams } = new URL(url, 'http://s3.invalid');

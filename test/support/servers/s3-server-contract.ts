@@ -4,7 +4,7 @@ import type { S3Server } from './s3-server.ts';
 
 const BUCKET = 'server-contract';
 
-/** What tests may rely on of a server, however it was started. */
+/** The behaviour that tests may rely on, however the server was started. */
 export function serverContract(name: string, start: () => Promise<S3Server>): void {
   describe(name, () => {
     let server: S3Server;

@@ -9,31 +9,31 @@ import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3';
 import { freePort } from '../free-port.ts';
 import { stopProcess } from '../stop-process.ts';
 
-/** A real S3 server that a test has to itself. */
+/** A real S3 server dedicated to one test. */
 export interface S3Server {
   readonly name: string;
   readonly host: string;
   readonly port: number;
-  /** `http://127.0.0.1:9000` */
+  /** For example `http://127.0.0.1:9000`. */
   readonly endpoint: string;
   readonly accessKeyId: string;
   readonly secretAccessKey: string;
   readonly region: string;
   createBucket(name: string): Promise<void>;
-  /** SIGKILL, and waits for its end. What it had stored stays. */
+  /** Sends SIGKILL and waits for the exit. The data is kept. */
   kill(): Promise<void>;
-  /** SIGSTOP, SIGCONT: connections stay, nothing answers. */
+  /** SIGSTOP and SIGCONT. While paused, connections stay open but get no response. */
   pause(): Promise<void>;
   resume(): Promise<void>;
-  /** On the same port, with what it had stored. */
+  /** Starts it again with the same port and data. */
   start(): Promise<void>;
-  /** Ends it, and removes what it had stored. */
+  /** Stops it and deletes its data. */
   stop(): Promise<void>;
 }
 
-/** One that runs as a process. */
+/** An S3 server that runs as a local process. */
 export interface NativeS3Server extends S3Server {
-  /** With another secret its clients are strangers. */
+  /** A different secret invalidates the credentials of existing clients. */
   start(options?: { readonly secretAccessKey?: string }): Promise<void>;
 }
 
@@ -60,7 +60,7 @@ export const MINIO: S3Recipe = {
     MINIO_ROOT_PASSWORD: secret,
     MINIO_BROWSER: 'off',
     MINIO_UPDATE: 'off',
-    MINIO_SITE_REGION: REGION, // without one it takes any
+    MINIO_SITE_REGION: REGION, // without a region, MinIO accepts any
   }),
   readyPath: '/minio/health/ready',
 };
@@ -73,7 +73,7 @@ export const VERSITYGW: S3Recipe = {
 };
 
 export interface NativeOptions {
-  /** Where it stores; a temporary directory by default. */
+  /** The data directory. A temporary directory by default. */
   readonly dir?: string;
 }
 
@@ -162,7 +162,7 @@ class NativeServer implements NativeS3Server {
   }
 }
 
-/** Waits until `url` answers with 200. @returns false when it did not in time, or `isVain` */
+/** Waits until `url` responds with 200. @returns false on a timeout or when `isVain` returns true */
 export async function isReady(url: string, isVain: () => boolean = () => false): Promise<boolean> {
   const until = performance.now() + READY_MS;
   while (!isVain() && performance.now() < until) {

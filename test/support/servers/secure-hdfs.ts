@@ -15,15 +15,15 @@ import { type Kdc, startKdc } from './kdc.ts';
 const PASSWORD = 'of-a-test';
 
 /**
- * An HDFS with Kerberos, tokens for blocks, and TLS alone; who asks it in this process does so as its superuser, until
+ * An HDFS with Kerberos, block access tokens and mandatory TLS. This process authenticates as the superuser until
  * another keytab is set.
  */
 export interface SecureHdfs {
   readonly server: HdfsServer;
   readonly caFile: string;
-  /** From now on whom tickets in this process are for. */
+  /** Switches the user for whom this process gets Kerberos tickets. */
   become(user: 'nn' | 'robust'): void;
-  /** With a ticket. */
+  /** Sends a request authenticated with a Kerberos ticket. */
   ask(method: string, pathAndQuery: string): Promise<unknown>;
   token(): Promise<string>;
   cancel(token: string): Promise<void>;
@@ -65,7 +65,7 @@ export async function startSecureHdfs(): Promise<SecureHdfs> {
     const ask = async (method: string, pathAndQuery: string): Promise<unknown> => {
       const url = `${server.nameNode.httpAddress}/webhdfs/v1${pathAndQuery}`;
       const asked = request(url, { method, ca, agent: false, headers: await authorize({ method, url }) }).end();
-      // once gives a tuple of unknown types; a response is all that comes first
+      // `once` returns an untyped tuple; this event's only argument is the response
       const [reply] = (await once(asked, 'response')) as [IncomingMessage];
       if (reply.statusCode !== 200) throw new Error(`${pathAndQuery}: ${reply.statusCode} ${await text(reply)}`);
       if (reply.headers['content-length'] === '0') return void reply.resume();
@@ -77,7 +77,7 @@ export async function startSecureHdfs(): Promise<SecureHdfs> {
       become,
       ask,
       token: async () => {
-        // as WebHDFS documents it
+        // the format that WebHDFS documents
         const { Token } = (await ask('GET', '/?op=GETDELEGATIONTOKEN&renewer=robust')) as {
           Token: { urlString: string };
         };
@@ -97,7 +97,7 @@ export async function startSecureHdfs(): Promise<SecureHdfs> {
   }
 }
 
-/** @returns the certificate, which is its own authority */
+/** @returns the path of the self-signed certificate */
 async function makeKeyStore(dir: string): Promise<string> {
   const run = (...words: string[]) => promisify(execFile)('keytool', words);
   const [store, pem] = [join(dir, 'keys.p12'), join(dir, 'ca.pem')];
@@ -131,13 +131,13 @@ function settingsOf(
     'dfs.datanode.keytab.file': keytab,
     'dfs.web.authentication.kerberos.principal': daemon('HTTP'),
     'dfs.web.authentication.kerberos.keytab': keytab,
-    // WebHDFS asks for tickets where all that a daemon shows does
+    // WebHDFS requires tickets only if all of a daemon's HTTP endpoints do
     'hadoop.http.filter.initializers': 'org.apache.hadoop.security.AuthenticationFilterInitializer',
     'hadoop.http.authentication.type': 'kerberos',
     'hadoop.http.authentication.kerberos.principal': daemon('HTTP'),
     'hadoop.http.authentication.kerberos.keytab': keytab,
     'hadoop.http.authentication.signature.secret.file': join(kdc.dir, 'secret'),
-    // they may read it from any file that is in the class path, and this one is
+    // the daemons can read the TLS settings from any file on the class path, such as this one
     'dfs.https.server.keystore.resource': 'hdfs-site.xml',
     'hadoop.ssl.server.conf': 'hdfs-site.xml',
     'ssl.server.keystore.location': store,

@@ -1,6 +1,6 @@
 /**
- * `npm run try:hdfs`: a small HDFS to try things on, until Ctrl-C; then it and what was stored are gone. With `--pair`
- * two NameNodes that fail over by themselves.
+ * `npm run try:hdfs`: runs a small HDFS for experiments. Ctrl-C stops it and deletes its data. `--pair` starts two
+ * NameNodes with automatic failover.
  */
 import { once } from 'node:events';
 import { startHdfs, startHdfsPair } from './hdfs-server.ts';
@@ -14,7 +14,7 @@ engines:
   lake: { use: hdfs, nameNodes: [${addresses}], user: root }
 
 Ctrl-C ends it.`);
-// its processes alone keep nothing waiting
+// the HDFS processes alone do not keep the event loop alive
 const awake = setInterval(() => {}, 60_000);
 await Promise.race([once(process, 'SIGINT'), once(process, 'SIGTERM')]);
 clearInterval(awake);

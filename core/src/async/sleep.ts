@@ -1,4 +1,4 @@
-import type { Clock } from './world.ts';
+import type { Clock } from '../world.ts';
 
 /** Resolves after `ms` on the given clock, or when `signal` aborts. */
 export function sleep(

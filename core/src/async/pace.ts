@@ -1,4 +1,4 @@
-import type { Clock } from './world.ts';
+import type { Clock } from '../world.ts';
 
 /** Jobs that have yielded. Only one resumes per event loop iteration, or their time slices would add up. */
 const waiting: (() => void)[] = [];

@@ -1,4 +1,4 @@
-import type { Clock, Logger, Timer } from './world.ts';
+import type { Clock, Logger, Timer } from '../world.ts';
 
 /** A round may take this many intervals, and at least a minute, before the loop counts as stuck. */
 const STUCK_INTERVALS = 10;

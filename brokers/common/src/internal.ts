@@ -1,0 +1,2 @@
+/** Code that the brokers of this repository share. It is not public API, and may change in any release. */
+export {};
