@@ -1,6 +1,6 @@
 import type { FoundMutant } from './all.ts';
 
-/** README.md. A test keeps the file in step; `node tools/mutants.ts --docs` writes it. */
+/** Generates README.md. `node tools/mutants.ts --docs` writes the file, and a test checks that it is up to date. */
 export function describeMutants(mutants: readonly FoundMutant[]): string {
   const rows = (stage: string): string[] =>
     mutants

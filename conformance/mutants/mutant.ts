@@ -12,36 +12,38 @@ import type { EngineDefinition, SegmentReader, SegmentWriter, Shard, StorageEngi
 import memoryEngine from '@robustmq/engine-memory';
 import type { Workshop } from '../src/check.ts';
 
-/** One thing wrong, on purpose. The suite is only worth what it catches of these. */
+/** An engine or shard with one deliberate bug. Mutants show that the suite detects such bugs. */
 export interface Mutant {
-  /** What it does wrong: goes on after "an engine that" or "a shard that". */
+  /** Describes the bug, completing the phrase "an engine that" or "a shard that". */
   readonly name: string;
-  /** The real one that it mimics. */
+  /** The real incident that the mutant imitates. */
   readonly incident: string;
   readonly stage: Stage['kind'];
   /** The check that is meant to catch it. */
   readonly caughtBy: string;
-  /** Every other check that fails because of it. Whatever is not named here passes. */
+  /** Every other check that the bug fails. All unlisted checks must pass. */
   readonly alsoFails: readonly string[];
-  /** Fails when the moment is right, so it is neither asked for nor a surprise. With the reason, in a comment. */
+  /**
+   * Checks that fail only with the right timing or seed, so either result is accepted. Give the reason in a comment.
+   */
   readonly mayFail?: readonly string[];
-  /** Only in a process of its own: what it does ends others, or is seen by them. */
+  /** Must run in its own process, because its bug would crash or affect other tests. */
   readonly apart?: true;
   readonly definition: EngineDefinition;
-  /** A service that it talks to, through a link; its settings are `host` and `port`. */
+  /** Starts a service that the engine reaches through a link, using the settings `host` and `port`. */
   readonly service?: () => Promise<ServiceAddress>;
-  /** Starts what has its data again. */
+  /** Restarts the service that stores the engine's data. */
   readonly restartService?: () => Promise<void>;
-  /** What stands between core's wrapper and whoever calls it. */
+  /** Overrides applied between core's guard and its callers. */
   readonly wrapper?: (guarded: StorageEngine) => Partial<StorageEngine>;
-  /** What stands between core's shard and whoever calls it. `life` counts the restarts. */
+  /** Overrides applied between core's shard and its callers. `life` counts the restarts. */
   readonly shard?: (shard: Shard, life: number) => Partial<Shard>;
 }
 
-/** Settings of the suite's own hands are those of a schema's defaults. */
+/** The cast is safe because the suite builds the config from the schema's defaults. */
 export const MEMORY: EngineDefinition = memoryEngine as EngineDefinition;
 
-/** An engine with one thing wrong. `wrong` gets the sound engine; what it does not replace stays sound. */
+/** Creates an engine with one bug. `wrong` receives the correct engine and returns the members to replace. */
 export function broken(
   sound: EngineDefinition,
   wrong: (engine: StorageEngine) => Partial<StorageEngine>,
@@ -76,7 +78,7 @@ export function brokenReader(
   }));
 }
 
-/** The same of an engine that is there already: for {@link Mutant.wrapper}. */
+/** Like {@link brokenWriter}, but for an engine that is already open. Used by {@link Mutant.wrapper}. */
 export function wrongWriter(
   engine: StorageEngine,
   wrong: (writer: SegmentWriter, engine: StorageEngine) => Partial<SegmentWriter>,
@@ -98,7 +100,7 @@ export function override<T extends object>(sound: T, wrong: Partial<T>): T {
   });
 }
 
-/** Where the mutant meets the suite. `module`: what a child process imports to run it. */
+/** Creates the stage on which the suite runs a mutant. `module` is what a child process imports to run it. */
 export function stageOf(mutant: Mutant, module?: string): Stage {
   const { definition, service, restartService } = mutant;
   const options = { config: settingsOf(definition), restartService, ...(module === undefined ? {} : { module }) };

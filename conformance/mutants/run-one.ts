@@ -1,5 +1,5 @@
-// One mutant in a process of its own, which it may leave in any state: `node run-one.ts <file> <scope> <seed>`. Prints
-// the verdict as JSON. `sound/memory` and the like are the engines without a fault.
+// Runs one mutant in its own process, which the mutant may leave in any state: `node run-one.ts <file> <scope> <seed>`.
+// Prints the verdict as JSON. Names such as `sound/memory` select a correct engine.
 import { checks, runScorecard, type Scorecard } from '@robustmq/conformance';
 import { STAGES, stageOf } from '../src/cli/stages.ts';
 import { isLong } from '../src/run-check.ts';
@@ -7,13 +7,13 @@ import { allMutants } from './all.ts';
 import { runMutant, type Scope, type Verdict } from './run.ts';
 import { soundSubject } from './sound.ts';
 
-// one of them leaves rejections to nobody: the check meant for it is to see that, not the end of the process
+// one mutant leaves rejections unhandled; its check must detect that, so the process must not exit
 process.on('unhandledRejection', () => {});
 
 const [file = '', scope = 'quick', seed = '1'] = process.argv.slice(2);
 const mutant = (await allMutants()).find((each) => each.file === file);
 const verdict =
-  // as the tool says
+  // the calling tool passes a valid scope
   mutant === undefined ? await soundVerdict(file, Number(seed)) : await runMutant(mutant, scope as Scope, Number(seed));
 process.stdout.write(JSON.stringify(verdict), () => process.exit());
 

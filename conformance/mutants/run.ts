@@ -4,35 +4,39 @@ import type { FoundMutant } from './all.ts';
 import { stageOf } from './mutant.ts';
 
 /**
- * `meant`: the check meant for it. `quick`: that, and all that take no long time. `whole`: all but those that search by
- * chance, which may come upon any fault. `search`: those, too.
+ * Which checks to run. `meant`: only the check meant to catch the mutant. `quick`: that one and all short checks.
+ * `whole`: all but the random searches, which may find any bug. `search`: the random searches too.
  */
 export type Scope = 'meant' | 'quick' | 'whole' | 'search';
 
 export interface Verdict {
   readonly file: string;
   readonly caught: boolean;
-  /** What the meant check said. */
+  /** The failure message of the `caughtBy` check. */
   readonly message: string;
-  /** Failed, and its file does not say so. */
+  /** Checks that failed although the mutant does not list them. */
   readonly surprises: readonly string[];
-  /** Passed, or was not asked, though its file says that it fails. */
+  /** Checks that the mutant lists as failing, but that passed or did not run. */
   readonly missed: readonly string[];
-  /** By a search: luck, neither wanted nor unwanted. */
+  /** Random searches that found the bug. These are neither required nor errors. */
   readonly found: readonly string[];
   readonly passed: number;
   readonly seconds: number;
 }
 
-/** Random commands, killed processes and power cuts around checkpoints find what the moment and the seed bring up. */
+/**
+ * Checks whose results depend on timing and the seed: random commands, killed processes, and power cuts around
+ * checkpoints.
+ */
 const SEARCHES: ReadonlySet<string> = new Set(
   checks.filter(({ id, area }) => area === 'model' || area === 'process' || id === 'SHARD-304').map(({ id }) => id),
 );
 /**
- * What these find in large segments others find in small ones: they are asked of a mutant that is meant for them alone.
+ * Checks on large segments. Other checks find most bugs in small ones, so these run only for a mutant that they are
+ * meant to catch.
  */
 const SIZES: ReadonlySet<string> = new Set(checks.filter(({ area }) => area === 'scale').map(({ id }) => id));
-/** One that hangs is to hang for a short time. */
+/** Short, so that a hanging mutant fails quickly. */
 const TIMEOUT_MS = { meant: 3000, else: 15_000 } as const;
 
 export async function runMutant(mutant: FoundMutant, scope: Scope, seed = 1): Promise<Verdict> {

@@ -7,7 +7,7 @@ import { broken, MEMORY } from '../mutants/mutant.ts';
 import { isLong } from '../src/run-check.ts';
 
 describe('the suite', () => {
-  it('fails a check that hangs, and goes on', async () => {
+  it('fails a check that hangs, and continues', async () => {
     const definition = {
       ...memory,
       open: async (ctx: Parameters<typeof memory.open>[0]) => {
@@ -15,14 +15,14 @@ describe('the suite', () => {
         engine.list = () => new Promise(() => {});
         return engine;
       },
-    } as EngineDefinition; // as above
+    } as EngineDefinition; // the suite builds the config from the engine's schema
     const stage = { kind: 'engine', open: () => openWorld(definition, { config: settingsOf(definition) }) } as const;
     const card = await runScorecard(definition, stage, { only: ['SHARD-053', 'SHARD-141'], timeoutMs: 100 });
     expect(card.failed[0]?.error.message).toContain('did not end within 100 ms');
     expect(card.passed).toEqual(['SHARD-141']);
   });
 
-  it('passes an engine whose recovery spells out that it has no checkpoint and is not short', async () => {
+  it('passes an engine whose recovery explicitly returns no checkpoint and mayBeShort: false', async () => {
     const definition = broken(MEMORY, (engine) => ({
       recover: async (id, options) => ({
         checkpoint: undefined,
@@ -37,16 +37,18 @@ describe('the suite', () => {
     expect(card.passed).toContain('SHARD-050');
   });
 
-  it('asks nothing of a shard where no shard can be: on an engine that takes whole segments only', async () => {
-    const cold = { ...memory, capabilities: { ...memory.capabilities, append: false } } as EngineDefinition; // as above
+  it('runs no shard checks on an engine that only ingests whole segments', async () => {
+    // the suite builds the config from the engine's schema
+    const cold = { ...memory, capabilities: { ...memory.capabilities, append: false } } as EngineDefinition;
     const open = (): Promise<never> => Promise.reject(new Error('nobody asks for one'));
     const card = await runScorecard(cold, { kind: 'shard', open });
     expect([card.passed, card.failed]).toEqual([[], []]);
     expect(card.notClaimed.length).toBeGreaterThan(20);
   });
 
-  it('asks of an engine that takes whole segments only what such a one can do, and nothing of it fails', async () => {
-    const cold = { ...memory, capabilities: { ...memory.capabilities, append: false } } as EngineDefinition; // as above
+  it('runs only the applicable checks on an ingest-only engine, and they pass', async () => {
+    // the suite builds the config from the engine's schema
+    const cold = { ...memory, capabilities: { ...memory.capabilities, append: false } } as EngineDefinition;
     const open = () => openWorld(cold, { config: settingsOf(cold) });
     const only = checks.filter((check) => !isLong(check)).map(({ id }) => id);
     const card = await runScorecard(cold, { kind: 'engine', open }, { only });
@@ -77,7 +79,7 @@ describe('the suite', () => {
         engine.delete = async () => {};
       },
     ],
-  ] as const)('sees that an engine which takes whole segments only %s', async (_, id, spoil) => {
+  ] as const)('detects an ingest-only engine that %s', async (_, id, spoil) => {
     const cold = {
       ...memory,
       capabilities: { ...memory.capabilities, append: false },
@@ -86,13 +88,13 @@ describe('the suite', () => {
         spoil(engine);
         return engine;
       },
-    } as EngineDefinition; // as above
+    } as EngineDefinition; // the suite builds the config from the engine's schema
     const open = () => openWorld(cold, { config: settingsOf(cold) });
     const card = await runScorecard(cold, { kind: 'engine', open }, { only: [id], timeoutMs: 3000 });
     expect(card.failed.map((failure) => failure.id)).toEqual([id]);
   });
 
-  it('has an id, a reason and a place for each promise', () => {
+  it('has a unique, ordered id and a reason for each promise', () => {
     const ids = promises.map(({ id }) => id);
     expect(new Set(ids).size).toBe(ids.length);
     expect(ids).toEqual([...ids].sort());
@@ -109,7 +111,7 @@ describe('the suite', () => {
     expect(await readFile(page, 'utf8'), 'run node tools/conformance.ts --docs').toBe(describePromises());
   });
 
-  it('checks of an engine what it checks of a shard, but for what only one of them has', () => {
+  it('has checks shared by engines and shards, and checks specific to each', () => {
     const count = (subject: string) => checks.filter((check) => check.subject === subject).length;
     expect(count('log')).toBeGreaterThan(10);
     expect(count('engine')).toBeGreaterThan(40);

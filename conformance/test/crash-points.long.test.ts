@@ -15,11 +15,11 @@ async function card(
   open: () => Promise<EngineHarness> = () => openWorld(definition, { config: {} }),
   seed = 1,
 ): Promise<Scorecard> {
-  // what looks by chance for as long as it may looks less long
+  // shorten the time-limited random searches
   return await runScorecard(definition, { kind: 'engine', open }, { only, effort: 0.3, seed });
 }
 
-/** All that is checked without files that are cut and garbled: these faults are in what is synced, and when. */
+/** Each fault, the check that catches it, and the expected message. */
 const faults: readonly (readonly [Fault, string, RegExp])[] = [
   ['acknowledges before it syncs', POWER, /ends at \d+, appends up to \d+ were acknowledged|is gone/],
   ['never syncs its directory', POWER, /is gone: SEGMENT_UNKNOWN/],
@@ -34,8 +34,8 @@ const faults: readonly (readonly [Fault, string, RegExp])[] = [
   ['cuts the log at the first damage', OPEN_BITS, /ends at \d+, appends up to \d+ were acknowledged/],
 ];
 
-describe('an engine of one file a segment', { timeout: 120_000 }, () => {
-  test('passes when nothing is wrong with it, and the card says how much was tried', async () => {
+describe('an engine with one file per segment', { timeout: 120_000 }, () => {
+  test('passes when it is correct, and the scorecard reports how much was tried', async () => {
     const { passed, failed, facts } = await card(oneFileEngine(), [POWER, CUT, SECTORS, SEALED_BITS, OPEN_BITS]);
     expect(failed.map(({ error }) => error.message)).toEqual([]);
     expect(passed).toHaveLength(5);
@@ -52,7 +52,7 @@ describe('an engine of one file a segment', { timeout: 120_000 }, () => {
     expect(failed[0]?.error.message).toMatch(message);
   });
 
-  test('has its bits turned at other bytes first with another seed', async () => {
+  test('has different bytes flipped first with different seeds', async () => {
     const first = new Set<string>();
     for (const seed of [1, 2, 3, 4]) {
       const { failed } = await card(oneFileEngine('cuts the log at the first damage'), [OPEN_BITS], undefined, seed);
@@ -67,7 +67,7 @@ describe('an engine of one file a segment', { timeout: 120_000 }, () => {
     'acknowledges before it syncs',
     'never syncs its directory',
     'removes a file and never syncs that',
-  ] as const)('that %s passes where only the process dies: nothing but this layer catches it', async (fault) => {
+  ] as const)('that %s passes the process crash checks, so only power cuts catch it', async (fault) => {
     const { failed } = await card(oneFileEngine(fault), [
       'SHARD-020',
       'SHARD-021',
@@ -78,7 +78,7 @@ describe('an engine of one file a segment', { timeout: 120_000 }, () => {
     expect(failed.map(({ error }) => error.message)).toEqual([]);
   });
 
-  test('is not judged, and the card says so, when it keeps files beside the file system it was given', async () => {
+  test('is skipped, and reported as such, if it writes files outside ctx.fs', async () => {
     const { failed, notClaimed, facts } = await card(oneFileEngine('writes beside the file system it was given'), [
       POWER,
       CUT,
@@ -90,7 +90,7 @@ describe('an engine of one file a segment', { timeout: 120_000 }, () => {
     expect(facts).toEqual({ crashPoints: 'n/a', tornTails: 'n/a', tornSectors: 'n/a', bitFlips: 'n/a' });
   });
 
-  test('is not judged by a harness that cannot put it on other disks', async () => {
+  test('is skipped by a harness that cannot open it on other disks', async () => {
     const definition = oneFileEngine();
     const { notClaimed, facts } = await card(definition, [POWER], async () => {
       const { workshop: _, ...harness } = await ownHarness(definition);

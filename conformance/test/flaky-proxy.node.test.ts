@@ -8,7 +8,7 @@ import { expect, onTestFinished, test } from 'vitest';
 
 interface World {
   readonly proxy: FlakyProxy;
-  /** Bodies of the requests that the service has got whole. */
+  /** Bodies of the requests that the service received in full. */
   readonly served: string[];
   put(body: string): Promise<string>;
 }
@@ -62,7 +62,7 @@ test('passes everything on and counts requests, on one connection or several', a
   expect([proxy.requests, served.length]).toEqual([3, 3]);
 });
 
-test('refuses the one request it was told: the service never sees it', async () => {
+test('refuses only the chosen request, which the service never sees', async () => {
   const { proxy, served, put } = await world();
   const hits = proxy.fail(2, { how: 'refuse' });
   expect(await put('one')).toBe('got 3');
@@ -79,7 +79,7 @@ test('cuts a request in the middle, at the same place for the same seed', async 
   expect(served).toEqual(['again']);
 });
 
-test('drops a reply when the request was carried out', async () => {
+test('drops a reply after the request has been executed', async () => {
   const { proxy, served, put } = await world();
   const hits = proxy.fail(1, { how: 'drop-reply', every: 2 });
   await expect(put('one')).rejects.toMatchObject({ code: 'ECONNRESET' });
@@ -90,7 +90,7 @@ test('drops a reply when the request was carried out', async () => {
   expect([hits(), served]).toEqual([2, ['one', 'two', 'three', 'four']]);
 });
 
-test('holds a reply until it is healed, or for a while', async () => {
+test('delays a reply until it is healed, or for a given time', async () => {
   const { proxy, served, put } = await world();
   proxy.fail(1, { how: 'delay' });
   let answer: string | undefined;
@@ -107,7 +107,7 @@ test('holds a reply until it is healed, or for a while', async () => {
   expect(await put('two')).toBe('got 3');
 });
 
-test('holds a request: it arrives all the same when who sent it is gone, or the proxy is cut', async () => {
+test('delivers a delayed request even if its sender is gone or the proxy is cut', async () => {
   const { proxy, served, put } = await world();
   for (const goAway of [() => {}, () => proxy.cut()]) {
     const before = served.length;
@@ -125,7 +125,7 @@ test('holds a request: it arrives all the same when who sent it is gone, or the 
   }
 });
 
-test('a request that is held for a while arrives by itself, and so does a large one', async () => {
+test('a request delayed for a given time arrives without healing, even a large one', async () => {
   const { proxy, served, put } = await world();
   const large = 'x'.repeat(20_000_000);
   proxy.fail(1, { how: 'delay-request', forMs: 10 });
@@ -135,7 +135,7 @@ test('a request that is held for a while arrives by itself, and so does a large 
   expect([proxy.held, proxy.arrived, served.length]).toEqual([0, 2, 2]);
 });
 
-test('half a request that is held and let go is not waited for without end when its client has gone', async () => {
+test('a released partial request times out if its client has gone', async () => {
   const clock = new VirtualClock();
   const { proxy, served } = await world(1, new LinkFaults(), clock);
   proxy.fail(1, { how: 'delay-request' });
@@ -147,7 +147,7 @@ test('half a request that is held and let go is not waited for without end when 
   await new Promise((resolve) => setTimeout(resolve, 20));
   proxy.heal();
   expect(proxy.held).toBe(1);
-  // that its client has gone is heard over a real socket
+  // the client's disconnect arrives over a real socket
   while (proxy.held > 0) {
     await clock.advance(5000);
     await new Promise(setImmediate);
@@ -155,7 +155,7 @@ test('half a request that is held and let go is not waited for without end when 
   expect([proxy.arrived, served.length]).toEqual([0, 0]);
 });
 
-test('once cut nothing gets through, nor later, and the port stays taken', async () => {
+test('a cut blocks current and later requests, and the port stays bound', async () => {
   const { proxy, served, put } = await world();
   proxy.fail(2, { how: 'delay' });
   await put('one');
@@ -168,7 +168,7 @@ test('once cut nothing gets through, nor later, and the port stays taken', async
   expect(proxy.port).toBeGreaterThan(0);
 });
 
-test('several share one count of requests and one fault', async () => {
+test('several proxies can share a request count and a fault', async () => {
   const faults = new LinkFaults();
   const [one, other] = [await world(1, faults), await world(1, faults)];
   const hits = one.proxy.fail(3, { how: 'refuse' });

@@ -1,7 +1,4 @@
-/**
- * An engine whose data is kept by a service that it reaches over HTTP: the one of the template, with a file server in
- * place of a disk.
- */
+/** An engine that stores its data in an HTTP service: the template engine, with a file server instead of a disk. */
 import { mkdir } from 'node:fs/promises';
 import { Agent } from 'node:http';
 import { settingsOf } from '@robustmq/conformance';
@@ -21,7 +18,7 @@ const SETTINGS = {
   },
 } as const satisfies JsonSchema;
 
-const local = template as EngineDefinition; // its settings are filled in below
+const local = template as EngineDefinition; // its config is built below
 
 async function open(ctx: EngineContext<SettingsOf<typeof SETTINGS>>): Promise<StorageEngine> {
   const { host, port, dir, timeoutMs } = ctx.config;

@@ -27,14 +27,14 @@ async function run(
   return { ran, facts };
 }
 
-describe('checks of I/O faults', () => {
-  it.each(ioFaultChecks.map(({ id }) => id))('%s passes a sound engine, and counts every step', async (id) => {
+describe('the I/O fault checks', () => {
+  it.each(ioFaultChecks.map(({ id }) => id))('%s passes a correct engine and counts every step', async (id) => {
     const { ran, facts } = await run(id, tinyFileEngine());
     expect(ran).toBe(true);
     if (id === 'SHARD-215' || id === 'SHARD-216') return;
     if (typeof facts.faultSteps !== 'object') throw new Error('no steps were counted');
     expect(facts.faultSteps.tried).toBeGreaterThan(5);
-    // how many frames a sync takes in is up to the moment, so two runs may differ by a step or two
+    // the number of frames per sync depends on timing, so two runs may differ by a step or two
     expect(facts.faultSteps.tried).toBeGreaterThanOrEqual(0.9 * facts.faultSteps.of);
   });
 
@@ -50,7 +50,7 @@ describe('checks of I/O faults', () => {
   ])('catch an engine that %s (%s)', { timeout: 60_000 }, async (_, id, flaws) => {
     timeouts.hangsAfterMs = flaws.hangs === true ? 1000 : 10_000;
     let failure: unknown;
-    // which step is the nth is up to the moment: on a full machine the one that shows it may be passed by
+    // step order depends on timing, so a busy machine may miss the step that exposes the bug
     for (let tries = 0; tries < 3 && !(failure instanceof Error); tries++)
       failure = await run(id, tinyFileEngine(flaws)).catch((error: unknown) => error);
     expect(failure).toBeInstanceOf(Error);
@@ -63,7 +63,7 @@ describe('checks of I/O faults', () => {
     const failure = await run('SHARD-210', {
       ...sound,
       open: async (ctx) => {
-        // the world's own, and the one that is counted
+        // the world's own instance, and the one whose steps are counted
         if (opened++ < 2) for (let i = 0; i < 200; i++) await ctx.fs.mkdir(join(ctx.dir, `${i}`));
         return await sound.open(ctx);
       },
@@ -74,7 +74,7 @@ describe('checks of I/O faults', () => {
     );
   });
 
-  it('say so when an engine does a part of its I/O past them', async () => {
+  it('report when an engine does some of its I/O outside ctx.fs', async () => {
     const sound = tinyFileEngine();
     const { ran, facts } = await run('SHARD-210', {
       ...sound,
@@ -89,8 +89,8 @@ describe('checks of I/O faults', () => {
     expect((await run('SHARD-210', sound)).facts.faultsPastCtxFs).toBeUndefined();
   });
 
-  it('fail each read of a sound engine after a restart, and catch one that takes it for the end', async () => {
-    // time for all of them, on a busy machine, too
+  it('fail each read of a correct engine after a restart, and catch one that treats a failed read as end of file', async () => {
+    // enough time to try all reads, even on a busy machine
     const { ran, facts } = await run('SHARD-287', tinyFileEngine(), 10);
     expect(ran).toBe(true);
     if (typeof facts.failedReads !== 'object') throw new Error('no reads were counted');
@@ -100,7 +100,7 @@ describe('checks of I/O faults', () => {
     await expect(wrong).rejects.toThrow(/SHARD-287 MUST .* read \d+ of about \d+ failed with EIO/);
   });
 
-  it.each(['SHARD-210', 'SHARD-287'])('%s passes an engine that takes whole segments only', async (id) => {
+  it.each(['SHARD-210', 'SHARD-287'])('%s passes an ingest-only engine', async (id) => {
     const sound = tinyFileEngine();
     const { ran, facts } = await run(id, { ...sound, capabilities: { ...sound.capabilities, append: false } });
     expect(ran).toBe(true);

@@ -8,7 +8,7 @@ import { isolationChecks } from '../src/checks/isolation.ts';
 import { leakChecks } from '../src/checks/leaks.ts';
 import { type Flaws, tinyFileEngine } from './tiny-file-engine.ts';
 
-const SOUND = memory as EngineDefinition; // opened with the configuration that it asks for
+const SOUND = memory as EngineDefinition; // opened with a config that matches its schema
 const config = { limitBytes: 256 * 1024 * 1024 };
 
 async function run(id: string, definition: EngineDefinition, effort = 1): Promise<Facts> {
@@ -24,7 +24,7 @@ async function run(id: string, definition: EngineDefinition, effort = 1): Promis
   return facts;
 }
 
-/** The memory engine, with something done beside each opening and each creation. */
+/** The memory engine with hooks on open, create and list. */
 function careless(beside: {
   open?(ctx: EngineContext): void;
   create?(ctx: EngineContext): void;
@@ -55,17 +55,20 @@ function careless(beside: {
   };
 }
 
-describe('checks of many segments and of what is left behind', () => {
-  it.each(['SHARD-250', 'SHARD-133', 'SHARD-134', 'SHARD-135', 'SHARD-136'])('%s passes a sound engine', async (id) => {
-    await run(id, tinyFileEngine());
-  });
+describe('the isolation and leak checks', () => {
+  it.each(['SHARD-250', 'SHARD-133', 'SHARD-134', 'SHARD-135', 'SHARD-136'])(
+    '%s passes a correct engine',
+    async (id) => {
+      await run(id, tinyFileEngine());
+    },
+  );
 
-  it('say how one of many was made to fail', async () => {
+  it('report how one of many segments was made to fail', async () => {
     expect(await run('SHARD-250', tinyFileEngine())).toEqual({ crowdFault: 'a file of one segment, and a copy' });
     expect((await run('SHARD-250', SOUND)).crowdFault).toMatch(/^a copy alone: /);
   });
 
-  it('say when there were too few idle segments to count descriptors by', async () => {
+  it('report when there were too few idle segments to detect a descriptor leak', async () => {
     expect(await run('SHARD-251', SOUND, 1e-9)).toEqual({
       idleSegments: '500, too few to detect one descriptor per segment',
     });
@@ -95,8 +98,8 @@ describe('checks of many segments and of what is left behind', () => {
     expect((failure as Error).message).toContain(`${id} MUST`);
   });
 
-  it('catch an engine that rejects a promise nobody hears of', async () => {
-    // the test runner takes them for its own
+  it('catch an engine that leaves a rejection unhandled', async () => {
+    // the test runner would report these rejections as its own errors
     const listeners = process.listeners('unhandledRejection');
     process.removeAllListeners('unhandledRejection');
     onTestFinished(() => {

@@ -9,7 +9,7 @@ import { lateAnswerChecks } from '../src/checks/late-answers.ts';
 import http from './http-engine.ts';
 import { fileServer } from './remote-files.ts';
 
-const engine = http as EngineDefinition; // the suite's settings are any
+const engine = http as EngineDefinition; // the suite's config is untyped
 const [check] = lateAnswerChecks;
 
 interface Late {
@@ -19,7 +19,7 @@ interface Late {
   readonly seed?: number;
 }
 
-/** @returns what the check noted; `undefined`: it found nothing to look at */
+/** @returns the check's facts, or `undefined` if it found nothing to test */
 async function late({ fences = true, timeoutMs = 500, effort, seed = 1 }: Late): Promise<Facts | undefined> {
   if (check === undefined) throw new Error('there is no such check');
   const server = await fileServer(fences);
@@ -39,14 +39,14 @@ async function late({ fences = true, timeoutMs = 500, effort, seed = 1 }: Late):
   return ran ? facts : undefined;
 }
 
-test('every request comes late once, or its answer: an engine whose service fences is not troubled', async () => {
+test('an engine whose service fences old sessions passes when each request or response is delayed once', async () => {
   const { lateRequests } = (await late({ effort: 10 })) ?? {};
   if (lateRequests === undefined) throw new Error('no request was late');
   expect(lateRequests.tried).toBeGreaterThanOrEqual(0.8 * lateRequests.of);
 });
 
 test.each([1, 2, 3])(
-  'an engine whose service does not fence is caught by what lies there afterwards (seed %i)',
+  'an engine whose service does not fence is caught by the data it stores afterwards (seed %i)',
   async (seed) => {
     await expect(late({ fences: false, effort: 10, seed })).rejects.toThrow(
       /SHARD-296 MUST.*released after the engine had abandoned it: .*(CORRUPT|SEGMENT_NOT_SEALED|SEGMENT_EXISTS|holds|not a complete append|ends at|listed, although)/s,
@@ -55,7 +55,7 @@ test.each([1, 2, 3])(
 );
 
 test.each([1, 3])(
-  'an engine that waits for every answer is not looked at, whichever is held first (seed %i; with 3 it is one of its close)',
+  'an engine that waits for every response is skipped, whichever is delayed first (seed %i; seed 3 delays one during close)',
   async (seed) => {
     expect(await late({ timeoutMs: 60_000, effort: 1e-9, seed })).toBeUndefined();
   },

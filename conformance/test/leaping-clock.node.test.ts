@@ -4,7 +4,7 @@ import { LeapingClock } from '../src/time/leaping-clock.ts';
 
 const DAY = 86_400_000;
 
-test('all that tells the time leaps with the clock, and whoever waits in those days is called, until it ends', () => {
+test('all time sources jump with the clock, and timers that become due fire, until the clock is ended', () => {
   const before = [Date.now(), performance.now()];
   const clock = new LeapingClock();
   const called = [];

@@ -6,7 +6,7 @@ import { ioFaultChecks, laterIoFaultChecks } from '../src/checks/io-faults.ts';
 import { fileServer, remoteFiles } from './remote-files.ts';
 import { tinyFileEngine } from './tiny-file-engine.ts';
 
-/** The harness of an engine whose data lies behind a connection, as its author would write it. */
+/** A harness for an engine with remote storage, as its author would write it. */
 async function remote(definition: EngineDefinition): Promise<EngineHarness> {
   const service = await fileServer();
   const proxy = await flakyProxy({ port: service.port });
@@ -48,10 +48,10 @@ async function run(id: string, definition: EngineDefinition, effort = 1): Promis
   return facts;
 }
 
-test('each request of an engine that talks to a service is carried out and its reply lost, once', {
+test('each request of a remote engine is executed and loses its reply once', {
   timeout: 60_000,
 }, async () => {
-  // time for all of them, on a busy machine, too
+  // enough time to try all requests, even on a busy machine
   const { faultSteps } = await run('SHARD-210', tinyFileEngine(), 5);
   if (typeof faultSteps !== 'object') throw new Error('no requests were counted');
   expect(faultSteps.tried).toBeGreaterThan(30);
@@ -59,27 +59,27 @@ test('each request of an engine that talks to a service is carried out and its r
   expect(faultSteps.tried).toBeGreaterThanOrEqual(0.9 * faultSteps.of);
 });
 
-test('without time for all of them some requests go wrong, and the card says how many there are', async () => {
+test('with too little time only some requests are failed, and the scorecard reports the total', async () => {
   const { faultSteps } = await run('SHARD-210', tinyFileEngine(), 1e-9);
   if (typeof faultSteps !== 'object') throw new Error('no requests were counted');
   expect(faultSteps.tried).toBe(1);
   expect(faultSteps.of).toBeGreaterThan(30);
 });
 
-test('an engine behind a connection that takes a lost reply for a failure is caught', async () => {
+test('a remote engine that treats a lost reply as not applied is caught', async () => {
   await expect(run('SHARD-210', tinyFileEngine({ failedMeansNone: true }))).rejects.toThrow(
     'which failed with outcome none',
   );
 });
 
-test('each request after a restart is refused once, and what was acknowledged is still there', async () => {
+test('each request after a restart is refused once, and acknowledged data survives', async () => {
   const { failedReads } = await run('SHARD-287', tinyFileEngine());
   if (typeof failedReads !== 'object') throw new Error('no requests were counted');
   expect(failedReads.tried).toBeGreaterThan(3);
   await expect(run('SHARD-287', tinyFileEngine({ takesAFailedReadForTheEnd: true }))).rejects.toThrow('SHARD-287 MUST');
 });
 
-test('slow replies of a service: order and visibility hold, and nothing is acknowledged without one', async () => {
+test('with slow replies, order and visibility hold and nothing is acknowledged before its reply', async () => {
   await run('SHARD-215', tinyFileEngine());
   await run('SHARD-216', tinyFileEngine());
   await expect(run('SHARD-215', tinyFileEngine({ commitsByArrival: true }))).rejects.toThrow('SHARD-215 MUST');

@@ -9,8 +9,8 @@ import { isLong } from '../src/run-check.ts';
 const mutants = await allMutants();
 const long = new Set(checks.filter(isLong).map(({ id }) => id));
 
-describe('the suite catches, by the check meant for it,', () => {
-  // what takes long, or a process of its own, is for `npm test -- mutants`
+describe('the intended check catches', () => {
+  // mutants that are slow or need their own process run only in `npm test -- mutants`
   const quick = mutants.filter(({ caughtBy, apart }) => !long.has(caughtBy) && apart !== true);
 
   it.each(quick.map((mutant) => [mutant.stage === 'engine' ? 'an engine' : 'a shard', mutant.name, mutant] as const))(
@@ -25,12 +25,12 @@ describe('the suite catches, by the check meant for it,', () => {
 });
 
 describe('a mutant', () => {
-  it('is one of many, and no two have one name', () => {
+  it('is one of at least 25, all with distinct names', () => {
     expect(mutants.length).toBeGreaterThanOrEqual(25);
     expect(new Set(mutants.map(({ name }) => name)).size).toBe(mutants.length);
   });
 
-  it('names checks that there are, and the incident it mimics', () => {
+  it('names existing checks and the incident that it imitates', () => {
     const ids = new Set(checks.map(({ id }) => id));
     for (const { caughtBy, alsoFails, mayFail = [], incident, name, stage, file } of mutants) {
       for (const id of [caughtBy, ...alsoFails, ...mayFail]) expect(ids, file).toContain(id);
@@ -41,14 +41,14 @@ describe('a mutant', () => {
     }
   });
 
-  it('is described in their README', async () => {
+  it("is listed in the mutants' README", async () => {
     const page = new URL('../mutants/README.md', import.meta.url);
     expect(await readFile(page, 'utf8'), 'run node tools/mutants.ts --docs').toBe(describeMutants(mutants));
   });
 });
 
 describe('a failure', () => {
-  it('says the promise, why it exists, what was seen, and how to run just this', async () => {
+  it('reports the promise, its reason, the observed result and the rerun command', async () => {
     const mutant = mutants.find(({ file }) => file === 'engine/ignores-max-bytes');
     if (mutant === undefined) throw new Error('it is gone');
     const { message } = await runMutant(mutant, 'meant', 7);

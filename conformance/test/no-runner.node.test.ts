@@ -2,7 +2,9 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 
-/** A reader waits for records here, and nothing but a timer that keeps no process alive is left to wait for. */
+/**
+ * In this check a reader waits for records, and the only thing pending is a timer that does not keep the process alive.
+ */
 const PROGRAM = `
 import { openShardWorld, runScorecard } from '@robustmq/conformance';
 import engine from '@robustmq/engine-memory';
@@ -11,7 +13,7 @@ const card = await runScorecard(engine, { kind: 'shard', open }, { only: ['SHARD
 console.log(card.passed.join());
 `;
 
-test('a check that only waits is not cut short by a process that has nothing else to do', async () => {
+test('an otherwise idle process does not exit while a check is waiting', async () => {
   const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', PROGRAM], {
     cwd: import.meta.dirname,
   });

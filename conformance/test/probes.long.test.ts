@@ -17,7 +17,7 @@ const slow = (name: string, run: () => Promise<void>): void => it(name, run, 120
 
 const worlds = [
   { engine: objectProbe, config: {}, shardConfig: {} },
-  // alone with a segment nobody rolls, so of the engine none goes away; above it core does
+  // The engine stage has nothing that rolls segments, so no replica goes down there. In the shard stage, core rolls.
   { engine: quorumProbe, config: { climate: 'slow' }, shardConfig: { climate: 'lossy' } },
 ];
 
@@ -27,8 +27,8 @@ for (const { engine, config, shardConfig } of worlds) {
   shardConformance({ ...options, open: () => openShardWorld(engine, { config: shardConfig }) });
 }
 
-describe('a quorum that loses a replica now and then', () => {
-  slow('answers as the oracle of the model allows', async () => {
+describe('a quorum that occasionally loses a replica', () => {
+  slow("gives only results that the model's oracle allows", async () => {
     const check = checks.find(({ id }) => id === 'SHARD-230');
     if (check === undefined) throw new Error('the model has gone');
     const open = () => openWorld(quorumProbe, { config: { climate: 'lossy' } });
@@ -36,7 +36,7 @@ describe('a quorum that loses a replica now and then', () => {
     expect([...quorumMedia.values()].at(-1)?.outages).toBeGreaterThan(3);
   });
 
-  slow('asks for a new segment when one is away, and for none when that one is empty', async () => {
+  slow('requests a new segment when a replica is down, unless the segment is empty', async () => {
     const { world, replicas } = await quorum();
     const writer = await create(world, 'a');
     await writer.append([batch(0)], { base: 0 });
@@ -53,7 +53,7 @@ describe('a quorum that loses a replica now and then', () => {
     await world.dispose();
   });
 
-  slow('says of a disk that was replaced that it does not know, and finds the end on the others', async () => {
+  slow('treats a replaced disk as having no information, and finds the end on the other replicas', async () => {
     const { world, replicas } = await quorum();
     const writer = await create(world, 'a');
     await Promise.all([0, 1, 2, 3].map((base) => writer.append([batch(base)], { base })));
@@ -67,13 +67,13 @@ describe('a quorum that loses a replica now and then', () => {
     });
     replicas[1].down = false;
     expect(await world.engine.recover('a', { epoch: 2 })).toEqual({ end: 4 });
-    // by now the new disk has a copy of its own
+    // by now the new disk has its own copy
     replicas[2].down = true;
     expect(await world.engine.recover('a', { epoch: 3 })).toEqual({ end: 4 });
     await world.dispose();
   });
 
-  slow('says lost, not unknown, when all who may have held a segment have lost their disks', async () => {
+  slow('reports SEGMENT_LOST, not SEGMENT_UNKNOWN, when all replicas have lost their disks', async () => {
     const { world, replicas } = await quorum();
     await create(world, 'a');
     for (const replica of replicas) replica.wipe();
@@ -82,8 +82,8 @@ describe('a quorum that loses a replica now and then', () => {
   });
 });
 
-describe('objects of many segments', () => {
-  slow('are swept when no pointer leads to them, and never before', async () => {
+describe('objects shared by several segments', () => {
+  slow('are swept only when no pointer refers to them', async () => {
     const world = await openWorld(objectProbe, { config: {} });
     const [one, two] = [await create(world, 'one'), await create(world, 'two')];
     await Promise.all([one.append([batch(0)], { base: 0 }), two.append([batch(0)], { base: 0 })]);

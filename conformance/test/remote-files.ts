@@ -4,8 +4,8 @@ import type { AddressInfo } from 'node:net';
 import { type FileHandle, type FileSystem, nodeFileSystem } from '@robustmq/core';
 
 /**
- * A service that changes files, for an engine that has its data at the other end of a connection.
- * @param fences whether it refuses what comes from a session when it has heard of a later one on the same directory
+ * A service that modifies files, for an engine with remote storage.
+ * @param fences whether to reject a session's requests after seeing a later session on the same directory
  */
 export async function fileServer(fences = true): Promise<{ readonly port: number; close(): Promise<void> }> {
   const newest = new Map<string, number>();
@@ -15,7 +15,7 @@ export async function fileServer(fences = true): Promise<{ readonly port: number
       const pieces: Buffer[] = [];
       for await (const piece of incoming) pieces.push(piece);
       const call: Call = JSON.parse(Buffer.concat(pieces).toString());
-      // one after the other: none is in the middle when a later session begins
+      // run requests one at a time, so that none is in progress when a later session begins
       const done = last.then(async () => {
         const { dir, session } = call;
         if (fences && session < (newest.get(dir) ?? 0))
@@ -46,7 +46,7 @@ export async function fileServer(fences = true): Promise<{ readonly port: number
 async function carryOut({ name, path, to, flags, bytes, position }: Call): Promise<void> {
   if (name === 'rename') await nodeFileSystem.rename(path, to ?? '');
   else if (name === 'unlink' || name === 'mkdir') await nodeFileSystem[name](path);
-  // no power is cut here: what would take long changes nothing
+  // no power cuts are simulated here, so skip the slow syncs
   else if (name !== 'syncDirectory' && name !== 'datasync') {
     const file = await nodeFileSystem.open(path, flags ?? 'r+');
     try {
@@ -72,14 +72,14 @@ interface Call {
 export interface RemoteFilesOptions {
   readonly host: string;
   readonly port: number;
-  /** All paths lie in it. */
+  /** The directory that contains all paths. */
   readonly dir: string;
-  /** A request that takes longer is given up, and a new session begun. */
+  /** A request that takes longer is abandoned, and a new session starts. */
   readonly timeoutMs?: number;
   readonly agent?: Agent;
 }
 
-/** Everything that changes files is a request, and opening one; reading what is open is not. */
+/** Opens and modifies files through requests to the service. Reads of an open file are local. */
 export function remoteFiles({
   host,
   port,
@@ -133,7 +133,7 @@ export function remoteFiles({
 
 let latest = 0;
 
-/** Later than all before it, of other processes, too. */
+/** Returns a session number higher than all earlier ones, including those of other processes. */
 function laterSession(): number {
   latest = Math.max(latest + 1, Date.now() * 1000);
   return latest;

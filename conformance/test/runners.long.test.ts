@@ -7,7 +7,7 @@ describe('with vitest', () => {
   conformance({ describe, it, engine: memory, effort: 0.05 });
 });
 
-// from the command line: cli/cli.long.test.ts
+// cli/cli.long.test.ts covers the command line
 it('runs with node:test, which counts a test for each promise', { timeout: 120_000 }, async () => {
   const file = new URL('node-test/memory.ts', import.meta.url).pathname;
   const { code, stdout } = await node(['--test', '--test-reporter=tap', file]);

@@ -17,7 +17,7 @@ import { checks } from '../src/promises.ts';
 import http from './http-engine.ts';
 import { fileServer } from './remote-files.ts';
 
-const engine = http as EngineDefinition; // the suite's settings are any
+const engine = http as EngineDefinition; // the suite's config is untyped
 
 async function service() {
   const server = await fileServer();
@@ -41,7 +41,7 @@ async function world(more: { adjust?: (context: Given) => Given } = {}): Promise
 
 type Given = Omit<EngineContext, 'health' | 'node' | 'usage'>;
 
-test('what a crash has abandoned can do nothing more: not to the service, nor to Meta', async () => {
+test('an engine abandoned by a crash can no longer reach the service or Meta', async () => {
   const metas: EngineContext['meta'][] = [];
   const harness = await world({
     adjust: (context) => {
@@ -60,13 +60,13 @@ test('what a crash has abandoned can do nothing more: not to the service, nor to
   await expect(metas[0]?.get('x')).rejects.toMatchObject({ code: 'META_UNAVAILABLE' });
   expect(await metas[1]?.get('x')).toBeUndefined();
   expect(harness.link?.requests).toBe(before);
-  // the next life has what was acknowledged, perhaps what was not, and nothing of what came after
+  // the restarted engine has the acknowledged append, perhaps the in-flight one, and nothing from after the crash
   const { end } = await harness.engine.recover('a', { epoch: 2 });
   expect([1, 2]).toContain(end);
   expect(await harness.engine.list({ prefix: '', limit: 9 })).toEqual(['a']);
 });
 
-test('the link is the same over all lives of a world: a fault that was asked for comes in the next one', async () => {
+test('the link persists across restarts, so a planned fault hits the next start', async () => {
   const harness = await world();
   const { link } = harness;
   if (link === undefined) throw new Error('it has no link');
@@ -81,7 +81,7 @@ test('the link is the same over all lives of a world: a fault that was asked for
   await open(harness.engine, { id: 'a' });
 });
 
-test('each world has a medium of its own, and in a workshop each Meta; the same comes back', async () => {
+test('each world, and each Meta in a workshop, has its own medium, which persists across opens', async () => {
   const { options, root } = await service();
   const worlds = [await openServiceWorld(engine, options), await openServiceWorld(engine, options)];
   for (const one of worlds) await open(one.engine, { id: 'a' });
@@ -102,7 +102,7 @@ test('each world has a medium of its own, and in a workshop each Meta; the same 
   for (const one of worlds) await one.dispose();
 });
 
-test('an address that is known only later will do; one that the settings do not name will not', async () => {
+test('a lazily resolved address works, but settings that ignore the address are rejected', async () => {
   const { options } = await service();
   const later = await openServiceShardWorld(engine, { ...options, service: async () => options.service });
   expect(await later.shard.offsets()).toMatchObject({ logStart: 0 });
@@ -112,7 +112,7 @@ test('an address that is known only later will do; one that the settings do not 
   await expect(openServiceWorld(engine, { ...options, settings })).rejects.toThrow('the same for every port');
 });
 
-test('an engine that does not connect where it is told is caught, at the latest when its requests should fail', async () => {
+test('an engine that bypasses the link is caught, at the latest when its requests should fail', async () => {
   const { options } = await service();
   const check = checks.find(({ id }) => id === 'SHARD-210');
   if (check === undefined) throw new Error('there is no such check');

@@ -7,7 +7,7 @@ import { afterAll, describe, it } from 'vitest';
 import http from './http-engine.ts';
 import { fileServer } from './remote-files.ts';
 
-/** Everything, over a connection, with an engine that is known to be sound. */
+/** Runs the whole suite over a connection, with an engine that is known to be correct. */
 const service = await fileServer();
 const root = await mkdtemp(join(tmpdir(), 'robust-service-'));
 afterAll(async () => {
@@ -18,7 +18,7 @@ afterAll(async () => {
 serviceConformance({
   describe,
   it,
-  engine: http as EngineDefinition, // the suite's settings are any
+  engine: http as EngineDefinition, // the suite's config is untyped
   service: { host: '127.0.0.1', port: service.port },
   settings: ({ host, port, world }) => ({ host, port, dir: join(root, world) }),
   module: import.meta.resolve('./http-engine.ts'),

@@ -17,7 +17,7 @@ beforeEach(async () => {
 });
 afterEach(() => rm(root, { recursive: true }));
 
-/** Of an engine whose store is a directory. */
+/** Runs the shelf checks on an engine whose store is a directory. */
 function cardOf(definition: EngineDefinition): Promise<Scorecard> {
   const paths = new WeakMap<Meta, string>();
   let count = 0;
@@ -32,7 +32,7 @@ function cardOf(definition: EngineDefinition): Promise<Scorecard> {
   return runScorecard(definition, { kind: 'engine', open }, { only: ONLY });
 }
 
-/** An engine whose shelf, or whose reader of it, is another one. */
+/** The directory engine with parts of its shelf or archive reader replaced. */
 function spoiled(
   spoil: {
     shelf?(shelf: ArchiveShelf): Partial<ArchiveShelf>;
@@ -51,17 +51,17 @@ function spoiled(
       if (reader === undefined) throw new Error('it has one');
       return { ...reader, ...spoil.reader?.(reader) };
     },
-  } as EngineDefinition; // one that takes its own settings
+  } as EngineDefinition; // it is given a config that matches its schema
 }
 
-describe('checks of a shelf', () => {
-  it('are passed by the smallest engine that has one', async () => {
+describe('the shelf checks', () => {
+  it('pass on a minimal engine with a shelf', async () => {
     const card = await cardOf(spoiled());
     expect(card.failed.map(({ error }) => error.message)).toEqual([]);
     expect(card.passed).toEqual(ONLY);
   });
 
-  it('are not for engines without', async () => {
+  it('are not claimed by engines without a shelf', async () => {
     const definition = memory as EngineDefinition;
     const open = () => openWorld(definition, { config: { windowBytes: 4 * 1024 * 1024 } });
     const card = await runScorecard(definition, { kind: 'engine', open }, { only: ONLY });
@@ -125,13 +125,13 @@ describe('checks of a shelf', () => {
       ['SHARD-294'],
       spoiled({ reader: ({ cluster }) => ({ adopt: async () => ({ incarnation: cluster }) }) }),
     ],
-  ] as const)('see one that %s', async (_, ids, definition) => {
+  ] as const)('catch an engine that %s', async (_, ids, definition) => {
     const card = await cardOf(definition);
     expect(card.failed.map(({ id }) => id)).toEqual(ids);
   });
 });
 
-/** Its places are numbers that only this process knows. */
+/** An engine whose places are indexes into this process's memory. */
 function inMemory(): EngineDefinition {
   let known: unknown[] = [];
   return {

@@ -15,7 +15,7 @@ async function emptyFolder(): Promise<string> {
   return dir;
 }
 
-test('what is written is read again, whether zeros lie over something or behind all', async () => {
+test('written data reads back, whether zeros overwrite data or extend the file', async () => {
   const dir = await emptyFolder();
   const random = new SeededRandom(7);
   const below = (limit: number): number => Math.floor(random.next() * limit);
@@ -38,7 +38,7 @@ test('what is written is read again, whether zeros lie over something or behind 
   expect((await readFile(join(dir, 'a'))).equals(wanted.subarray(0, size))).toBe(true);
 });
 
-test('zeros behind the end take no room', async () => {
+test('zeros past the end take no space', async () => {
   const dir = await emptyFolder();
   const file = await fs.open(join(dir, 'a'), 'wx+');
   const zeros = Buffer.alloc(16 * 1024 * 1024);

@@ -9,9 +9,9 @@ import { checks } from '../src/promises.ts';
 import http from './http-engine.ts';
 import { fileServer } from './remote-files.ts';
 
-const engine = http as EngineDefinition; // the suite's settings are any
+const engine = http as EngineDefinition; // the suite's config is untyped
 
-/** Asks one check of an engine whose store does `onStart` each time it is started again. */
+/** Runs one check on an engine whose store calls `onStart` on each restart. */
 async function ask(id: string, onStart?: (root: string, days: number) => Promise<void>, setsClock = false) {
   let server = await fileServer();
   const root = await mkdtemp(join(tmpdir(), 'robust-service-'));
@@ -46,25 +46,25 @@ const losesAll = async (root: string): Promise<void> => {
   for (const name of await readdir(root)) await rm(join(root, name), { recursive: true });
 };
 
-test('a store that keeps what it has may be started again, also at another port; one that has it in memory is found out', async () => {
+test('a durable store may restart, even on another port, and an in-memory store is caught', async () => {
   expect(await ask('SHARD-303', keeps)).toEqual({ ran: true, facts: { storeRestart: 'shown' } });
   await expect(ask('SHARD-303', losesAll)).rejects.toThrow('after a restart of the store');
 });
 
-test('the card says what nobody could show', async () => {
+test('the scorecard reports what could not be tested', async () => {
   const { ran, facts } = await ask('SHARD-303');
   expect([ran, facts.storeRestart]).toEqual([false, expect.stringMatching(/^not shown: pass --restart-service/)]);
   expect((await ask('SHARD-302')).facts.daysPassed).toMatch(/none for its store/);
 });
 
-test('a store that throws away by its own clock is found out by a start that sets it', async () => {
+test('a store that expires data by its own clock is caught by a restart with the clock set ahead', async () => {
   expect((await ask('SHARD-302', keeps, true)).facts).toEqual({ daysPassed: 400 });
   const forgets = (root: string, days: number): Promise<void> => (days > 1 ? losesAll(root) : keeps());
   await expect(ask('SHARD-302', forgets, true)).rejects.toThrow('400 days later');
   await ask('SHARD-303', forgets, true);
 });
 
-test('the command may leave something in the background, says why it failed, and sets a clock only if it can', async () => {
+test('the restart command may leave a background process, reports why it failed, and sets the clock only if it has {days}', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'robust-command-'));
   onTestFinished(() => rm(dir, { recursive: true }));
   const { restartService, restartServiceAhead } = serviceControlFor(

@@ -8,8 +8,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { fileServer } from './remote-files.ts';
 
 /**
- * testcontainers.md does what it says. The container is a process of this machine with the same face, the server one of
- * the suite's own: the real ones are what the reader has.
+ * Tests the examples in testcontainers.md. The container is replaced by a local stand-in with the same API, and the
+ * server by the suite's own file server.
  */
 const ROOT = join(import.meta.dirname, '../..');
 const GUIDE = readFileSync(join(ROOT, 'conformance/testcontainers.md'), 'utf8');
@@ -78,21 +78,21 @@ async function run(words: readonly string[]): Promise<{ readonly code: unknown; 
 const commands = blocks.filter(({ language }) => language === 'sh').map(({ body }) => body.trim());
 
 describe('conformance/testcontainers.md', { timeout: 300_000 }, () => {
-  it('has the commands that are run here, and no others', () => {
+  it('contains exactly the commands that are run here', () => {
     expect(commands).toEqual([
       'node --test engine.test.ts',
       'npx @robustmq/conformance ./engine.ts --config service.yaml --service 127.0.0.1:9000',
     ]);
   });
 
-  it('proves an engine against a server in a container', async () => {
+  it('tests an engine against a server in a container', async () => {
     const { code, out } = await run(['--test', 'engine.test.ts']);
     expect(code, out).toBe(0);
     expect(out).toContain('SHARD-240');
     expect(Number(/# pass (\d+)|ℹ pass (\d+)/.exec(out)?.slice(1).find(Boolean))).toBeGreaterThan(100);
   });
 
-  it('proves it against a server that is there already', async () => {
+  it('tests an engine against a server that is already running', async () => {
     const server = await fileServer();
     const [, , ...words] = (commands[1] ?? '').replace('127.0.0.1:9000', `127.0.0.1:${server.port}`).split(' ');
     const bin = join(ROOT, 'conformance/bin/robust-conformance.js');

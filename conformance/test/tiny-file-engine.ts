@@ -16,33 +16,33 @@ import {
   StorageError,
 } from '@robustmq/core';
 
-/** What a tiny engine does wrong, if anything. */
+/** Bugs to inject into the tiny engine. */
 export interface Flaws {
-  /** A failed sync is tried again, and believed. */
+  /** Retries a failed sync and trusts the result. */
   readonly retriesSync?: boolean;
-  /** A write that failed is called certainly not applied. */
+  /** Reports a failed write as certainly not applied. */
   readonly failedMeansNone?: boolean;
-  /** After a full disk it goes on at the end of the file. */
+  /** After a full disk, continues writing after the partial write. */
   readonly goesOnBehindTheHalf?: boolean;
-  /** A temporary file that is still there is somebody else's. */
+  /** Fails if a temporary file was left over. */
   readonly trustsNoTemporaryFile?: boolean;
   readonly swallowsWriteErrors?: boolean;
-  /** Nobody is told of an append that failed. */
+  /** Never settles a failed append. */
   readonly hangs?: boolean;
-  /** What has been written counts, whatever is still on its way in front of it. */
+  /** Commits a write without waiting for earlier in-flight writes. */
   readonly commitsByArrival?: boolean;
   readonly syncsLater?: boolean;
-  /** A file that cannot be opened or read is one that is not there, or ends there. */
+  /** Treats a file that cannot be opened or read as missing or empty. */
   readonly takesAFailedReadForTheEnd?: boolean;
-  /** One failed segment takes the others with it. */
+  /** One failed segment fails all the others. */
   readonly failsTogether?: boolean;
-  /** A second promise for each append, which nobody hears. */
+  /** Creates a second promise per append, whose rejection is unhandled. */
   readonly floats?: boolean;
 }
 
 /**
- * The smallest engine whose I/O all goes through `ctx.fs`: a file of frames per segment, and a file that says where it
- * is sealed.
+ * A minimal engine that does all its I/O through `ctx.fs`. Each segment has a file of frames and a file that records
+ * its sealed end.
  */
 export function tinyFileEngine(flaws: Flaws = {}): EngineDefinition {
   return defineEngine({
@@ -58,7 +58,7 @@ export function tinyFileEngine(flaws: Flaws = {}): EngineDefinition {
 interface Sealed {
   readonly end: number;
   readonly epoch: number;
-  /** Of an ingest, whose data lies in a file that nothing but this names. */
+  /** Set for an ingested segment, whose data file is referenced only by this seal. */
   readonly uid?: string;
 }
 
@@ -197,7 +197,7 @@ class TinyEngine implements StorageEngine {
     return first === undefined ? undefined : JSON.parse(first.toString());
   }
 
-  /** The segment up to the first frame that is not whole. */
+  /** Loads the segment up to the first incomplete frame. */
   async load(id: string, sealed?: Sealed): Promise<{ base: number; end: number; state: Uint8Array; batches: Batch[] }> {
     const [first, ...rest] = await this.frames(id, sealed?.uid === undefined ? 'log' : 'in');
     if (first === undefined) throw new StorageError('SEGMENT_UNKNOWN', 'no such segment', { where: id });

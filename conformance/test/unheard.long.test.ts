@@ -3,7 +3,7 @@ import { StorageError } from '@robustmq/core';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { brokenWriter, MEMORY } from '../mutants/mutant.ts';
 
-/** As the command line is: without a test runner that listens, too. */
+/** Removes the test runner's `unhandledRejection` listeners, to match the command line. */
 function withoutTheRunner(): void {
   const listeners = process.listeners('unhandledRejection');
   process.removeAllListeners('unhandledRejection');
@@ -12,8 +12,8 @@ function withoutTheRunner(): void {
   });
 }
 
-describe('a rejection that nobody hears', () => {
-  it('ends neither the process nor what the other checks have to say', async () => {
+describe('an unhandled rejection', () => {
+  it('neither ends the process nor stops the other checks', async () => {
     withoutTheRunner();
     const definition = brokenWriter(MEMORY, () => ({
       append: async () => {
@@ -28,7 +28,7 @@ describe('a rejection that nobody hears', () => {
     expect(card.passed).toEqual(['SHARD-053']);
   });
 
-  it('fails the check that would have passed', async () => {
+  it('fails a check that would otherwise pass', async () => {
     withoutTheRunner();
     const definition = {
       ...MEMORY,

@@ -162,10 +162,10 @@ export interface AccessControl {
   /** @returns whether the rule existed; false for a rule from the configuration */
   deleteRule(rule: AccessRule): Promise<boolean>;
   users(): Iterable<{ readonly name: string; readonly scram: Readonly<Partial<Record<ScramMechanism, ScramKeys>>> }>;
-  /** For `setScramKeys`: `undefined` removes the keys. A new user gets the role `none`. @throws USER_INVALID */
   quotas(): Iterable<Quota>;
   /** Replaces the quota with the same names. A quota without any limit is deleted. @throws QUOTA_INVALID */
   setQuota(quota: Quota): Promise<void>;
+  /** `undefined` removes the keys. A new user gets the role `none`. @throws USER_INVALID */
   setScramKeys(user: string, mechanism: ScramMechanism, keys: ScramKeys | undefined): Promise<void>;
 }
 

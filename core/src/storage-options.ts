@@ -91,6 +91,7 @@ export interface PolicyOptions {
   readonly protectData?: boolean;
 }
 
+/** A node's storage: the adapter that brokers use, and the operations that only the server calls. */
 export interface Storage extends StorageAdapter, Peer {
   status(): StorageStatus;
   /**

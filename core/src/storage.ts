@@ -636,7 +636,11 @@ class NodeStorage implements Storage {
       'Shards that are in memory on this node',
       () => [...this.#shards.logs()].length,
     );
-    metrics.gauge('robust_shards_unavailable', 'Shards that cannot be served', () => this.status().problems.length);
+    metrics.gauge(
+      'robust_shards_unavailable',
+      'Shards that cannot be served',
+      () => [...this.#shards.logs()].filter((log) => log.error !== undefined).length,
+    );
     metrics.gauge('robust_segment_readers_open', 'Open readers of sealed segments', () => readers.size);
     metrics.gauge('robust_wait_timers', 'Timers held by all waiting reads', () => deadlines.timers);
     metrics.gauge('robust_shard_held_bytes', 'Bytes of appends that are not settled', () =>

@@ -5,7 +5,7 @@ import { turnsDuring } from './turns.ts';
 
 const BATCHES = 20;
 
-/** One chunk of batches that each lose a record to the next. */
+/** Yields one chunk in which each batch has a record that the next batch supersedes. */
 async function* chunkOf(codec: Codec): AsyncGenerator<Uint8Array> {
   const batches = Array.from({ length: BATCHES }, (_, i) => {
     const records = ['a', `${i}`].map((key) => ({ timestamp: 1, key: Buffer.from(key), value: Buffer.from('v') }));
@@ -24,24 +24,24 @@ async function pass(codec: Codec, pace?: Pace): Promise<void> {
   expect(stats.recordsDropped).toBe(BATCHES - 1);
 }
 
-it('a pass gives way to the event loop between batches when its time is up', async () => {
+it('a compaction pass yields to the event loop between batches when its time slice ends', async () => {
   let now = 0;
   const tick = { monotonic: () => (now += 20) };
   expect(await turnsDuring(() => pass('none', new Pace(tick)))).toBeGreaterThanOrEqual(2 * BATCHES - 2);
   expect(await turnsDuring(() => pass('none', new Pace({ monotonic: () => 0 })))).toBeLessThan(5);
 });
 
-it.each(['gzip', 'zstd'] as const)('%s is unpacked and packed beside the event loop', async (codec) => {
+it.each(['gzip', 'zstd'] as const)('%s is decompressed and compressed off the event loop', async (codec) => {
   expect(await turnsDuring(() => pass(codec))).toBeGreaterThan(BATCHES);
 });
 
-describe('many small pieces of work', () => {
+describe('many small tasks', () => {
   const tick = () => {
     let now = 0;
     return new Pace({ monotonic: () => (now += 20) });
   };
 
-  it('keep their order, wait for no more than so many at a time, and give way', async () => {
+  it('keep their order, respect the concurrency limit, and yield to the event loop', async () => {
     let atWork = 0;
     let most = 0;
     const work = async (item: number): Promise<number> => {
@@ -53,11 +53,11 @@ describe('many small pieces of work', () => {
     const items = Array.from({ length: 1000 }, (_, i) => i);
     expect(await tick().map(items, work, 8)).toEqual(items.map((item) => 2 * item));
     expect(most).toBe(8);
-    // a look at the clock after 32 steps
+    // the clock is checked every 32 steps
     expect(await turnsDuring(() => tick().map(items, (item) => item))).toBeGreaterThanOrEqual(30);
   });
 
-  it('of several jobs take turns: one of them goes on a turn of the event loop', async () => {
+  it('of several jobs alternate, one per event loop iteration', async () => {
     const order: string[] = [];
     const job = async (name: string, pace: Pace): Promise<void> => {
       for (let i = 0; i < 3; i++) {
@@ -70,7 +70,7 @@ describe('many small pieces of work', () => {
     expect(turns).toBeGreaterThanOrEqual(6);
   });
 
-  it('may take longer, up to a bound, where others keep the event loop for long', async () => {
+  it('get longer time slices, up to a limit, when other work keeps the event loop busy', async () => {
     let now = 0;
     const pace = new Pace({ monotonic: () => now }, 1, 4);
     const pieces: number[] = [];

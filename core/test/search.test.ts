@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { countWhile } from '../src/search.ts';
 
-test('finds where a condition ends, however many it holds for, in few looks', () => {
+test('countWhile finds any boundary in a logarithmic number of probes', () => {
   for (let length = 0; length <= 40; length++)
     for (let end = 0; end <= length; end++) {
       let looks = 0;

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { systemClock } from '../src/system.ts';
 
-it('a timer of more than 24.8 days does not fire at once', async () => {
+it('a timer of more than 24.8 days does not fire immediately', async () => {
   let fired = false;
   const timer = systemClock.timer(2 ** 31 + 5, () => {
     fired = true;
@@ -12,7 +12,7 @@ it('a timer of more than 24.8 days does not fire at once', async () => {
   expect(fired).toBe(false);
 });
 
-it('nor after 24.8 days, but when it is due, unless it was cancelled meanwhile', () => {
+it('a timer of more than 24.8 days fires exactly when due, unless it is cancelled', () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const run = vi.fn();
@@ -25,7 +25,7 @@ it('nor after 24.8 days, but when it is due, unless it was cancelled meanwhile',
   expect(run).toHaveBeenCalledOnce();
 });
 
-it('a timer whose time is over fires without a warning of Node', async () => {
+it('a timer with a negative delay fires without a Node warning', async () => {
   const warn = vi.spyOn(process, 'emitWarning');
   onTestFinished(() => warn.mockRestore());
   await new Promise((resolve) => systemClock.timer(-5, resolve));

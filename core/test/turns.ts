@@ -1,4 +1,4 @@
-/** Turns of the event loop while `run` is at work. */
+/** Counts the event loop iterations during `run`. */
 export async function turnsDuring(run: () => Promise<unknown>): Promise<number> {
   let turns = 0;
   let isDone = false;

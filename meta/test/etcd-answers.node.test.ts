@@ -28,18 +28,18 @@ test.each([
   ['https://etcd.test', 'etcd.test:2379'],
   ['http://[::1]', '[::1]:2379'],
   ['http://[::1]:4001', '[::1]:4001'],
-])('the endpoint %s is at %s', (endpoint, address) => {
+])('the endpoint %s maps to %s', (endpoint, address) => {
   expect(addressOf(endpoint)).toBe(address);
 });
 
-test('the refusal of a learner is no answer: the next member is asked', () => {
+test("a learner's rejection is not definitive, so the next member is tried", () => {
   const refusal = { code: GRPC.failedPrecondition, details: 'etcdserver: rpc not supported for learner' };
   expect(isDefinitiveError(refusal)).toBe(false);
   expect(etcdError(refusal, 'etcd').hint).toContain('voting members');
   expect(isDefinitiveError({ ...refusal, details: 'etcdserver: authentication is not enabled' })).toBe(true);
 });
 
-/** Hangs up on whoever comes, and counts them. */
+/** Starts a server that counts connections and closes them immediately. */
 async function listener() {
   const server = createServer((socket) => {
     found.visits++;
@@ -57,7 +57,7 @@ function ask(endpoint) {
   return etcd.call('KV/Range', { key: Buffer.from('k') }).catch(() => {});
 }
 
-test('etcd is not asked through the HTTP proxy of the environment', async () => {
+test("etcd connections ignore the environment's HTTP proxy", async () => {
   const [etcd, proxy] = [await listener(), await listener()];
   onTestFinished(() => void vi.unstubAllEnvs());
   vi.stubEnv('grpc_proxy', `http://127.0.0.1:${proxy.port}`);
@@ -67,7 +67,7 @@ test('etcd is not asked through the HTTP proxy of the environment', async () => 
   expect(proxy.visits).toBe(0);
 });
 
-test('the name of a member that does not answer is soon looked up again', async () => {
+test('the host name of an unresponsive member is soon resolved again', async () => {
   const { port } = await listener();
   const lookup = vi.spyOn(dns, 'lookup').mockResolvedValue([{ address: '127.0.0.1', family: 4 }]);
   vi.spyOn(dns, 'resolveTxt').mockResolvedValue([]);
@@ -76,7 +76,7 @@ test('the name of a member that does not answer is soon looked up again', async 
   await expect.poll(() => lookup.mock.calls.length, { timeout: 20_000 }).toBeGreaterThan(1);
 });
 
-test('a certificate that is not for the IP address of the endpoint is refused', async () => {
+test("a certificate that does not match the endpoint's IP address is rejected", async () => {
   const pem = (name) => fileURLToPath(new URL(`../../test/certificates/${name}.pem`, import.meta.url));
   const own = { cert: readFileSync(pem('server')), key: readFileSync(pem('server-key')) };
   const server = createTlsServer(own).listen(0, '127.0.0.2');

@@ -29,7 +29,7 @@ const put = (id: string, key: string, guard?: number) => ({
 });
 const codeAndOutcome = (error: unknown) => (isStorageError(error) ? `${error.code} ${error.outcome}` : error);
 
-/** Moves the clock until Meta is well; each try to open again is real I/O. */
+/** Advances the clock until Meta is healthy. Each attempt to reopen does real I/O. */
 async function healed({ meta, clock }: Awaited<ReturnType<typeof faultyMeta>>): Promise<void> {
   while (meta.health().status !== 'ok') {
     await clock.advance(100);
@@ -37,8 +37,8 @@ async function healed({ meta, clock }: Awaited<ReturnType<typeof faultyMeta>>): 
   }
 }
 
-describe('Meta on level after a write that failed', () => {
-  it('opens the database again and goes on, without a restart', async () => {
+describe('Meta on LevelDB after a failed write', () => {
+  it('reopens the database and continues without a restart', async () => {
     const { meta, db } = await faultyMeta();
     await meta.commit(put('a', 'k'));
     db.fault = 'before';
@@ -48,7 +48,7 @@ describe('Meta on level after a write that failed', () => {
     expect(meta.health()).toEqual({ status: 'ok', detail: '' });
   });
 
-  it('tells a caller whose commit got through that it did, and so the watchers', async () => {
+  it('reports a commit that was applied anyway as successful, to the caller and to watchers', async () => {
     const { meta, db } = await faultyMeta();
     await meta.commit(put('a', 'k'));
     const abort = new AbortController();
@@ -67,12 +67,12 @@ describe('Meta on level after a write that failed', () => {
     expect(await watching).toEqual(['put k 2', 'put j 3']);
   });
 
-  it('reads on while the disk takes no writes, and goes on once it does', async () => {
+  it('serves reads while the disk rejects writes, and resumes writes afterwards', async () => {
     const broken = await faultyMeta();
     const { meta, db, clock, dir } = broken;
     await meta.commit(put('a', 'k'));
     const probe = join(dir, 'PROBE');
-    await mkdir(probe); // in the way of the file that is written to find out
+    await mkdir(probe); // blocks the probe file that tests the disk
     db.fault = 'before';
     expect(await meta.commit(put('b', 'k')).catch(codeAndOutcome)).toBe('META_UNAVAILABLE unknown');
     await clock.advance(100_000);
@@ -85,7 +85,7 @@ describe('Meta on level after a write that failed', () => {
     expect(await meta.commit(put('b', 'k', 1))).toEqual({ ok: true, revision: 2 });
   });
 
-  it('shows that it has failed, and tries on its clock until the database opens', async () => {
+  it('reports failed health and retries on a timer until the database opens', async () => {
     const broken = await faultyMeta();
     const { meta, db } = broken;
     await meta.commit(put('a', 'k'));
@@ -103,7 +103,7 @@ describe('Meta on level after a write that failed', () => {
     expect((await meta.get('k'))?.revision).toBe(3);
   });
 
-  it('tells only the caller whose row is damaged', async () => {
+  it('fails only the commit whose row is damaged', async () => {
     const { meta, db } = await faultyMeta();
     await meta.commit(put('a', 'bad'));
     await meta.commit(put('b', 'good'));
@@ -115,7 +115,7 @@ describe('Meta on level after a write that failed', () => {
     expect(await meta.commit(put('e', 'good', 3))).toMatchObject({ ok: true });
   });
 
-  it('finishes the group it is writing when it is closed, and answers CLOSED to what waits behind', async () => {
+  it('finishes the current write group on close, and rejects queued commits with CLOSED', async () => {
     const { meta, db } = await faultyMeta();
     await meta.commit(put('a', 'k'));
     let open = (): void => {};

@@ -1,11 +1,11 @@
 import { Level } from 'level';
 
-/** A real database on a disk that can be told to fail. */
+/** A real database with injectable disk failures. */
 export class FaultyLevel extends Level<string, Uint8Array> {
-  /** Fails each write: before it has done anything, or after all of it. */
+  /** Fails each write, either before or after it is applied. */
   fault: 'before' | 'after' | undefined;
   opens = true;
-  /** Holds each write back. */
+  /** Each write waits for this promise. */
   gate: Promise<void> | undefined;
   onWrite = (): void => {};
 
@@ -23,7 +23,7 @@ export class FaultyLevel extends Level<string, Uint8Array> {
       await write(options);
       if (this.fault === 'after') throw new Error('the sync failed');
     };
-    return batch as never; // the overloads of abstract-level cannot be written down again
+    return batch as never; // abstract-level's overloads cannot be restated here
   }
 
   override async open(): Promise<void> {

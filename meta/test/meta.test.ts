@@ -24,7 +24,7 @@ async function levelMeta(dir: string) {
 
 const text = (value: Uint8Array | undefined) => (value === undefined ? undefined : Buffer.from(value).toString());
 
-describe('Meta on level', () => {
+describe('Meta on LevelDB', () => {
   it('keeps rows, revisions and ids across a restart', async () => {
     const dir = await temporaryDirectory();
     const first = await openLevelMeta({ dir });
@@ -36,13 +36,13 @@ describe('Meta on level', () => {
     expect(text((await second.get('k'))?.value)).toBe('v');
   });
 
-  it('refuses a second opener of the same directory', async () => {
+  it('rejects opening the same directory twice', async () => {
     const dir = await temporaryDirectory();
     await levelMeta(dir);
     await expect(openLevelMeta({ dir })).rejects.toMatchObject({ code: 'DIRECTORY_LOCKED' });
   });
 
-  it('says CORRUPT when a damaged file lost an acknowledged commit', async () => {
+  it('reports CORRUPT when a damaged file lost an acknowledged commit', async () => {
     const dir = await temporaryDirectory();
     const meta = await openLevelMeta({ dir });
     for (let i = 0; i < 50; i++) await meta.commit(put(`id-${i}`, `key-${i}`, 'v'.repeat(200)));
@@ -55,7 +55,7 @@ describe('Meta on level', () => {
     await expect(openLevelMeta({ dir })).rejects.toMatchObject({ code: 'CORRUPT' });
   });
 
-  it.each(['MANIFEST', 'CURRENT', '.ldb'])('says CORRUPT when its %s is gone or cut short', async (name) => {
+  it.each(['MANIFEST', 'CURRENT', '.ldb'])('reports CORRUPT when its %s is missing or truncated', async (name) => {
     for (const damage of [(path: string) => rm(path), (path: string) => truncate(path, 7)]) {
       const dir = await temporaryDirectory();
       for (const id of ['a', 'b']) {
@@ -68,7 +68,7 @@ describe('Meta on level', () => {
     }
   });
 
-  it('says CORRUPT when its manifest is damaged', async () => {
+  it('reports CORRUPT when its manifest is damaged', async () => {
     const dir = await temporaryDirectory();
     const meta = await openLevelMeta({ dir });
     await meta.commit(put('a', 'k', 'v'));

@@ -2,12 +2,12 @@ import { META_LIMITS } from '@robustmq/core';
 import { describe, expect, it } from 'vitest';
 
 /**
- * What the port to Meta promises, asked of one implementation.
- * @param open gives `{ meta }` without any rows. With `compact()` old changes are no longer kept; with `lose()` the
- * answer to the next commit is lost, until the function that it returns has been called.
+ * Tests the Meta interface's contract against one implementation.
+ * @param open returns an empty `{ meta }`. Its `compact()` discards old changes. Its `lose()` loses the response to the
+ * next commit, until the function that it returns is called.
  */
 export function portSuite(name, open) {
-  describe(`the port of Meta over ${name}`, () => {
+  describe(`the Meta interface over ${name}`, () => {
     it('applies a commit only when every guard holds', async () => {
       const { meta } = await open();
       const first = await meta.commit(put('a', 'k', '1', 0));
@@ -32,7 +32,7 @@ export function portSuite(name, open) {
       expect(await value(meta, 'k')).toBe('2');
     });
 
-    it('refuses again what it has refused, though the guard would hold by now', async () => {
+    it('rejects a resent mutation that it rejected before, even if the guard now holds', async () => {
       const { meta } = await open();
       const { revision } = await meta.commit(put('a', 'k', '1', 0));
       const refused = await meta.commit(put('late', 'k', '2', 0));
@@ -43,7 +43,7 @@ export function portSuite(name, open) {
       expect(await meta.get('k')).toBeUndefined();
     });
 
-    it('judges the mutations of commitEach one by one, in order', async () => {
+    it('evaluates the mutations of commitEach one by one, in order', async () => {
       const { meta } = await open();
       const results = await meta.commitEach([put('a', 'x', '1', 0), put('b', 'x', '2', 0), put('c', 'y', '1', 0)]);
       expect(results.map(({ ok }) => ok)).toEqual([true, false, true]);
@@ -56,7 +56,7 @@ export function portSuite(name, open) {
       expect(await value(meta, 'many/7')).toBe('new');
     });
 
-    it('deletes a key that a commit both puts and deletes, and takes the last of two values', async () => {
+    it('deletes a key that a commit both puts and deletes, and keeps the last of two puts', async () => {
       const { meta } = await open();
       await meta.commit(put('a', 'k', '1'));
       await meta.commit({ ...put('b', 'k', '2'), deletes: ['k', 'k', 'never'] });
@@ -79,13 +79,13 @@ export function portSuite(name, open) {
       expect(rest.revision).toBeGreaterThanOrEqual(rest.entries[0].revision);
     });
 
-    it('lists keys of any script', async () => {
+    it('lists keys with any Unicode characters', async () => {
       const { meta } = await open();
       await meta.commit(put('wide', 'user/𠮷田', 'x'));
       expect((await meta.list({ prefix: 'user/' })).entries.map(({ key }) => key)).toEqual(['user/𠮷田']);
     });
 
-    it('shows a watcher each change once, in order, from where it asked', async () => {
+    it('delivers each change to a watcher once, in order, from the requested revision', async () => {
       const { meta } = await open();
       await meta.commit(put('a', 't/1', 'old'));
       const { revision } = await meta.list({ prefix: 't/' });
@@ -97,11 +97,11 @@ export function portSuite(name, open) {
       expect(seen.flat().map(({ type, key }) => `${type} ${key}`)).toEqual(['put t/2', 'delete t/1', 'put t/3']);
       expect(seen).toHaveLength(2);
       expect(seen[1][0]).toMatchObject({ revision: last.revision, value: Buffer.from('v') });
-      // who comes late reads the same
+      // a watcher that starts later gets the same events
       expect(await watched(meta, { prefix: 't/', from: revision }, 3)).toEqual(seen);
     });
 
-    it('says META_COMPACTED to who watches from changes that are no longer kept', async () => {
+    it('fails a watch from a compacted revision with META_COMPACTED', async () => {
       const { meta, compact } = await open();
       const { revision } = await meta.commit(put('a', 'k', '1'));
       for (const id of ['b', 'c']) await meta.commit(put(id, 'k', id));
@@ -110,7 +110,7 @@ export function portSuite(name, open) {
       await expect(late).rejects.toMatchObject({ code: 'META_COMPACTED' });
     });
 
-    it('takes what is at its limits, and refuses what is above', async () => {
+    it('accepts mutations at the limits and rejects larger ones', async () => {
       const { meta } = await open();
       const keys = (count) => Array.from({ length: count }, (_, i) => `k${i}`);
       const puts = keys(META_LIMITS.operations).map((key) => ({ key, value: Buffer.from('v') }));
@@ -136,9 +136,9 @@ export function portSuite(name, open) {
   });
 }
 
-/** Of an implementation whose answers can be lost. */
+/** Tests for implementations whose responses can be lost. */
 export function lostAnswerSuite(name, open) {
-  it(`${name}: a commit whose answer was lost is META_UNAVAILABLE with the outcome unknown, and applied once when it is sent again`, async () => {
+  it(`${name}: a commit whose response is lost fails with META_UNAVAILABLE and outcome unknown, and a retry applies it once`, async () => {
     const { meta, lose } = await open();
     await meta.commit(put('a', 'k', '1', 0));
     const found = await lose();
@@ -161,7 +161,7 @@ async function value(meta, key) {
   return found && Buffer.from(found.value).toString();
 }
 
-/** The changes of each commit, until there are `count`. */
+/** Collects events, grouped by commit, until there are `count` of them. */
 async function watched(meta, options, count) {
   const abort = new AbortController();
   const seen = [];

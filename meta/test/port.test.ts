@@ -32,7 +32,7 @@ async function onLevel() {
   return { meta, compact: () => manyCommits(meta), lose };
 }
 
-/** Both keep the newest changes in memory, 4,000 at most. */
+/** Forces compaction: both implementations keep at most the newest 4,000 changes in memory. */
 async function manyCommits(meta) {
   await meta.commitEach(Array.from({ length: 4001 }, (_, i) => put(`id-${i}`, 'x', `${i}`)));
 }

@@ -1,7 +1,7 @@
 import { silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { NodeLinks } from '@robustmq/proto';
 
-/** Nodes on ports of this machine that know each other's address. */
+/** Local nodes that know each other's addresses. */
 export class LinkedNodes {
   readonly addresses = new Map();
   readonly #open = new Set();

@@ -19,7 +19,7 @@ function framesIn(chunks, limit = 1024) {
 }
 
 describe('Frames', () => {
-  it('are the same in whatever pieces they come', () => {
+  it('decode the same however they are split into chunks', () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 200 })), fc.integer({ min: 1, max: 300 }), (bodies, size) => {
         const bytes = Buffer.concat(bodies.map((body, at) => frame(at, body)));
@@ -31,7 +31,7 @@ describe('Frames', () => {
     );
   });
 
-  it('of which one bit of the header is wrong are refused', () => {
+  it('are rejected if any header bit is flipped', () => {
     const whole = frame(7, Buffer.from('body'));
     for (let bit = 0; bit < 8 * HEADER_BYTES; bit++) {
       const bytes = Buffer.from(whole);
@@ -40,14 +40,14 @@ describe('Frames', () => {
     }
   });
 
-  it('that are larger than allowed, or of a kind that nobody knows, are refused before they are there', () => {
+  it('that are too large or of an unknown kind are rejected before the body arrives', () => {
     const header = { bytes: 1025, kind: KIND.request, more: false, version: 1, correlation: 1 };
     expect(() => framesIn([encodeHeader(header)])).toThrow('a frame of 1025 bytes, the limit is 1024');
     expect(() => framesIn([encodeHeader({ ...header, kind: 99 })])).toThrow(/limit/);
     expect(() => framesIn([encodeHeader({ ...header, bytes: 0, kind: 99 })])).toThrow('unknown kind 99');
   });
 
-  it('of noise are never read', () => {
+  it('are never decoded from random bytes', () => {
     const random = new SeededRandom(1);
     for (let round = 0; round < 2000; round++) {
       const noise = Buffer.from(Array.from({ length: 64 }, () => Math.floor(random.next() * 256)));

@@ -19,7 +19,7 @@ beforeEach(() => {
 });
 afterEach(() => nodes.close());
 
-/** A handler that says what has come, and answers when it is told to. */
+/** A handler that records requests and responds only when released. */
 function held() {
   const arrived = [];
   let release = () => {};
@@ -40,7 +40,7 @@ function held() {
 }
 
 describe('Nodes', () => {
-  it('ask each other, and themselves', async () => {
+  it('call each other and themselves', async () => {
     const [one, two] = [await nodes.start(1), await nodes.start(2)];
     for (const node of [one, two]) node.serve('echo', async (request, from) => bytes(`${from} ${text(request)}`));
     expect(text(await one.call(2, 'echo', bytes('a')))).toBe('1 a');
@@ -51,7 +51,7 @@ describe('Nodes', () => {
     expect(answers.map(text)).toEqual(all.map((i) => `1 ${i}`));
   });
 
-  it('hear of errors as they were', async () => {
+  it('receive errors with all their fields', async () => {
     const [one, two] = [await nodes.start(1), await nodes.start(2)];
     const error = new StorageError('OFFSET_TRIMMED', 'it is gone', {
       where: 't/0',
@@ -77,7 +77,7 @@ describe('Nodes', () => {
     await expect(one.call(2, 'other', bytes(''))).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
   });
 
-  it('give large bodies whole, and small ones overtake them', async () => {
+  it('transfer large bodies intact, and small ones overtake them', async () => {
     const [one, two] = [await nodes.start(1), await nodes.start(2)];
     const order = [];
     two.serve('take', async (request) => {
@@ -96,7 +96,7 @@ describe('Nodes', () => {
     await expect(one.call(2, 'take', Buffer.alloc(32 * MiB))).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   });
 
-  it('work on so many bytes of requests at a time', async () => {
+  it('limit the bytes of requests in progress', async () => {
     const [one, two] = [await nodes.start(1), await nodes.start(2)];
     const { arrived, first, release, handler } = held();
     two.serve('take', handler);
@@ -112,7 +112,7 @@ describe('Nodes', () => {
     expect(arrived).toEqual([20 * MiB, 19 * MiB]);
   });
 
-  it('are certain that nothing was done where nobody listens, and uncertain where the other one went away', async () => {
+  it('report outcome none if the peer is not listening, and unknown if it goes away during the call', async () => {
     const one = await nodes.start(1);
     await expect(one.call(2, 'take', bytes(''))).rejects.toMatchObject({ code: 'NODE_DOWN', outcome: 'none' });
     const two = await nodes.start(2);
@@ -130,7 +130,7 @@ describe('Nodes', () => {
     await expect.poll(() => one.call(2, 'take', bytes('')).then(text, ({ code }) => code)).toBe('again');
   });
 
-  it('give up after a time or by a signal, and the other one hears of it', async () => {
+  it('cancel a call on timeout or abort, and notify the peer', async () => {
     const [one, two] = [await nodes.start(1), await nodes.start(2)];
     const ended = [];
     let came = () => {};
@@ -143,9 +143,9 @@ describe('Nodes', () => {
         }),
       );
     });
-    // so that it goes at once
+    // connect first, so that the next call is sent immediately
     await expect(one.call(2, 'other', bytes(''))).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
-    // time enough to arrive on a busy machine
+    // long enough for the request to arrive on a busy machine
     await expect(one.call(2, 'wait', bytes('late'), { timeoutMs: 500 })).rejects.toMatchObject({ code: 'TIMEOUT' });
     const arrived = new Promise((resolve) => {
       came = () => resolve(undefined);
@@ -160,7 +160,7 @@ describe('Nodes', () => {
     await expect(one.call(2, 'wait', bytes(''), { signal: end.signal })).rejects.toMatchObject({ outcome: 'none' });
   });
 
-  it('send what has no answer, in order, once they are connected', async () => {
+  it('send one-way messages in order once they are connected', async () => {
     const [one, two] = [await nodes.start(1), await nodes.start(2)];
     const got = [];
     two.receive('say', (message, from) => got.push(`${from} ${text(message)}`));
@@ -170,7 +170,7 @@ describe('Nodes', () => {
     expect(got).toEqual(Array.from({ length: 100 }, (_, i) => `1 ${i}`));
   });
 
-  it('say why they do not talk to somebody', async () => {
+  it('explain why they reject a peer', async () => {
     const one = await nodes.start(1);
     const other = await nodes.start(2, { cluster: 'other' });
     await expect(one.call(2, 'x', bytes(''))).rejects.toThrow(/node 1 is of cluster test, node 2 of another one/);
@@ -178,7 +178,7 @@ describe('Nodes', () => {
     await expect(other.call(3, 'x', bytes(''))).rejects.toThrow(/looks for node 3, and this is node 2/);
   });
 
-  it('answer nobody who does not know their secret, and ask nobody', async () => {
+  it('neither answer nor call a peer that does not know the secret', async () => {
     const one = await nodes.start(1);
     one.serve('echo', async (request) => request);
     for (const [id, secret] of [
@@ -190,7 +190,7 @@ describe('Nodes', () => {
       await expect(stranger.call(1, 'echo', bytes(''))).rejects.toThrow(/know the secret/);
       await expect(one.call(id, 'echo', bytes(''))).rejects.toThrow(/know the secret/);
     }
-    // who does not wait for the proof of the other end
+    // a peer that does not wait for the other side's proof
     const { host, port } = nodes.addresses.get(1);
     const socket = connect(port, host);
     const self = { cluster: 'test', node: 4, session: 's' };
@@ -207,7 +207,7 @@ describe('Nodes', () => {
     expect(heard).toMatch(/does not know the secret/);
   });
 
-  it('say so when the other one is too old or too new', async () => {
+  it('report an incompatible protocol version', async () => {
     await nodes.start(1);
     const { host, port } = nodes.addresses.get(1);
     const socket = connect(port, host);
@@ -220,7 +220,7 @@ describe('Nodes', () => {
     await once(socket, 'close');
   });
 
-  it('talk over TLS to those alone whose certificate the authority has signed', async () => {
+  it('accept only TLS peers whose certificate is signed by the authority', async () => {
     const one = await nodes.start(1, { tls: tls('server') });
     const two = await nodes.start(2, { tls: tls('renewed') });
     two.serve('echo', async (request) => request);
@@ -244,7 +244,7 @@ describe('Nodes', () => {
     expect(silent.readableEnded).toBe(true);
   });
 
-  it('cut off who speaks something else, and go on', async () => {
+  it('disconnect a peer that sends garbage, and keep serving', async () => {
     const [one, two] = [await nodes.start(1), await nodes.start(2)];
     two.serve('echo', async (request) => request);
     const { host, port } = nodes.addresses.get(2);
@@ -269,7 +269,7 @@ describe('Nodes', () => {
     expect(text(await one.call(2, 'echo', bytes('still here')))).toBe('still here');
   });
 
-  it('do not wait for one that accepts and says nothing', async () => {
+  it('time out on a peer that accepts the connection but never responds', async () => {
     const one = await nodes.start(1);
     const mute = createServer(() => {});
     mute.listen(0, '127.0.0.1');

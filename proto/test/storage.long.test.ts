@@ -37,8 +37,8 @@ async function start(id) {
 }
 
 /**
- * A way to `address` whose connections are cut after some bytes, in the middle of whatever is on its way.
- * @returns its own address
+ * Starts a proxy to `address` that cuts each connection after a random number of bytes, even mid-message.
+ * @returns the proxy's address
  */
 async function cutting(address, random) {
   const server = createServer((socket) => {
@@ -65,7 +65,7 @@ async function cutting(address, random) {
   return { host: '127.0.0.1', port: server.address().port };
 }
 
-/** Both nodes, the one that owns `t/0` first. */
+/** Starts two nodes and returns the owner of `t/0` and the other node. */
 async function ownerAndOther(overrides = {}) {
   const all = [await start(1), await start(2)];
   const topic = await all[0].storage.createTopic('t', { overrides: { shards: 1, ...overrides } });
@@ -76,7 +76,7 @@ async function ownerAndOther(overrides = {}) {
 }
 
 describe('A shard that another node owns', () => {
-  it('is used as if it were here', async () => {
+  it('behaves like a local shard', async () => {
     const { topic, owner, other } = await ownerAndOther();
     const [there, here] = [other, owner].map(({ storage }) => storage.shard(topic, 0));
     expect(await there.append([batch(['a', 'b'], undefined, 1000)])).toEqual({ base: 0, next: 2, duplicate: false });
@@ -98,7 +98,7 @@ describe('A shard that another node owns', () => {
     expect(await readAll(here)).toEqual(['2:c']);
   });
 
-  it('takes batches as large as its topic allows', async () => {
+  it('accepts batches as large as its topic allows', async () => {
     const { topic, owner, other } = await ownerAndOther({ maxMessageBytes: 6 * 1024 * 1024 });
     const value = 'x'.repeat(5 * 1024 * 1024);
     const shard = other.storage.shard(topic, 0);
@@ -109,7 +109,7 @@ describe('A shard that another node owns', () => {
     expect((await readAll(shard))[1]).toBe('1:small');
   });
 
-  it('tells who waits for it that something has come', async () => {
+  it('wakes waiting readers when records arrive', async () => {
     const { topic, owner, other } = await ownerAndOther();
     const shard = other.storage.shard(topic, 0);
     const reading = shard.read(0, { maxBytes: 1000, maxWaitMs: 60_000 });
@@ -123,7 +123,7 @@ describe('A shard that another node owns', () => {
     expect(['ABORTED', 'OFFSET_BEYOND_END']).toContain(await left);
   });
 
-  it('is followed to its next owner, by who reads and by who appends', async () => {
+  it('is followed to its next owner by readers and writers', async () => {
     const { topic, owner, other } = await ownerAndOther();
     const third = await start(3);
     await soon(() => third.storage.topic('t')).toBeDefined();
@@ -148,7 +148,7 @@ describe('A shard that another node owns', () => {
     expect(seen.every(([from], at) => from === (seen[at - 1]?.[1] ?? 0))).toBe(true);
   });
 
-  it.each([1, 2, 3])('is written once, and read once, whenever connections are cut (seed %i)', async (seed) => {
+  it.each([1, 2, 3])('is written and read exactly once despite cut connections (seed %i)', async (seed) => {
     const random = new SeededRandom(seed);
     const { topic, owner, other } = await ownerAndOther();
     linked.addresses.set(owner.id, await cutting(linked.addresses.get(owner.id), random));
@@ -157,7 +157,7 @@ describe('A shard that another node owns', () => {
     const seen = [];
     const reading = (async () => {
       for (let at = 0; at < values.length; ) {
-        // as readers do, who go on where they were
+        // like a real reader, resume from the same offset after an error
         const read = await shard.read(at, { maxBytes: 3000, maxWaitMs: 60_000 }).catch(() => undefined);
         if (read === undefined) await new Promise((resolve) => setTimeout(resolve, 5));
         else {
@@ -179,7 +179,7 @@ describe('A shard that another node owns', () => {
     expect(seen.every(([from], at) => from === (seen[at - 1]?.[1] ?? 0))).toBe(true);
   });
 
-  it('goes on when its owner dies, and what was on its way is stored once', async () => {
+  it('continues when its owner dies, and in-flight appends are stored once', async () => {
     const { topic, owner, other } = await ownerAndOther();
     const third = await start(3);
     await soon(() => third.storage.topic('t')).toBeDefined();
@@ -194,7 +194,7 @@ describe('A shard that another node owns', () => {
     expect([other.id, 3]).toContain(third.storage.ownerOf(topic, 0).node);
   });
 
-  it('has segments on the disk of a node that others read', async () => {
+  it("lets other nodes read the segments on its owner's disk", async () => {
     const { topic, owner, other } = await ownerAndOther({ engine: 'memory' });
     const shard = owner.storage.shard(topic, 0);
     await shard.append([batch(['a'], undefined, 1000)]);

@@ -10,7 +10,7 @@ async function whileRunning(folder, sets, run) {
   await run(node, async () => (await fetch(`${urlOf(node)}/readyz`)).text()).finally(() => node.stop());
 }
 
-test('a node without an admin warns, and access.adminPassword restores one but replaces none', () =>
+test('a node without an admin warns, and access.adminPassword creates one but never replaces one', () =>
   inFolder(async (folder) => {
     const refused = 'access.anonymous=refused';
     const mayList = async (node, password) =>
@@ -24,7 +24,7 @@ test('a node without an admin warns, and access.adminPassword restores one but r
       });
   }));
 
-test('an audit file that cannot be written is a warning, and its lines wait', () =>
+test('an unwritable audit file causes a warning, and its lines are buffered', () =>
   inFolder((folder) => {
     const file = join(folder, 'missing', 'audit.jsonl');
     return whileRunning(folder, [`access.auditFile=${file}`], async (node, readyz) => {

@@ -1,6 +1,6 @@
 /**
- * Delay, expiry and dead letters: what any protocol sends, every other obeys. A new protocol is a row in `SENDERS` and
- * one in `READERS`.
+ * Checks that delay, expiry and dead letters work between every pair of protocols. To add a protocol, add an entry to
+ * `SENDERS` and one to `READERS`.
  */
 
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -36,20 +36,20 @@ const closing = [];
 
 interface Sender {
   plain(topic: string, value: string): Promise<unknown>;
-  /** By `DELAY_MS`. */
+  /** Sends a message that is delayed by `DELAY_MS`. */
   delayed(topic: string, value: string): Promise<unknown>;
-  /** After `TTL_MS`. */
+  /** Sends a message that expires after `TTL_MS`. */
   expiring(topic: string, value: string): Promise<unknown>;
 }
 
 interface Reader {
-  /** Makes it known, so that what is sent from now on waits for it. */
+  /** Registers the reader, so that messages sent from now on are kept for it. */
   prepare?(topic: string): Promise<unknown>;
-  /** Rejects each message for which `take` says false, and accepts the others. */
+  /** Rejects each message for which `take` returns false, and accepts the others. */
   read(topic: string, take: (value: string) => boolean): Promise<unknown>;
-  /** As `robust.dead.kind` has it. */
+  /** The expected value of `robust.dead.kind`. */
   readonly kind: string;
-  /** Its dead letters go there, whatever the topic says. */
+  /** The reader's own dead letter topic, which overrides the topic's setting. */
   deadLetterTopic?(topic: string): string;
   readonly showsExpired?: true;
 }
@@ -155,7 +155,7 @@ const READERS: Record<string, Reader> = {
       );
     },
   },
-  // its clients give up on a message only after all retries
+  // RocketMQ clients give up on a message only after all retries
   RocketMQ: {
     kind: 'queue',
     deadLetterTopic: (topic) => `.DLQ.${topic}`,
@@ -189,7 +189,7 @@ afterAll(async () => {
 
 const pairs = Object.keys(SENDERS).flatMap((from) => Object.keys(READERS).map((to) => [from, to]));
 
-// they mostly wait
+// the tests mostly wait, so run them all at once
 vi.setConfig({ maxConcurrency: pairs.length });
 
 test.concurrent.for(pairs)('expiry, dead letter and delay: sent by %s, read by %s', async ([from, to], { expect }) => {
@@ -222,7 +222,7 @@ test.concurrent.for(pairs)('expiry, dead letter and delay: sent by %s, read by %
   expect(got.map(({ value }) => value)).toEqual([...(reader.showsExpired ? ['expired'] : []), 'poison', 'delayed']);
 });
 
-/** Until the tests end. */
+/** Repeats `work` until the tests end. */
 function again(work, close = () => {}) {
   let isOver = false;
   const working = (async () => {

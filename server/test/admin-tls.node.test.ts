@@ -19,13 +19,13 @@ async function serialAt(host, port) {
   return serialNumber;
 }
 
-test('a connection that never begins its handshake does not hold up the stop', async () => {
+test('a connection that never begins its handshake does not delay shutdown', async () => {
   const tls = { certificate: pem('server'), key: pem('server-key') };
   const { closed } = await withNode({ sets: [`admin.tls=${JSON.stringify(tls)}`] }, async (node) => {
     const port = portOf(node, 'admin-tls');
     const silent = connect(port, '127.0.0.1').on('error', () => {});
     await once(silent, 'connect');
-    await serialAt('127.0.0.1', port); // so the one before is accepted
+    await serialAt('127.0.0.1', port); // ensures that the earlier connection has been accepted
     return { closed: new Promise((resolve) => silent.once('close', () => resolve('closed'))) };
   });
   expect(await closed).toBe('closed');
@@ -40,8 +40,8 @@ test('each address of localhost gets a renewed certificate', () =>
     const install = (name) =>
       Promise.all([copyFile(pem(name), tls.certificate), copyFile(pem(`${name}-key`), tls.key)]);
     await install('server');
-    // files are looked at every ten seconds
-    const timer = (ms, run) => systemClock.timer(run.name === 'look' ? 50 : ms, run);
+    // certificate files are normally polled every ten seconds
+    const timer = (ms, run) => systemClock.timer(run.name === 'poll' ? 50 : ms, run);
     const clock = { ...systemClock, timer };
     const sets = ['admin.host=localhost', `admin.tls=${JSON.stringify(tls)}`];
     await withNode({ sets, world: { clock } }, async (node) => {

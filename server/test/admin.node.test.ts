@@ -71,7 +71,7 @@ test('a topic is created, described with the origin of each setting, altered, re
     expect(JSON.parse((await ask(topics)).body)).toEqual({ topics: [] });
   }));
 
-test('records go in and come out unchanged: nulls, empty, bytes that are no text, headers', () =>
+test('records round-trip unchanged: nulls, empty values, binary data and headers', () =>
   withNode({}, async (node) => {
     const url = `${urlOf(node)}/api/v1/topics/r/records`;
     const records = [
@@ -100,7 +100,7 @@ test('records go in and come out unchanged: nulls, empty, bytes that are no text
     expect((await ask(`${url}?shard=5`)).status).toBe(404);
   }));
 
-test('input that is wrong gets a 4xx with a code and never harms the node', () =>
+test('invalid input gets a 4xx with an error code and does not harm the node', () =>
   withNode({}, async (node) => {
     const url = urlOf(node);
     const topics = `${url}/api/v1/topics`;
@@ -131,7 +131,7 @@ test('input that is wrong gets a 4xx with a code and never harms the node', () =
     expect((await ask(`${url}/readyz`)).status).toBe(200);
   }));
 
-test('a garbage stream on the admin port is answered or closed, and the node goes on', () =>
+test('garbage on the admin port is answered or disconnected, and the node keeps running', () =>
   withNode({}, async (node) => {
     const { connect } = await import('node:net');
     const port = Number(new URL(urlOf(node)).port);
@@ -141,12 +141,12 @@ test('a garbage stream on the admin port is answered or closed, and the node goe
     expect((await ask(`${urlOf(node)}/readyz`)).status).toBe(200);
   }));
 
-test('every path of the OpenAPI document is there', () =>
+test('every path in the OpenAPI document has a route', () =>
   withNode({}, async (node) => {
     const { paths } = JSON.parse((await ask(`${urlOf(node)}/openapi.json`)).body);
     for (const [path, operations] of Object.entries(paths))
       for (const method of Object.keys(operations as object).filter((name) => name !== 'parameters')) {
-        // events would not end, unless they are refused
+        // request too many topics, so that the endless event stream is rejected
         const { body } = await ask(
           urlOf(node) +
             path

@@ -5,7 +5,7 @@ import { AdminServer } from '../src/admin/server.ts';
 
 const PUBLIC = ['get /livez', 'get /readyz', 'get /openapi.json', 'get /dashboard/{file}'];
 
-/** What each route needs before it asks: a body that is right. */
+/** Valid bodies for the routes that validate the body before checking permissions. */
 const BODIES = {
   'post /api/v1/topics': { name: 't' },
   'post /api/v1/topics/{name}/records': { records: [{ value: 'x' }] },
@@ -21,7 +21,7 @@ const BODIES = {
 };
 BODIES['delete /api/v1/rules'] = BODIES['post /api/v1/rules'];
 
-/** An Admin HTTP behind which there is nothing: whoever acts before it asks fails. */
+/** Starts an Admin API backed by stubs, so that a route fails if it acts before checking permissions. */
 async function serverFor(login) {
   const asked = [];
   const access = {
@@ -39,7 +39,7 @@ async function serverFor(login) {
     committed: async function* () {},
   });
   const status = () => ({ version: '1' });
-  // whose subjects a schema has must be known to ask
+  // the permission check for a schema needs its subjects
   const catalog = {
     names: () => ['s'],
     has: () => true,
@@ -75,7 +75,7 @@ async function serverFor(login) {
   return { ask, asked };
 }
 
-/** As the OpenAPI document lists them, which has all that there are. */
+/** Lists the routes in the OpenAPI document, and checks that it covers all registered routes. */
 async function routes(ask) {
   const { paths } = await (await ask('get', '/openapi.json')).json();
   const listed = Object.entries(paths).flatMap(([path, methods]) =>
@@ -90,7 +90,7 @@ async function routes(ask) {
   return [...listed, 'get /openapi.json'];
 }
 
-test('every route asks before it acts', async () => {
+test('every route checks permissions before it acts', async () => {
   const { ask, asked } = await serverFor({ name: 'nobody', tenant: 'default' });
   for (const route of await routes(ask)) {
     if (PUBLIC.includes(route)) continue;
@@ -98,13 +98,13 @@ test('every route asks before it acts', async () => {
     const [method, path] = route.split(' ');
     const answer = await ask(method, path, BODIES[route]);
     expect([route, asked.length > 0]).toEqual([route, true]);
-    // listings leave out what one may not see
+    // listings omit what the user may not see
     if (answer.status === 200) expect(await answer.text()).toMatch(/^(\{"\w+":\[\]\}|\[\])$/);
     else expect([route, answer.status]).toEqual([route, 403]);
   }
 });
 
-test('who cannot say who it is gets nothing but the health of the node', async () => {
+test('an unauthenticated client can reach only the public routes', async () => {
   const { ask } = await serverFor(undefined);
   for (const route of await routes(ask)) {
     const [method, path] = route.split(' ');
@@ -113,7 +113,7 @@ test('who cannot say who it is gets nothing but the health of the node', async (
   }
 });
 
-test('a page of another site can change nothing with what the browser knows', async () => {
+test("a cross-origin page cannot make changes with the browser's credentials", async () => {
   const { ask } = await serverFor({ name: 'admin', tenant: 'default' });
   const answer = await ask('post', '/api/v1/topics', { name: 't' }, { origin: 'http://example.org' });
   expect(await answer.json()).toMatchObject({ code: 'ORIGIN_NOT_ALLOWED' });

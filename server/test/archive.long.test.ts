@@ -8,7 +8,7 @@ import { type CommandResult, command, inFolder, urlOf } from './node-fixture.ts'
 
 const ENGINE = join(import.meta.dirname, '../../core/test/archive/directory-engine.ts');
 
-/** Archives what has been sealed for a millisecond, and keeps no copies. */
+/** A config that archives segments one millisecond after sealing and keeps no local copies. */
 const configFor = (cwd: string): string => `
 engines:
   cold: { use: ${ENGINE}, path: ${join(cwd, 'cold')} }
@@ -31,7 +31,7 @@ async function start(cwd: string, data: string): Promise<RunningNode> {
   return startNode(config, { logger: silentLogger });
 }
 
-/** A folder with a configuration, and a store that holds ten records of a topic; the node that wrote it has stopped. */
+/** Sets up a folder with a config and an archive of ten records. The node that wrote them has stopped. */
 function withArchive(
   run: (cwd: string, archive: (...words: string[]) => Promise<CommandResult>) => Promise<void>,
 ): Promise<void> {
@@ -100,7 +100,7 @@ test('an archive is listed, read, checked and restored from its store alone', ()
     }
   }));
 
-test('a damaged segment is found by verify, which ends with 1', () =>
+test('verify finds a damaged segment and exits with 1', () =>
   withArchive(async (cwd, archive) => {
     const [cluster = ''] = await readdir(join(cwd, 'cold'));
     const files = join(cwd, 'cold', cluster, 'seg');
@@ -117,13 +117,13 @@ test('a damaged segment is found by verify, which ends with 1', () =>
     expect(out).toMatch(/^audit +0 +0 +\d+ +CORRUPT /m);
     const unlisted = [/^ {2}seg\/stray$/m, /^ {2}seg\/new {2}\(may be newer than the manifest\)$/m];
     for (const line of unlisted) expect(out).toMatch(line);
-    // a restore looks at all of it too
+    // a restore also reports the unlisted objects
     const restored = await archive('restore', '--data', 'new', '--old-cluster-is-gone');
     for (const line of unlisted) expect(restored.out).toMatch(line);
     expect(restored.out).not.toContain('No other objects are in the store');
   }));
 
-test('an archive that is none, or that is not named, is a typed error', () =>
+test('an invalid, unspecified or empty archive gives a typed error', () =>
   inFolder(async (cwd) => {
     await writeFile(join(cwd, 'robust.yaml'), configFor(cwd));
     const archive = (verb = '', ...words: string[]) =>

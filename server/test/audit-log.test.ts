@@ -7,7 +7,7 @@ import { VirtualClock } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import { AuditLog } from '../src/access/audit-log.ts';
 
-test('the audit log has changes and refusals, one line each, wherever its file is moved', async () => {
+test('the audit log has one line per change or refusal, and continues after its file is moved', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'robust-audit-'));
   onTestFinished(() => rm(folder, { recursive: true }));
   const file = join(folder, 'audit.log');

@@ -7,7 +7,7 @@ const CHROME = { 'user-agent': 'Mozilla/5.0 (X11; Linux x86_64) Chrome/140.0', '
 const ADMIN = { authorization: `Basic ${btoa('admin:secret')}` };
 const OPEN = `admin.host="${OPEN_HOST}"`;
 
-/** Asks the node on loopback under another name. `fetch` cannot set Host. */
+/** Sends a request to the node on loopback with a custom Host header, which `fetch` cannot set. */
 function ask(node, host, headers, line = 'GET /api/v1/topics') {
   const [method, path] = line.split(' ');
   const options = { host: '127.0.0.1', port: portOf(node, 'admin'), method, path, headers: { host, ...headers } };
@@ -75,7 +75,7 @@ test('a browser is asked for its password under any name, and gets in with it', 
     expect(await ask(node, 'other.example', { ...CHROME, ...ADMIN })).toBe(200);
   }));
 
-test('on loopback, every request needs a known name', () =>
+test('on loopback, every request needs a known host name', () =>
   withNode({ sets: ['admin.allowedHosts=[mq.example]'] }, async (node) => {
     expect(await ask(node, 'other.example', {})).toBe('HOST_NOT_ALLOWED');
     expect(await ask(node, 'mq.example', CHROME)).toBe(200);

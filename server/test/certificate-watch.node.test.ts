@@ -6,15 +6,15 @@ import { inFolder, urlOf, withNode } from './node-fixture.ts';
 
 const pem = (name: string) => join(import.meta.dirname, `../../test/certificates/${name}.pem`);
 
-test('/readyz warns of an expired link of a chain and of the last authority, until the files are renewed', () =>
+test('/readyz warns of an expired chain certificate and an expired last authority until the files are renewed', () =>
   inFolder(async (folder) => {
     const tls = { certificate: join(folder, 'chain'), key: pem('server-key'), clientAuthorities: join(folder, 'ca') };
     const write = async (file: string, ...names: string[]) =>
       writeFile(file, await Promise.all(names.map((name) => readFile(pem(name)))));
     await write(tls.certificate, 'server', 'expired');
     await write(tls.clientAuthorities, 'expired-authority');
-    const looks = [];
-    const timer = (ms, run) => systemClock.timer(ms, run.name === 'look' && looks.push(run) ? () => {} : run);
+    const polls = [];
+    const timer = (ms, run) => systemClock.timer(ms, run.name === 'poll' && polls.push(run) ? () => {} : run);
     const clock = { ...systemClock, timer };
     const sets = [`brokers.mqtt.listeners=${JSON.stringify([{ port: 0 }, { port: 0, tls }])}`];
     await withNode({ sets, world: { clock } }, async (node) => {
@@ -27,7 +27,7 @@ test('/readyz warns of an expired link of a chain and of the last authority, unt
       ]);
       await write(tls.certificate, 'server');
       await write(tls.clientAuthorities, 'expired-authority', 'authority');
-      for (const look of looks.splice(0)) look();
+      for (const poll of polls.splice(0)) poll();
       expect(await readyz()).toBe('ok\n');
     });
   }));

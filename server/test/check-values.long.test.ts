@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { configWarnings } from '../src/node/config-issues.ts';
 import { command, inFolder } from './node-fixture.ts';
 
-/** `DIR` is a folder with the text file `r.yaml`. */
+/** Runs in a folder that contains the file `r.yaml`. The variable `DIR` names that folder. */
 function withFile(yaml, run, more = {}) {
   return inFolder(async (cwd) => {
     await writeFile(join(cwd, 'r.yaml'), yaml);
@@ -56,7 +56,7 @@ test.each([
   [rule('name: a, host: "${UNSET}"'), 'UNSET is not set'],
   ['access: { adminPassword: ${UNSET} }', 'UNSET is not set'],
   ['brokers: { kafka: { advertised: "${EMPTY}:27092" } }', 'EMPTY is empty'],
-])('check fails on %s, and a start loads it with a warning', (yaml, cause) =>
+])('check fails on %s, and start loads it with a warning', (yaml, cause) =>
   withFile(yaml, async (options) => {
     const { code, error } = await check(options);
     expect([code, ...error.trimEnd().split('\n')]).toEqual([3, expect.stringContaining(cause)]);
@@ -85,7 +85,7 @@ test.each([
   'access: { tokens: { keys: "${A}" } }',
   etcd('endpoints: ["https://a"], tls: { certificate: "${A}", key: "${A}" }'),
   'engines: { c: { use: s3, bucket: "${SECRET}" } }',
-])('a key in place of its path is not quoted: %s', async (yaml) => {
+])('a private key given instead of its path is not echoed: %s', async (yaml) => {
   const pem = '-----BEGIN PRIVATE KEY-----\nhunter2';
   const { code, error } = await withFile(yaml, check, { A: pem, SECRET: pem });
   expect(code).toBe(3);
@@ -101,7 +101,7 @@ test('a number in engineSettings may come from a variable', () =>
     },
   ));
 
-test('never is accepted by every retention in the configuration', () =>
+test('every retention setting accepts the value never', () =>
   withFile(
     `defaults: { retention: never, deleteRetentionMs: never, maxCompactionLagMs: never, archive: { keepLocal: never } }
 topics: [{ match: a, retention: { ms: never, bytes: Never }, messageTtlMs: never }]

@@ -17,7 +17,7 @@ async function check(yaml) {
 }
 
 test.each([
-  ['topics: [{ match: "*", archive: { to: memory } }]', /r\.yaml:1:10: topics\[0\]: engine memory keeps nothing/],
+  ['topics: [{ match: "*", archive: { to: memory } }]', /r\.yaml:1:10: topics\[0\]: engine memory loses its data/],
   ['defaults: { maxMessageBytes: 20MB }', /defaults: maxMessageBytes is 20000000, engine local takes/],
   ['engines: { c: { use: s3, bucket: abc, endpoint: "127.0.0.1:9000" } }', /engines\.c: endpoint is 127.*http:\/\//],
   ['engines: { c: { use: s3, bucket: "s3://abc/x" } }', /engines\.c: bucket is s3:\/\/abc\/x.*prefix/],
@@ -42,11 +42,11 @@ test.each([
   ['access: { tokens: { keys: no.pem } }', /r\.yaml:1:\d+: access\.tokens\.keys: ENOENT/],
   ['admin: { tls: { certificate: no.pem, key: no.pem } }', /admin\.tls\.certificate: ENOENT.*'no\.pem'\. Give PEM/],
   ['brokers: { rocketmq: { port: 9876 } }', /9876 is also the port of brokers\.rocketmq\.port/],
-])('check refuses what a start or the first use would: %s', async (yaml, message) => {
+])('check rejects what would fail at startup or first use: %s', async (yaml, message) => {
   expect(await check(yaml)).toMatchObject({ code: 3, text: expect.stringMatching(message) });
 });
 
-test('check takes rules that overlap in part, and those that end in a rule for all', async () => {
+test('check accepts partly overlapping rules and a final catch-all rule', async () => {
   const rules = '{ match: "a*" }, { match: "*a" }, { match: "?b" }, { match: "*b" }, { match: "*", engine: memory }';
   expect(await check(`topics: [${rules}]`)).toMatchObject({ code: 0 });
 });
@@ -54,6 +54,6 @@ test('check takes rules that overlap in part, and those that end in a rule for a
 test.each([
   'brokers: { mqtt: { listeners: [{ host: 0.0.0.0, port: 1, insecure: true }] } }',
   '{ access: { anonymous: refused }, brokers: { mqtt: { listeners: [{ host: 0.0.0.0, port: 1 }] } } }',
-])('other machines come in where they have to say who they are, or where that was asked for: %s', async (yaml) => {
+])('a public listener is accepted if it requires authentication or is marked insecure: %s', async (yaml) => {
   expect(await check(yaml)).toMatchObject({ code: 0 });
 });

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { COMMANDS } from '../src/cli/commands.ts';
 import { command, inFolder, withNode } from './node-fixture.ts';
 
-test('every verb has help that names its flags', async () => {
+test("every command's help lists its flags", async () => {
   for (const verb of COMMANDS) {
     const { code, out } = await command([...verb.name.split(' '), '--help']);
     expect(code).toBe(0);
@@ -12,7 +12,7 @@ test('every verb has help that names its flags', async () => {
   }
 });
 
-test('the manual page and each completion name every verb and every flag', async () => {
+test('the manual page and each completion script list every command and flag', async () => {
   const texts = await Promise.all(
     [['man'], ['completion', 'bash'], ['completion', 'zsh'], ['completion', 'fish']].map((words) => command(words)),
   );
@@ -22,13 +22,13 @@ test('the manual page and each completion name every verb and every flag', async
         expect(out).toContain(word.replaceAll('-', out.startsWith('.TH') ? '\\-' : '-'));
 });
 
-test('the unit for systemd starts this installation with the configuration that is named', async () => {
+test('the systemd unit starts this installation with the given configuration', async () => {
   const env = { ROBUST_SERVER_COMMAND: 'bin/robust-server' };
   const { out } = await command(['systemd', '-c', 'my node.yaml', '--set', 'node.id=7'], { cwd: '/opt/mq', env });
   expect(out).toContain(
     'ExecStart=/opt/mq/bin/robust-server start --config "/opt/mq/my node.yaml" --data /var/lib/robustmq --set node.id=7\n',
   );
-  // systemd-analyze verify refuses a unit that names a manual page which is not installed
+  // systemd-analyze verify rejects a unit that refers to a manual page that is not installed
   expect(out).not.toContain('man:');
 });
 
@@ -98,7 +98,7 @@ test('config print, schema and engines ls work without a node', async () => {
   );
 });
 
-test('config print covers secrets, also where it says where they came from', async () => {
+test('config print masks secrets, including with --origin', async () => {
   const set = (value: string): string[] => ['--set', `engines.cold.${value}`];
   const words = ['config', 'print', ...set('use=s3'), ...set('bucket=archive'), ...set('accessKeyId=me')];
   for (const shape of [[], ['--origin'], ['--json'], ['--json', '--origin']]) {
@@ -133,7 +133,7 @@ test('topic get shows the newest record of a key, or says why there is none', ()
     expect((await run('topic', 'get', 'settings', '$', '--base64')).error).toMatch(/^REQUEST_INVALID/);
   }));
 
-test('the verbs for topics and records do what they say on a running node', () =>
+test('the topic and record commands work on a running node', () =>
   withNode({}, async (node) => {
     const run = (...words: string[]): Promise<{ code: number; out: string; error: string }> => command(words, { node });
     expect((await run('topic', 'ls')).out).toMatch(/^No topics yet/);
@@ -177,7 +177,7 @@ test('the verbs for topics and records do what they say on a running node', () =
     expect((await run('status')).out).toMatch(/^ready, version /);
   }));
 
-test('sub waits for what comes, and control-C ends it with 0', () =>
+test('sub waits for new records, and exits with 0 on Ctrl-C', () =>
   withNode({}, async (node) => {
     await command(['pub', 't', 'first'], { node });
     const stop = new AbortController();
@@ -189,3 +189,9 @@ test('sub waits for what comes, and control-C ends it with 0', () =>
     stop.abort();
     expect((await waiting).code).toBe(0);
   }));
+
+test('a missing password file is a usage error that names the file', async () => {
+  const { code, error } = await command(['user', 'add', 'ann', '--password-file', 'no-such-file']);
+  expect(code).toBe(2);
+  expect(error).toContain("no-such-file can't be read: ENOENT");
+});

@@ -16,7 +16,7 @@ async function offsets(node) {
   return node.storage.shard(topic, 0).offsets();
 }
 
-test('a clock 90 days ahead deletes nothing before the operator has said that it is right, and over a restart', () =>
+test('a clock 90 days ahead deletes nothing until the operator accepts it, even across a restart', () =>
   inFolder(async (folder) => {
     const first = await start(folder, 0);
     const topic = await first.storage.ensureTopic('orders');
@@ -47,7 +47,7 @@ test('a clock 90 days ahead deletes nothing before the operator has said that it
     await accepted.stop();
   }));
 
-test('a clock that is back deletes again by itself', () =>
+test('deletion resumes automatically when the clock is corrected', () =>
   inFolder(async (folder) => {
     for (const [aheadMs, warnings] of [
       [0, 0],
@@ -61,7 +61,7 @@ test('a clock that is back deletes again by itself', () =>
     }
   }));
 
-test('what is appended by a clock that is years behind, as before NTP has answered, is not old once that is right', () =>
+test('records appended while the clock is years behind, as before NTP syncs, do not expire when it is corrected', () =>
   inFolder(async (folder) => {
     await (await start(folder, 0)).stop();
     const clock = { ...systemClock, shift: -20 * 365 * DAY, wall: () => systemClock.wall() + clock.shift };
@@ -76,7 +76,7 @@ test('what is appended by a clock that is years behind, as before NTP has answer
     await node.stop();
   }));
 
-/** So many rounds of upkeep have begun and ended. */
+/** Waits for `count` maintenance rounds. */
 async function rounds(node, count) {
   for (let done = 0, last = Number.POSITIVE_INFINITY; done < count; ) {
     const { lastProgressMs } = node.status().loops.find(({ name }) => name === 'upkeep');

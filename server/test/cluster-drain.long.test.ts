@@ -8,7 +8,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { SMALL } from '../../engines/journal/test/ensemble.ts';
 import { command, configIn, urlOf } from './node-fixture.ts';
 
-/** Nodes with a journal over one Meta, and a topic `single` with one replica and a record in each shard. */
+/** Starts journal nodes that share a Meta, with a topic `single` that has one replica and a record in each shard. */
 async function startCluster(size) {
   const folder = await mkdtemp(join(tmpdir(), 'cluster-drain-'));
   const meta = new MemoryMeta();
@@ -47,7 +47,7 @@ test('drain --decommission returns when the node can be removed without a loss',
   expect((await run('drain', '2', '--force')).error).toMatch(/^QUORUM_AT_RISK: node 2 is drained, but stopping it/m);
   await run('drain', '2', '--undo');
   await nodes[2].stop();
-  // draining node 2 began to move its replicas, and a segment has two until the surplus one is dropped
+  // draining node 2 started moving its replicas, and a segment has two until the extra one is dropped
   await expect
     .poll(async () => (await run('status')).out)
     .toMatch(/Node 3 was stopped for its decommission(.|\n)*Only one replica.*\n.*\nsingle +0-11 /);
@@ -55,7 +55,7 @@ test('drain --decommission returns when the node can be removed without a loss',
   for (const shard of shards) expect((await shard.read(0, { maxBytes: 1000 })).next).toBe(1);
 });
 
-test('remove refuses a node with last copies, and status and /readyz show what a forced one has lost', async () => {
+test('remove rejects a node with last copies, and status and /readyz show what a forced removal lost', async () => {
   const { nodes, run } = await startCluster(3);
   await nodes[2].stop();
   expect((await run('remove', '3', '--machine-is-off')).error).toMatch(

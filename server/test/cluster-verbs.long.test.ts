@@ -9,7 +9,7 @@ import { command, FREE_PORTS, inFolder, withNode } from './node-fixture.ts';
 const founded = async (run) =>
   withNode({ sets: [`meta.port=${await freePort()}`], world: { begin: { kind: 'init' } } }, run);
 
-test('the nodes of a cluster are shown; what cannot be done with one says why', () =>
+test('the cluster commands show the nodes and explain invalid operations', () =>
   founded(async (node) => {
     const run = (...words) => command(['cluster', ...words], { node });
     await node.storage.createTopic('orders', { overrides: { shards: 3 } });
@@ -40,7 +40,7 @@ test('the nodes of a cluster are shown; what cannot be done with one says why', 
       expect((await run(...words)).error, words.join(' ')).toMatch(error);
   }));
 
-test('rules of one configuration hold for all nodes once somebody says so', () =>
+test("one node's topic rules take effect for the cluster once they are applied", () =>
   founded(async (node, folder) => {
     const file = join(folder, 'robust.yaml');
     await writeFile(file, 'topics: [{ match: "fast.*", engine: memory }]\n');
@@ -57,7 +57,7 @@ test('rules of one configuration hold for all nodes once somebody says so', () =
     expect((await node.storage.createTopic('fast.1')).settings.engine).toBe('memory');
   }));
 
-test('a node alone has no cluster', () =>
+test('a standalone node rejects cluster commands', () =>
   withNode({}, async (node) => {
     expect((await command(['cluster', 'status'], { node })).error).toMatch(/^NOT_SUPPORTED: .*--cluster init/);
   }));
@@ -67,7 +67,7 @@ test.each([
   ['start', '[meta, brocker]', /^CONFIG_\w+ .*broker/],
   ['start', '[journal]', /^ROLES_INVALID: .*cannot run alone/],
   ['cluster init', '[broker, journal]', /^ROLES_INVALID: .*can only join/],
-])('%s with the roles %s says what is wrong', (verb, roles, error) =>
+])('%s with the roles %s explains the error', (verb, roles, error) =>
   inFolder(async (cwd) => {
     const sets = [...FREE_PORTS, `roles=${roles}`].flatMap((set) => ['--set', set]);
     expect((await command([...verb.split(' '), ...sets], { cwd })).error).toMatch(error);

@@ -14,7 +14,7 @@ import { command, configIn, portOf, urlOf } from './node-fixture.ts';
 const pem = (name) => fileURLToPath(new URL(`../../test/certificates/${name}.pem`, import.meta.url));
 const tls = { certificate: pem('server'), key: pem('server-key'), clientAuthorities: pem('authority') };
 
-/** Two whole nodes in this process over one Meta, which trust each other by certificates. */
+/** Two complete nodes in this process that share a Meta and authenticate each other with certificates. */
 const meta = new MemoryMeta();
 const folder = await mkdtemp(join(tmpdir(), 'robust-cluster-'));
 const nodes = [];
@@ -46,7 +46,7 @@ async function connect(node) {
   return client;
 }
 
-test('what is published on one node reaches the subscribers of both, once', async () => {
+test('a message published on one node reaches the subscribers of both exactly once', async () => {
   const at = { one: await connect(nodes[0]), two: await connect(nodes[1]) };
   const got = [];
   for (const [name, client] of Object.entries(at)) {
@@ -64,7 +64,7 @@ test('what is published on one node reaches the subscribers of both, once', asyn
   expect(got.toSorted()).toEqual(expected.toSorted());
 });
 
-test('the Admin HTTP of each node writes to all shards, and reads them', async () => {
+test("each node's Admin API writes and reads all shards", async () => {
   await nodes[0].storage.createTopic('orders');
   await expect.poll(() => nodes[1].storage.topic('orders')).toBeDefined();
   const records = [0, 1, 2, 3].map((shard) => ({ shard, value: `${shard}` }));
@@ -83,7 +83,7 @@ test('the Admin HTTP of each node writes to all shards, and reads them', async (
     }
 });
 
-test('each node lists the clients of both, and ends the connection of any', async () => {
+test('each node lists the clients of both, and can disconnect any of them', async () => {
   const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${portOf(nodes[1], 'mqtt')}`, {
     clientId: 'there',
     reconnectPeriod: 0,
@@ -107,7 +107,7 @@ test('each node shows, moves and deletes the consumer groups of both', async () 
   const groups = ['a', 'b', 'c', 'd', 'e', 'f'];
   const shard = { topic: 'read', partition: 0 };
   const wires = await Promise.all(nodes.map((node) => KafkaWire.open(portOf(node, 'kafka'))));
-  // one of the two answers for it
+  // one of the two nodes is the group's coordinator
   const commit = async (group) => {
     const member = { group, generation: -1, memberId: '' };
     return Promise.all(wires.map((wire) => commitOffset(wire, member, shard, 0)));
@@ -126,7 +126,7 @@ test('each node shows, moves and deletes the consumer groups of both', async () 
   expect((await command(['group', 'describe', 'a'], { node: nodes[0] })).error).toMatch(/^GROUP_UNKNOWN/);
 });
 
-test('each node tells of the archives, sizes and sessions of both', async () => {
+test('each node reports the archives, sizes and sessions of both', async () => {
   const overrides = { engine: 'memory', shards: 32, archive: { to: 'local' } };
   await nodes[0].storage.createTopic('spread', { overrides });
   await expect.poll(() => nodes[1].storage.topic('spread'), SOON).toBeDefined();
@@ -147,8 +147,8 @@ test('each node tells of the archives, sizes and sessions of both', async () => 
   }
 });
 
-// the last one: it stops a node
-test('a delayed message is listed and cancelled on another node than took it, wherever it waits', async () => {
+// The final test in this file stops a node, so it must stay last.
+test('a delayed message can be listed and cancelled on any node, wherever it is stored', async () => {
   const later = async (node, ...words) => (await command(['later', ...words], { node })).out;
   const client = await connect(nodes[0]);
   const got = [];
@@ -166,7 +166,7 @@ test('a delayed message is listed and cancelled on another node than took it, wh
   expect(await later(nodes[1], 'ls')).toBe('No delayed messages are pending.\n');
 });
 
-test('what waits for a node that is down is said to be missing, and the other shards are searched', async () => {
+test('data on a node that is down is reported as missing, and the other shards are still searched', async () => {
   const [node] = nodes;
   const topic = await node.storage.createTopic('halved', { overrides: { engine: 'local', shards: 16 } });
   const ownedBy = (id) => node.storage.shards(topic).flatMap(({ index, owner }) => (owner === id ? index : []));

@@ -11,7 +11,7 @@ async function forecasts(...words: string[]) {
     lines.find((line: { how: string; instance: string }) => line.how === how && line.instance === instance).forecast;
 }
 
-test('says what a load costs on each engine, written and archived', async () => {
+test('reports what a load costs on each engine, written and archived', async () => {
   const words = ['cost', ...COLD, '--load', '2MiB/s', '--nodes', '3', '--topics', '40'];
   const { code, out, error } = await command(words);
   expect(code, error).toBe(0);
@@ -21,7 +21,7 @@ test('says what a load costs on each engine, written and archived', async () => 
   expect(out).toContain('Retention: 7d.');
 });
 
-test('goes by the load, the prices, the budget and the settings of the topic', async () => {
+test("depends on the load, the prices, the budget and the topic's settings", async () => {
   const plain = await forecasts('--load', '2MiB/s');
   expect((await forecasts('--load', '4MiB/s'))('written').storedBytes).toBe(2 * plain('written').storedBytes);
   expect(plain('archived').putsPerHour).toBeLessThan(plain('written').putsPerHour / 10);
@@ -32,7 +32,7 @@ test('goes by the load, the prices, the budget and the settings of the topic', a
   const month = await forecasts('--load', '2MiB/s', '--retention', '70d');
   expect(month('written').storedBytes).toBe(10 * plain('written').storedBytes);
 
-  // the rule that a topic of this name comes under
+  // the rule that matches the topic name applies
   const rule = ['--set', 'topics=[{match: "orders.*", retention: {ms: 1d}, archive: {to: cold, after: 1h}}]'];
   const ruled = await forecasts('--load', '2MiB/s', ...rule, '--topic', 'orders.eu');
   expect(ruled('written').storedBytes).toBeCloseTo(plain('written').storedBytes / 7, 0);
@@ -52,7 +52,7 @@ describe('a topic with an archive', () => {
     return JSON.parse(out).kept;
   };
 
-  test('is told first, as it is configured: the newest on its own engine, the rest in the archive, and the sum', async () => {
+  test('is reported first, as configured: recent data on its own engine, the rest in the archive, and the total', async () => {
     const words = ['--load', '2MiB/s', ...rule('{to: cold, after: 10m, keepLocal: 1h}'), '--topic', 'orders.eu'];
     const { code, out, error } = await command(['cost', ...COLD, ...words]);
     expect(code, error).toBe(0);
@@ -67,13 +67,13 @@ describe('a topic with an archive', () => {
     expect(out).toMatch(/^cold +s3 +older than 10m +[1-9]/m);
   });
 
-  test('has its newest for the longer of after and keepLocal, and data older than after in the archive', async () => {
+  test('keeps local data for the longer of after and keepLocal, and data older than after in the archive', async () => {
     const { local, archive, perMonth } = await kept('{to: cold, after: 10m, keepLocal: 1h}');
     const empty = (await forecasts('--load', '1B/s', '--retention', '1s'))('written', 'local').storedBytes;
     expect(local).toMatchObject({ instance: 'local', how: 'written' });
     expect(local.forecast.storedBytes).toBeCloseTo(HOUR + empty, -1);
     expect(archive).toMatchObject({ instance: 'cold', how: 'archived' });
-    // the 50 minutes between are in both
+    // data between 10 and 60 minutes old is stored in both
     expect(archive.forecast.storedBytes).toBe((7 * 24 - 1 / 6) * HOUR);
     const totals = [local, archive].map(({ forecast }) => forecast.requestsPerMonth + forecast.storagePerMonth);
     expect(perMonth).toBeCloseTo((totals[0] ?? 0) + (totals[1] ?? 0));
@@ -86,7 +86,7 @@ describe('a topic with an archive', () => {
     expect(short.archive.forecast.storedBytes).toBe(HOUR);
   });
 
-  test('has no such line where nothing is archived, or nothing gets old enough', async () => {
+  test('has no such line if nothing is archived or no data gets old enough', async () => {
     expect(await kept('{to: none}')).toBeUndefined();
     expect(await kept('{to: cold, after: 2h}', '--retention', '2h')).toBeUndefined();
     const { out } = await command(['cost', ...COLD, '--load', '2MiB/s']);
@@ -112,9 +112,9 @@ test('compares engines for the same load, at list prices', async () => {
   };
   expect(ofMonth('cold')).toEqual({ storedBytes: held, perGb: expect.closeTo(0.023) });
   expect(ofMonth('my-hdfs')).toEqual({ storedBytes: held, perGb: expect.closeTo(0.135) });
-  // beside the segments each node has the files of its write-ahead log
+  // each node also stores its write-ahead log files
   expect(ofMonth('my-local-file')).toEqual({ storedBytes: held + 2 * 4 * 2 ** 26, perGb: expect.closeTo(0.08) });
-  // what does not fit is not kept
+  // data beyond the memory limit is not kept
   expect(ofMonth('my-memory')).toEqual({ storedBytes: 2 * 2 ** 30, perGb: expect.closeTo(4.9) });
   const dear = await forecasts(...load, '--set', 'engines.my-local-file.prices.perGbMonth=0.8');
   expect(dear('written', 'my-local-file').storagePerMonth).toBeCloseTo(
@@ -122,21 +122,21 @@ test('compares engines for the same load, at list prices', async () => {
   );
 });
 
-test('says what an engine has no room for, in place of making it look cheap', async () => {
+test('reports when an engine cannot hold the data, instead of making it look cheap', async () => {
   const { out } = await command(['cost', ...COLD, '--load', '2MiB/s']);
   expect(out).toMatch(/^memory, written: .* it holds only the newest 2m$/m);
   expect(out).toMatch(/^memory .* 2m only *$/m);
   expect(out).toMatch(/^local +local-file .* 7d *$/m);
 });
 
-test('knows what storage classes and keys add to the bill of S3', async () => {
+test('includes the S3 costs of storage classes and KMS keys', async () => {
   const ofLoad = async (load: string, ...words: string[]) =>
     (await forecasts('--load', load, '--retention', '60d', ...words))('archived');
   const archived = (...words: string[]) => ofLoad('2MiB/s', ...words);
   const inClass = (name: string) => ['--set', `engines.cold.storageClass=${name}`];
   const plain = await archived();
   const rare = await archived(...inClass('STANDARD_IA'));
-  // 0.0125 in place of 0.023, twice as much a PUT, and a price for what is read
+  // 0.0125 instead of 0.023 per GB, twice the price per PUT, and a retrieval fee
   expect(rare.storagePerMonth / plain.storagePerMonth).toBeCloseTo(0.0125 / 0.023);
   expect(rare.requestsPerMonth).toBeGreaterThan(plain.requestsPerMonth * 1.5);
   expect(rare.perGbRead).toBeCloseTo(0.01);
@@ -150,7 +150,7 @@ test('knows what storage classes and keys add to the bill of S3', async () => {
     await ofLoad('1KiB/s', ...small, ...inClass('STANDARD_IA')),
   ];
   expect(littleRare.storagePerMonth).toBeGreaterThan(littlePlain.storagePerMonth);
-  // 0.003 for 1,000 requests to KMS, where a PUT is 0.005
+  // 1,000 KMS requests cost 0.003, and 1,000 PUTs cost 0.005
   const keyed = await archived('--set', 'engines.cold.serverSideEncryption=aws:kms');
   const requests = 730 * (plain.putsPerHour + plain.getsPerHour);
   expect(keyed.requestsPerMonth - plain.requestsPerMonth).toBeCloseTo(requests * 0.000003, 1);

@@ -34,7 +34,7 @@ const WRONG_CERTIFICATES = {
 
 const own = ({ certificate }) => certificate && { cert: pem(certificate), key: pem(`${certificate}-key`) };
 
-/** Each resolves for who is let in. */
+/** One client per protocol. Each resolves if the credentials are accepted. */
 const DOORS = {
   async kafka(credentials, { port, isSecure }) {
     const { user, password, token: value } = credentials;
@@ -44,7 +44,7 @@ const DOORS = {
       brokers: [`127.0.0.1:${port}`],
       logLevel: logLevel.NOTHING,
       retry: { retries: 0 },
-      // its own are a second and ten
+      // kafkajs defaults to 1 s and 10 s
       connectionTimeout: 60_000,
       authenticationTimeout: 60_000,
       sasl,
@@ -112,7 +112,7 @@ test.each([
   ['password or token', RIGHT, WRONG, [...PLAIN_DOORS, ...TLS_DOORS], tls],
   ['certificate', { certificate: { certificate: 'client' } }, WRONG_CERTIFICATES, TLS_DOORS, mutual],
 ])(
-  'each listener lets in who has a right %s until it is revoked, and nobody else',
+  'each listener accepts a valid %s until it is revoked, and nothing else',
   async (_, right, wrong, doors, by) => {
     await inFolder(async (folder) => {
       await writeFile(join(folder, 'key.pem'), await exportSPKI(publicKey));
@@ -143,7 +143,7 @@ test.each([
         expect(await enter(node, right)).toEqual(everywhere(told(right, 'refused')));
       });
     });
-    // on a busy machine: wrong ones are slowed down
+    // long timeout for a busy machine, because failed logins are throttled
   },
   300_000,
 );

@@ -10,10 +10,10 @@ import { SMALL } from '../../engines/journal/test/ensemble.ts';
 import { freePort } from '../../test/support/free-port.ts';
 import { command, configIn, portOf, urlOf } from './node-fixture.ts';
 
-/** So many that every node would be chosen to serve one. */
+/** Enough groups that every node would be chosen to serve at least one. */
 const GROUPS = 24;
 
-test('a node that advertises a wrong data port is left out, also of shared subscriptions, and says why', async () => {
+test('a node that advertises a wrong data port is excluded, even from shared subscriptions, and reports why', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'robust-cut-off-'));
   const meta = new MemoryMeta();
   const nodes = [];

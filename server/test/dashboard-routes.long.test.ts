@@ -6,7 +6,7 @@ import { command, urlOf, withNode } from './node-fixture.ts';
 
 const get = async (node, path) => (await fetch(`${urlOf(node)}/api/v1/${path}`)).json();
 
-test('the page comes with its scripts, and no other file does', () =>
+test('the dashboard serves its page and scripts, and no other file', () =>
   withNode({}, async (node) => {
     const file = (name) => fetch(`${urlOf(node)}/${name}`);
     expect((await file('')).headers.get('content-security-policy')).toMatch(/^default-src 'self'/);
@@ -14,7 +14,7 @@ test('the page comes with its scripts, and no other file does', () =>
     expect((await file('dashboard/..%2Fpackage.json')).status).toBe(404);
   }));
 
-test('a search goes on where it ended, through all shards, and finds each record once', () =>
+test('a search resumes where it stopped, across all shards, and finds each record once', () =>
   withNode({ sets: ['defaults.shards=3'] }, async (node) => {
     const records = Array.from({ length: 60 }, (_, i) => ({
       shard: i % 3,
@@ -41,7 +41,7 @@ test('a search goes on where it ended, through all shards, and finds each record
     expect(await get(node, 'topics/t/value?offset=20')).toMatchObject({ code: 'NOT_FOUND' });
   }));
 
-test('stored bytes cost what the engine asks for them', () =>
+test("stored bytes are priced at the engine's configured rate", () =>
   withNode({ sets: ['engines.local={use: local-file, prices: {perGbMonth: 2}}'] }, async (node) => {
     await command(['pub', 't', 'x'.repeat(1000)], { node });
     const [{ bytes, perMonth }] = (await get(node, 'usage')).topics[0].stored;
@@ -51,7 +51,7 @@ test('stored bytes cost what the engine asks for them', () =>
     expect(engines.find(({ isDefault }) => isDefault)).toMatchObject({ storedBytes: bytes, fill: { of: 'disk' } });
   }));
 
-test('events end for a user who is deleted', () =>
+test("deleting a user ends the user's event stream", () =>
   withNode({ sets: ['access.anonymous=refused'] }, async (node) => {
     const as = (user, password) => ({ authorization: `Basic ${btoa(`${user}:${password}`)}` });
     const user = `${urlOf(node)}/api/v1/users/viewer`;
@@ -63,7 +63,7 @@ test('events end for a user who is deleted', () =>
     expect(await events.text()).toMatch(/^event: status\ndata: \{"ready":true/);
   }));
 
-test('the history has the rates of one hour', async () => {
+test('the history keeps one hour of rates', async () => {
   const [clock, metrics] = [new VirtualClock(), new PrometheusMetrics()];
   const { points } = new History(metrics, clock);
   await clock.advance(3_700_000);

@@ -1,4 +1,6 @@
-/** Commands that change or move topics lose no records as a side effect, and do not report what they have not done. */
+/**
+ * Commands that change or move topics must not lose records as a side effect, or report something that they did not do.
+ */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { foundCluster, silentLogger, systemRandom } from '@robustmq/core';
@@ -15,7 +17,7 @@ async function reload(node, folder, yaml) {
   node.reload(await loadConfig({ env: {}, cwd: folder, file, sets: FREE_PORTS, ...plugins }));
 }
 
-/** Two nodes over one Meta. Only the first has the engine instance `extra`. */
+/** Two nodes that share a Meta. Only the first has the engine instance `extra`. */
 function withCluster(run) {
   return inFolder(async (folder) => {
     const meta = new MemoryMeta();
@@ -36,7 +38,7 @@ function withCluster(run) {
 
 const YEAR = 'topics: [{ match: "orders*", retention: { ms: 365d } }]';
 
-test('a reload refuses rules that put an existing topic at risk as a side effect, and takes limits that are written down', () =>
+test('a reload rejects rules that put an existing topic at risk as a side effect, and accepts explicit limits', () =>
   withNode({}, async (node, folder) => {
     await node.storage.createTopic('orders');
     const settings = () => node.storage.topic('orders').settings;
@@ -75,7 +77,7 @@ test('applying the rules of a node with an older configuration needs --accept-da
     const apply = (node, ...flags) => command(['cluster', 'rules', '--apply', ...flags], { node });
     const retention = () => two.storage.topic('orders')?.settings.retention.ms / 86_400_000;
     await reload(one, folder, YEAR);
-    // as a client of an earlier release sends it: without a body
+    // clients of earlier releases send no body
     expect((await fetch(`${urlOf(one)}/api/v1/cluster/rules/apply`, { method: 'POST' })).status).toBe(200);
     await one.storage.createTopic('orders');
     await expect.poll(retention).toBe(365);
@@ -88,7 +90,7 @@ test('applying the rules of a node with an older configuration needs --accept-da
     expect((await apply(one)).error).toMatch(/^ENGINE_UNKNOWN: /);
   }));
 
-test("cluster move refuses a shard whose records are on its owner's disk, whichever node is asked", () =>
+test("cluster move rejects a shard whose records are on its owner's disk, whichever node gets the request", () =>
   withCluster(async (nodes) => {
     const move = (node, to) => command(['cluster', 'move', 'orders', '0', '--to', `${to}`], { node });
     const topic = await nodes[0].storage.createTopic('orders');
@@ -118,7 +120,7 @@ test("retention cannot be switched on for the brokers' own state", () =>
     });
   }));
 
-test('topic alter says what a single replica or a quorum of one risks', () =>
+test('topic alter warns about a single replica or a quorum of one', () =>
   withNode({ sets: ['engines.journal.use=journal', 'defaults.engine=journal'] }, async (node) => {
     await node.storage.createTopic('orders');
     const alter = async (json) =>
@@ -128,7 +130,7 @@ test('topic alter says what a single replica or a quorum of one risks', () =>
     expect(await alter('{"replicas":3}')).not.toContain('With ');
   }));
 
-test('the records of an engine that was removed from the configuration are kept until topic recover gives them up', () =>
+test('the records of an engine that was removed from the configuration are kept until topic recover abandons them', () =>
   inFolder(async (folder) => {
     const life = async (sets, run) => {
       const node = await startNode(await configIn(folder, sets), { logger: silentLogger });

@@ -6,7 +6,7 @@ import { inFolder, withNode } from './node-fixture.ts';
 
 afterEach(() => vi.restoreAllMocks());
 
-test('each directory that holds a new name is synced, and none when there is nothing new', () =>
+test('mkdir syncs each directory that gains an entry, and none if the path exists', () =>
   inFolder(async (folder) => {
     const synced = vi.spyOn(nodeFileSystem, 'syncDirectory');
     await nodeFileSystem.mkdir(join(folder, 'a/b/c'));
@@ -17,7 +17,7 @@ test('each directory that holds a new name is synced, and none when there is not
     expect(synced).not.toHaveBeenCalled();
   }));
 
-test('a new data directory, what a node makes in it, and the folder of an engine elsewhere have durable names', () =>
+test("the parents of a new data directory, its subfolders and an engine's external folder are synced", () =>
   inFolder((disk) => {
     const synced = vi.spyOn(nodeFileSystem, 'syncDirectory');
     return withNode({ sets: [`engines.local.dir=${disk}/its/own`] }, async ({ config }, folder) => {

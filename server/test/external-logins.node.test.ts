@@ -96,7 +96,7 @@ test('a hook gets the password in its URL, and the log says why it cannot be rea
   expect(reasons).toEqual([expect.stringMatching(/^fetch failed: connect ECONNREFUSED [\d.:]+$/)]);
 });
 
-test('a hook is asked once about a login, and refuses while it cannot be asked', async () => {
+test('a hook is called once per login, and logins are refused while it is unavailable', async () => {
   const asked = [];
   const timers = [];
   const clock = { monotonic: () => 0, timer: (_, run) => ({ cancel: () => {}, at: timers.push(run) }) };

@@ -14,7 +14,7 @@ interface FakeGroup {
   readonly positions: GroupPosition[];
 }
 
-/** Consumer groups as a test sets them, over the node's real storage. */
+/** Consumer groups that a test controls, on the node's real storage. */
 export class FakeGroups implements ConsumerGroups {
   readonly all = new Map<string, FakeGroup>();
   storage: StorageAdapter | undefined;

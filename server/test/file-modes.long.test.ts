@@ -17,7 +17,7 @@ async function openEntriesIn(folder) {
   return (await entriesIn(folder)).filter(({ found }) => (found.mode & 0o077) !== 0).map(({ name }) => name);
 }
 
-/** As an earlier release left them. */
+/** Resets permissions to those that an earlier release used. */
 async function openUp(folder) {
   for (const { name, found } of await entriesIn(folder))
     await chmod(join(folder, name), found.isDirectory() ? 0o755 : 0o644);
@@ -28,7 +28,7 @@ function useCommonUmask() {
   onTestFinished(() => void process.umask(before));
 }
 
-test('all files of a cluster node are private, also those that an earlier release has left', () =>
+test('all files of a cluster node are private, including those left by an earlier release', () =>
   inFolder(async (folder) => {
     useCommonUmask();
     const sets = [

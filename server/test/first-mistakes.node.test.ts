@@ -5,7 +5,7 @@ import { startNode } from '@robustmq/server';
 import { expect, onTestFinished, test } from 'vitest';
 import { command, configIn, inFolder, portOf, urlOf } from './node-fixture.ts';
 
-test('the mistakes of a first setup are named', () =>
+test('common setup mistakes are explained', () =>
   inFolder(async (folder) => {
     const reasons = [];
     const logger = { ...silentLogger, info: ({ why = '' }) => reasons.push(why), child: () => logger };

@@ -5,7 +5,7 @@ import { type CommandResult, command, urlOf, withNode } from './node-fixture.ts'
 
 const HOUR = 3_600_000;
 
-test('group ls and describe tell state, members, positions and how far the group is behind', () =>
+test('group ls and describe show state, members, positions and lag', () =>
   withGroups(async ({ groups, run }) => {
     expect((await run('group', 'ls')).out).toMatch(/^No consumer groups yet/);
     groups.add(
@@ -51,7 +51,7 @@ orders  1      -          0    -    c1-x
     });
   }));
 
-test('what clients call themselves never acts on the terminal of an operator', () =>
+test("control characters in client-chosen names are escaped for the operator's terminal", () =>
   withGroups(async ({ groups, run }) => {
     const name = 'a/b \u001b[2J%?ü';
     groups.add(name, [], [{ id: 'x\ny', clientId: '\u0007', host: 'h', assigned: [] }]);
@@ -82,7 +82,7 @@ test('group reset moves a group without members to an offset or a time, and --dr
     expect(await reset('earliest', '--shard', '0')).toEqual([0]);
     expect(await reset('7', '--shard', '0')).toEqual([7]);
     expect(await reset('99', '--shard', '0')).toEqual([10]);
-    // the records are an hour apart, the last is from now
+    // the records are an hour apart, and the last has the current time
     expect(await reset('150m ago', '--shard', '0')).toEqual([7]);
     expect(await reset(new Date(now - 4.5 * HOUR).toISOString(), '--shard', '0')).toEqual([5]);
     expect(await reset(new Date(now - 4.5 * HOUR).toISOString().slice(0, 16), '--shard', '0')).toEqual([5]);
@@ -113,7 +113,7 @@ test('a group with members is neither moved nor deleted', () =>
     expect(groups.all.size).toBe(0);
   }));
 
-test('a node without a broker that has groups says so', () =>
+test('a node reports when none of its brokers supports groups', () =>
   withNode({ change: (config) => ({ ...config, brokers: [] }) }, async (node) => {
     expect((await command(['group', 'ls'], { node })).error).toMatch(/^NOT_SUPPORTED: no broker on this node has/);
   }));
@@ -136,7 +136,7 @@ test('the lag metric has a bounded number of series, and opens few shards', () =
     expect(series.at(-1)).toBe('robust_group_lag_records{group="",topic=""} 500');
     expect(text).toMatch(/^robust_group_lag_unknown_shards 500$/m);
     const metric = (name: string, all: string): number => Number(new RegExp(`^${name} (\\d+)$`, 'm').exec(all)?.[1]);
-    // each scrape opens ten for those that follow
+    // each scrape opens ten more shards for later scrapes
     const scrapes = 6;
     expect(metric('robust_shards_open', text)).toBeLessThanOrEqual(2 + 10);
     for (let i = 2; i < scrapes; i++) await scrape();
@@ -145,7 +145,10 @@ test('the lag metric has a bounded number of series, and opens few shards', () =
     expect(metric('robust_shards_open', later)).toBeLessThanOrEqual(2 + 10 * scrapes);
   }));
 
-/** A node with a topic `orders` of two shards: ten records in the first, an hour apart, the last from now. */
+/**
+ * Starts a node with a two-shard topic `orders`. The first shard has ten records an hour apart, the last with the
+ * current time.
+ */
 function withGroups(
   run: (world: {
     readonly groups: FakeGroups;

@@ -1,5 +1,5 @@
 /**
- * What clients see of a node that reports itself isolated. The report is switched by the test; test/chaos cuts real
+ * Tests how clients see a node that reports itself as isolated. The tests set that flag directly; test/chaos cuts real
  * networks.
  */
 import { once } from 'node:events';
@@ -50,7 +50,7 @@ beforeAll(async () => {
 
 afterEach(async () => {
   isIsolated = false;
-  // each broker has to see the end of one isolation to notice the next
+  // each broker must see one isolation end before it can detect the next
   await vi.waitFor(() => expect(count(/no longer isolated/)).toBe(count(/is isolated/)), 30_000);
 });
 
@@ -67,7 +67,7 @@ async function kafkaWire() {
 
 const batch = () => encodeBatch([{ key: null, value: Buffer.from('a'), headers: [], timestamp: Date.now() }]);
 
-test('Kafka: groups are refused, and requests about partitions that can move end the connection', async () => {
+test('Kafka: group requests are rejected, and requests for partitions that can move close the connection', async () => {
   const wire = await kafkaWire();
   expect((await wire.produce('journal', 0, batch())).error).toBe(0);
   isIsolated = true;
@@ -88,7 +88,7 @@ test("Kafka: topics on the nodes' own disks are still described, written and rea
   expect(await wire.fetch('local', 0, 0, 1024)).toMatchObject({ error: 0, highWatermark: 1 });
 });
 
-test('Kafka: a request that was waiting when the node was cut off ends with its connection', async () => {
+test('Kafka: a request that was waiting when the node was cut off has its connection closed', async () => {
   const wire = await kafkaWire();
   const { offset } = await wire.listOffset('journal', 0, -1);
   const served = vi.spyOn(nodes[0].storage, 'wait');

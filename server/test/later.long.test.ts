@@ -59,7 +59,7 @@ async function stored(node, topic) {
 
 const properties = (userProperties) => ({ properties: { userProperties } });
 
-test('what each protocol delays reaches MQTT subscribers, not before its time, as it was sent', () =>
+test('delayed messages from each protocol reach MQTT subscribers unchanged and never early', () =>
   withNode({ sets: ['later.topic=later'] }, async (node) => {
     await command(['topic', 'create', 'orders'], { node });
     const { client, got, send } = await mqttClient(node);
@@ -102,7 +102,7 @@ test('a node without delayed messages has no topic for them', () =>
     expect(node.storage.topic('__later')).toBeUndefined();
   }));
 
-test('they are listed and cancelled, and outlive a restart, another engine and an archive', () =>
+test('delayed messages can be listed and cancelled, and survive a restart, an engine change and archiving', () =>
   inFolder(async (folder) => {
     const sets = [
       `engines.cold={use: ${ARCHIVE_ENGINE}, path: ${join(folder, 'cold')}}`,
@@ -142,7 +142,7 @@ test('they are listed and cancelled, and outlive a restart, another engine and a
     }
   }));
 
-test('each protocol refuses in its own words what is wrong, and what is too many', () =>
+test('each protocol rejects invalid or excess delayed messages with its own error code', () =>
   withNode({ sets: ['later.topic=later', 'later.maxMessages=2'] }, async (node) => {
     const { send } = await mqttClient(node);
     const produce = await kafkaSender(node);
@@ -162,7 +162,7 @@ test('each protocol refuses in its own words what is wrong, and what is too many
     expect(await post({ delay: 1, records: [{ shard: 9 }] })).toMatchObject({ code: 'SHARD_UNKNOWN' });
     for (const id of ['x', '3-99', '99-0'])
       expect((await http(node, 'DELETE', `topics/orders/later/${id}`)).status).toBe(404);
-    // nobody has asked for the targets of what comes by other ways
+    // direct writes to the delay topic would bypass the permission check on the target
     expect(await send('later', 'v', properties({ 'robust.text.robust.to': 'orders' }))).toBe(0x90);
     expect(await http(node, 'POST', 'topics/later/records', { records: [{}] })).toMatchObject({
       code: 'TOPIC_INVALID',
@@ -175,7 +175,7 @@ test('each protocol refuses in its own words what is wrong, and what is too many
     expect(await produce({ 'robust.to': 'orders', 'robust.delay': '1h' })).toBe(19);
   }));
 
-test('a message has to fit the schema of its target when it is accepted', () =>
+test("a message must match its target's schema when it is accepted", () =>
   withNode({ sets: ['later.topic=later'] }, async (node, cwd) => {
     await writeFile(
       join(cwd, 'number.json'),
@@ -194,7 +194,7 @@ test('a message has to fit the schema of its target when it is accepted', () =>
     expect(await tryAll('"seven"')).toEqual([0x99, 87, 422]);
   }));
 
-test('a topic that has records does not become the one for delayed messages', () =>
+test('a topic that already has records cannot become the delay topic', () =>
   inFolder(async (folder) => {
     const before = await startNode(await configIn(folder), { logger: silentLogger });
     await command(['pub', 'later', 'v', '--header', 'robust.to=orders', '--header', 'robust.at=1'], { node: before });
@@ -205,7 +205,7 @@ test('a topic that has records does not become the one for delayed messages', ()
     expect(answer).toBe(17);
   }));
 
-test('permission is asked for the target', () =>
+test('permissions are checked on the target topic', () =>
   withNode({ sets: ['later.topic=later'] }, async (node) => {
     const run = async (line, stdin) => expect((await command(line.split(' '), { node, stdin })).error).toBe('');
     for (const topic of ['orders', 'secret']) await run(`topic create ${topic}`);
@@ -231,7 +231,7 @@ test('permission is asked for the target', () =>
     expect(await cancel(await post('secret'))).toBe(404);
   }));
 
-test('what a user has scheduled is held while it lacks the right, also after a restart and from a snapshot', () =>
+test("a user's scheduled messages are held while the user lacks permission, even after a restart or a snapshot restore", () =>
   inFolder(async (folder) => {
     const sets = ['later.topic=later', `snapshots.dir=${join(folder, 'snapshots')}`];
     const start = async (...more) => startNode(await configIn(folder, [...sets, ...more]), { logger: silentLogger });

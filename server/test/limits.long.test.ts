@@ -1,4 +1,4 @@
-/** The limits of docs/limits.md that take a whole node. */
+/** Tests the limits in docs/limits.md that need a complete node. */
 import { once } from 'node:events';
 import { request } from 'node:http';
 import { encodeBatch } from '@robustmq/core';
@@ -36,7 +36,7 @@ function remoting(node) {
   return wire;
 }
 
-/** Sends only the first byte of its body. */
+/** Starts a POST and sends only the first byte of its body. */
 function beginPost(node, bytes) {
   const post = request(recordsOf(node), { method: 'POST', headers: { ...JSON_TYPE, 'content-length': bytes } });
   post.on('error', () => {}).write('{');
@@ -84,7 +84,7 @@ test('HTTP reads large values, and stops at its limit within a large batch', () 
     expect(records[1]).not.toHaveProperty('value');
   }));
 
-test('an HTTP body may have 250,000 JSON values, and what is in strings does not count', () =>
+test('an HTTP body may have 250,000 JSON values, not counting the contents of strings', () =>
   withNode({}, async (node) => {
     const post = async (records) => {
       const answer = await fetch(recordsOf(node), {
@@ -108,7 +108,7 @@ test('an HTTP body counts against memory.requestBytes until it has arrived or it
     await expect.poll(() => usedBytes(node)).toBe(0);
   }));
 
-test('HTTP and remoting refuse a stranger before the body of a large request has arrived', () =>
+test('HTTP and remoting reject an unauthenticated client before the body of a large request has arrived', () =>
   withNode({ sets: [ROCKETMQ, ...USERS] }, async (node) => {
     const post = beginPost(node, 3 * MIB);
     expect((await once(post, 'response'))[0].statusCode).toBe(401);
@@ -128,7 +128,7 @@ test('the first remoting request of a user may be large', () =>
     expect(await send('admin:wrong')).toBe(Status.NO_PERMISSION);
   }));
 
-test('a remoting batch may have 200,000 properties, and is not overtaken while it is decoded', () =>
+test('a remoting batch may have 200,000 properties, and keeps its place in the order while it is decoded', () =>
   withNode({ sets: [ROCKETMQ] }, async (node) => {
     const wire = remoting(node);
     const message = ['b', Object.fromEntries(Array.from({ length: 2000 }, (_, at) => [at, 'v']))];

@@ -33,7 +33,7 @@ test('an error keeps its stack', () => {
   );
 });
 
-test('an error of ours says its code, and what to do', () => {
+test('a typed error is logged with its code and hint', () => {
   const error = new StorageError('STORE_DENIED', 'no', { hint: 'Set credentials' });
   expect(logged('text', (logger) => logger.error({ err: error }, 'it failed'))).toMatch(
     /StorageError: no\n(?:.*\n)+ {2}code: STORE_DENIED\n {2}what to do: Set credentials\n$/,

@@ -24,11 +24,11 @@ test('a member exports the leader, the term, its lag and the voters', async () =
   ]);
 });
 
-test('a node that runs alone has no series', async () => {
+test('a standalone node has no series', async () => {
   expect(await scraper(undefined).scrape()).toEqual([]);
 });
 
-test('a member that hangs does not hold up the scrape, and has no leader', async () => {
+test('a hanging member does not block the scrape, and reports no leader', async () => {
   const answers = [Promise.resolve(STATUS), new Promise(() => {})];
   const { clock, scrape } = scraper({ status: () => answers.shift() });
   await scrape();

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { PrometheusMetrics } from '../src/metrics/prometheus.ts';
 
-test('plain fields show up in the text that Prometheus reads', async () => {
+test('counters, gauges and histograms appear in the Prometheus text format', async () => {
   const metrics = new PrometheusMetrics();
   metrics.counter('robust_a_total', 'A', { engine: 'x' }).value += 3;
   metrics.counter('robust_a_total', 'A', { engine: 'y' }).value += 1;

@@ -21,7 +21,7 @@ export const FREE_PORTS = ['admin.port=0', 'brokers.mqtt.port=0', 'brokers.kafka
  */
 export const OPEN_HOST = '127.1';
 
-/** A folder that is gone after `run`. */
+/** Calls `run` with a temporary folder, which is deleted afterwards. */
 export async function inFolder<T>(run: (folder: string) => Promise<T>): Promise<T> {
   const folder = await mkdtemp(join(tmpdir(), 'robust-node-'));
   try {
@@ -48,7 +48,7 @@ export interface Given {
   readonly change?: (config: Config) => Config;
 }
 
-/** A whole node in this process, on free ports, in a folder of its own. */
+/** Runs a complete node in this process, on free ports and in its own folder. */
 export function withNode<T>(given: Given, run: (node: RunningNode, folder: string) => Promise<T>): Promise<T> {
   return inFolder(async (folder) => {
     const config = await configIn(folder, given.sets);
@@ -105,7 +105,7 @@ export async function command(
   return { code, out, error: withoutProgress(error) };
 }
 
-/** Long verbs tell how far they are once they take a second, so on a busy machine only. */
+/** Strips progress lines, which commands print only after running for a second, so only on a busy machine. */
 export function withoutProgress(error: string): string {
   return error.replaceAll(/^\d\S* (of \d.*|shards to go)\n/gm, '');
 }
@@ -114,7 +114,7 @@ async function* inputOf(text: string | Uint8Array): AsyncGenerator<Uint8Array> {
   yield Buffer.from(text);
 }
 
-/** Keeps what is logged. */
+/** A logger that records its messages. */
 export function listeningLogger(): Logger & { readonly lines: string[] } {
   const lines: string[] = [];
   const add = (_fields: object, message: string): void => {

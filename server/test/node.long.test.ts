@@ -17,7 +17,7 @@ import { describe, expect, test } from 'vitest';
 import { freePort } from '../../test/support/free-port.ts';
 import { configIn, inFolder, listeningLogger, portOf, urlOf, withNode } from './node-fixture.ts';
 
-/** A config with one more broker, made of these parts. */
+/** Returns a config change that adds a broker built from the given members. */
 function plus(broker: Partial<Broker> & { readonly open?: (ctx: BrokerContext) => Promise<Broker> }) {
   return (config: Config): Config => {
     const running: Broker = { listeners: () => [], drain: async () => {}, close: async () => {}, ...broker };
@@ -36,7 +36,7 @@ function plus(broker: Partial<Broker> & { readonly open?: (ctx: BrokerContext) =
 }
 
 describe('the data directory', () => {
-  test('carries its format version, and a node that is stopped lets go of it', () =>
+  test('records its format version, and is released when the node stops', () =>
     inFolder(async (folder) => {
       for (let round = 0; round < 2; round++) {
         const node = await startNode(await configIn(folder), { logger: silentLogger });
@@ -50,7 +50,7 @@ describe('the data directory', () => {
     ['a damaged format', 'robustmq da', 'CORRUPT'],
     ['an empty format', '', 'CORRUPT'],
     ['a format that is garbage', '\0\0\xff', 'CORRUPT'],
-  ])('%s is refused and stays as it is', (_, text, code) =>
+  ])('%s is rejected and left unchanged', (_, text, code) =>
     inFolder(async (folder) => {
       await mkdir(join(folder, 'data'));
       await writeFile(join(folder, 'data/FORMAT'), text);
@@ -59,7 +59,7 @@ describe('the data directory', () => {
     }),
   );
 
-  test("somebody else's files are not mixed with ours", () =>
+  test('is rejected if it contains unrelated files', () =>
     inFolder(async (folder) => {
       await mkdir(join(folder, 'data'));
       await writeFile(join(folder, 'data/thesis.doc'), 'years of work');
@@ -69,14 +69,14 @@ describe('the data directory', () => {
       });
     }));
 
-  test('a disk without room is called that, however deep the cause', () => {
+  test('a full disk is recognized, however deeply the cause is nested', () => {
     const levelDb = new Error('IO error: LOCK.level/000003.log: No space left on device');
     expect(isDiskFull(new Error('not open', { cause: levelDb }))).toBe(true);
     expect(isDiskFull(Object.assign(new Error('mkdir'), { code: 'ENOSPC' }))).toBe(true);
     expect(isDiskFull(new Error('not open'))).toBe(false);
   });
 
-  test('a path that cannot be a directory says so', () =>
+  test('a path that cannot be a directory is reported', () =>
     inFolder(async (folder) => {
       await writeFile(join(folder, 'data'), '');
       await expect(startNode(await configIn(folder), { logger: silentLogger })).rejects.toMatchObject({
@@ -84,7 +84,7 @@ describe('the data directory', () => {
       });
     }));
 
-  test('is for one node at a time', () =>
+  test('can be used by only one node at a time', () =>
     withNode({}, async (_, folder) => {
       await expect(startNode(await configIn(folder), { logger: silentLogger })).rejects.toMatchObject({
         code: 'DIRECTORY_LOCKED',
@@ -94,7 +94,7 @@ describe('the data directory', () => {
 });
 
 test.each(['admin', 'brokers.mqtt', 'brokers.kafka'])(
-  'a port of %s in use names the setting and leaves nothing behind',
+  'if the port of %s is in use, the error names the setting and the node releases its resources',
   (setting) =>
     inFolder(async (folder) => {
       const other = createServer();
@@ -150,7 +150,7 @@ test('a broker that never finishes draining does not keep the node from stopping
   expect(logger.lines).toContain('draining took longer than 20 ms; continuing the shutdown');
 });
 
-test('a broker that does not open closes everything that was opened before it', () =>
+test('if a broker fails to open, everything opened before it is closed', () =>
   inFolder(async (folder) => {
     const config = await configIn(folder);
     const broken = plus({ open: () => Promise.reject(new Error('no luck')) })(config);
@@ -159,7 +159,7 @@ test('a broker that does not open closes everything that was opened before it', 
     await node.stop();
   }));
 
-test('what nobody caught makes the node unready for good', () =>
+test('an uncaught error makes the node permanently unready', () =>
   withNode({}, async (node) => {
     node.fail('a test said so');
     const answer = await fetch(`${urlOf(node)}/readyz`);
@@ -167,7 +167,7 @@ test('what nobody caught makes the node unready for good', () =>
     expect(await answer.text()).toBe('not ready\nNODE_FAILED process: a test said so\n');
   }));
 
-test('a plug-in that never opens is named by readyz and in the log, and does not keep the node from being stopped', () =>
+test('a plug-in that never opens is named by readyz and in the log, and does not prevent stopping the node', () =>
   inFolder(async (folder) => {
     const stop = new AbortController();
     const port = await freePort();
@@ -192,7 +192,7 @@ test('a plug-in that never opens is named by readyz and in the log, and does not
     await node.stop();
   }));
 
-test('a start without an engine that has segments says which topics need it, and what to do', () =>
+test('a start without an engine that holds segments reports which topics need it, with a hint', () =>
   inFolder(async (folder) => {
     const sets = ['engines.hot.use=local-file', 'topics=[{match: orders, engine: hot}]'];
     const before = await startNode(await configIn(folder, sets), { logger: silentLogger });
@@ -213,7 +213,7 @@ test('a start without an engine that has segments says which topics need it, and
     await node.stop();
   }));
 
-test('the cluster has one id for good', () =>
+test('the cluster id is stable across restarts', () =>
   inFolder(async (folder) => {
     const ids: string[] = [];
     for (let round = 0; round < 2; round++) {
@@ -233,12 +233,12 @@ test('data of one cluster is not opened with the metadata of another', () =>
     await expect(start()).rejects.toMatchObject({ code: 'DATA_FOREIGN' });
   }));
 
-test('port 0 takes a free port and tells which', () =>
+test('port 0 picks a free port and reports it', () =>
   withNode({}, async (node) => {
     for (const protocol of ['mqtt', 'kafka', 'admin']) expect(portOf(node, protocol)).toBeGreaterThan(0);
   }));
 
-test('what an engine reports for a segment shows as use of its topic', async () => {
+test('usage that an engine reports for a segment is attributed to its topic', async () => {
   const contexts: EngineContext[] = [];
   const change = (config: Config): Config => ({
     ...config,

@@ -5,7 +5,7 @@ import { Kafka, logLevel } from 'kafkajs';
 import { describe, expect, it } from 'vitest';
 import { portOf, withNode } from './node-fixture.ts';
 
-/** Every call takes 200 ms, and is counted. */
+/** Wraps Meta to count calls and delay each by 200 ms. */
 class FarMeta implements Meta {
   readonly #inner: Meta;
   calls = 0;
@@ -41,7 +41,7 @@ class FarMeta implements Meta {
   }
 }
 
-/** The real clock, which knows how many of its timers are armed. */
+/** The real clock, with a count of its armed timers. */
 function countingClock(): Clock & { readonly armed: () => number } {
   let armed = 0;
   return {
@@ -68,14 +68,14 @@ function countingClock(): Clock & { readonly armed: () => number } {
   };
 }
 
-describe('A node whose Meta is 200 ms away', () => {
-  it('produces and fetches without asking Meta, whatever the number of records', async () => {
+describe('A node with 200 ms of Meta latency', () => {
+  it('produces and fetches any number of records without calling Meta', async () => {
     let meta: FarMeta | undefined;
     const wrapMeta = (inner: Meta): Meta => {
       meta = new FarMeta(inner);
       return meta;
     };
-    // housekeeping asks Meta, too, at its own pace: it must not be counted
+    // maintenance also calls Meta, so keep it from running during the count
     const sets = ['storage.maintenanceIntervalMs=1h', 'defaults.segment.bytes=64MiB'];
     await withNode({ sets, world: { wrapMeta } }, async (node) => {
       const kafka = new Kafka({ brokers: [`127.0.0.1:${portOf(node, 'kafka')}`], logLevel: logLevel.NOTHING });
@@ -85,7 +85,7 @@ describe('A node whose Meta is 200 ms away', () => {
       const topic = node.storage.topic('t');
       if (topic === undefined) throw new Error('the topic was not created');
       const shard = node.storage.shard(topic, 0);
-      // the commit that the segment is open is still on its way
+      // the commit that marks the segment as open is still in flight
       await expect.poll(async () => (await shard.segments()).length).toBe(1);
       await new Promise((resolve) => setTimeout(resolve, 500));
       const before = meta?.calls;
@@ -103,9 +103,9 @@ describe('A node whose Meta is 200 ms away', () => {
 });
 
 describe('10,000 idle shards on local-file', () => {
-  it('hold no timer and less than 100 MB, and answer at once', async () => {
+  it('hold no timer and less than 100 MB, and answer immediately', async () => {
     setFlagsFromString('--expose_gc');
-    const collect = runInNewContext('gc') as () => void; // what the flag has just put there
+    const collect = runInNewContext('gc') as () => void; // exposed by the flag above
     const clock = countingClock();
     await withNode({ world: { clock } }, async (node) => {
       const { storage } = node;
@@ -118,14 +118,14 @@ describe('10,000 idle shards on local-file', () => {
       const shards = storage.shards(topic);
       for (let from = 1; from < shards.length; from += 500)
         await Promise.all(shards.slice(from, from + 500).map((shard) => shard.append([Uint8Array.from(record)])));
-      // what was written goes back to files, and the marks behind it are made
+      // wait until the appends are copied to segment files and the marks after them are written
       await expect.poll(() => clock.armed(), { timeout: 10_000 }).toBeLessThanOrEqual(before.timers + 1);
       const grown = () => {
         collect();
         const { heapUsed, external } = process.memoryUsage();
         return heapUsed + external - before.heapUsed - before.external;
       };
-      // buffers go some time after what held them
+      // buffers are freed some time after their owners
       await expect.poll(grown, { timeout: 20_000, interval: 500 }).toBeLessThan(100_000_000);
       expect((await storage.shard(topic, 9_999).read(0, { maxBytes: 1000 })).next).toBe(1);
     });

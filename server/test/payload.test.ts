@@ -24,7 +24,7 @@ const type = avro.Type.forSchema(schema);
 const SCHEMA = JSON.stringify(schema);
 const asJson = (value) => JSON.parse(JSON.stringify(value));
 
-test('what another implementation encodes as Avro is shown, bare or framed', async () => {
+test('Avro encoded by another implementation is displayed, bare or framed', async () => {
   for (let i = 0; i < 100; i++)
     for (const header of [[], [0, 0, 0, 0, 9], [0xc3, 1, 1, 2, 3, 4, 5, 6, 7, 8]]) {
       const value = type.random();
@@ -40,7 +40,7 @@ test.each(['null', 'deflate'])('a container file with the codec %s needs no sche
   expect(JSON.parse((await show(await buffer(encoder.end()), '')).text)).toEqual(asJson(values));
 });
 
-test('an endless array or type is refused, and any bytes are shown as something', async () => {
+test('an unbounded array or endlessly recursive type is rejected, and arbitrary bytes always display something', async () => {
   const many = avro.Type.forSchema('long').toBuffer(2 ** 50);
   expect((await show(many, '{"type":"array","items":"null"}')).kind).toMatch(/too large/);
   const endless = '{"type":"record","name":"A","fields":[{"name":"a","type":"A"}]}';
@@ -53,7 +53,7 @@ test('an endless array or type is refused, and any bytes are shown as something'
   await fc.assert(isShown, { seed: 1, numRuns: 1000 });
 });
 
-test('JSON is indented, and says the same', () =>
+test('JSON is indented without changing its value', () =>
   fc.assert(
     fc.asyncProperty(fc.json(), async (json) => {
       expect(JSON.parse((await show(Buffer.from(json), '')).text)).toEqual(JSON.parse(json));

@@ -13,9 +13,9 @@ const BIN = fileURLToPath(new URL('../../bin/robust-server', import.meta.url));
 
 interface Started {
   readonly child: ChildProcess;
-  /** The start-up message, or undefined when it ended before. */
+  /** The start-up message, or undefined if the process exited first. */
   readonly ready: { readonly pid: number; readonly startedInMs: number; readonly data: string } | undefined;
-  /** Exit code and everything on standard error, once it has ended. */
+  /** Resolves with the exit code and all of standard error. */
   readonly ended: Promise<{ readonly code: number | null; readonly error: string }>;
 }
 
@@ -32,10 +32,10 @@ async function start(folder: string, ...words: string[]): Promise<Started> {
   return { child, ended, ready: line === undefined ? undefined : JSON.parse(line) };
 }
 
-test('start prints one line of JSON and serves; a second process on its data is refused, kill -9 keeps no other from it, and SIGINT ends with 0', () =>
+test('start prints one line of JSON and serves; a second process on its data is rejected, kill -9 releases the lock, and SIGINT exits with 0', () =>
   inFolder(async (folder) => {
     const first = await start(folder);
-    // one process: the launcher has become the server
+    // same pid: the launcher has replaced itself with the server
     expect(first.ready).toMatchObject({
       event: 'started',
       ready: true,
@@ -46,7 +46,7 @@ test('start prints one line of JSON and serves; a second process on its data is 
     const second = await start(folder);
     expect(second.ready).toBeUndefined();
     expect(await second.ended).toMatchObject({ code: 1, error: expect.stringContaining('DIRECTORY_LOCKED') });
-    // the first goes on
+    // the first process is still running
     expect(first.child.exitCode).toBe(null);
     first.child.kill('SIGKILL');
     await first.ended;
@@ -56,7 +56,7 @@ test('start prints one line of JSON and serves; a second process on its data is 
     expect(await third.ended).toMatchObject({ code: 0 });
   }));
 
-test('a start whose store cannot be reached is ready for topics that lie elsewhere, and warns of what is wrong; of a wider bind than loopback aloud', () =>
+test('a node whose store is unreachable is ready for other topics, and warns about the store and about binding beyond loopback', () =>
   inFolder(async (folder) => {
     await using store = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
     await once(store, 'listening');
@@ -81,7 +81,7 @@ test('a start whose store cannot be reached is ready for topics that lie elsewhe
     });
   }));
 
-test('a node whose output nobody reads any more goes on, and still stops in order', () =>
+test('a node whose output pipes are closed keeps running and still stops cleanly', () =>
   inFolder(async (folder) => {
     const node = await start(folder);
     node.child.stdout?.destroy();
@@ -90,7 +90,7 @@ test('a node whose output nobody reads any more goes on, and still stops in orde
     expect(await node.ended).toMatchObject({ code: 0 });
   }));
 
-/** A broker of a third party, as a file beside the config. */
+/** The source of a third-party broker, to be written next to the config. */
 const broker = (open: string, drain = ''): string => `
 export default {
   name: 'odd',
@@ -104,7 +104,7 @@ export default {
 };
 `;
 
-test('a rejection that nobody looks at is logged, and the node stops with 70', () =>
+test('an unhandled rejection is logged, and the node exits with 70', () =>
   inFolder(async (folder) => {
     await writeFile(join(folder, 'odd.mjs'), broker("setTimeout(() => Promise.reject(new Error('left alone')), 50);"));
     const node = await start(folder, '--set', 'brokers.odd.use=./odd.mjs');
@@ -140,7 +140,7 @@ test('a plug-in whose top-level await never settles is named by check', () =>
     expect(error).toMatch(/^PLUGIN_LOAD_FAILED: .*brokers\.odd.*never/);
   }));
 
-test('a second signal ends the process at once', () =>
+test('a second signal ends the process immediately', () =>
   inFolder(async (folder) => {
     await writeFile(join(folder, 'odd.mjs'), broker('', "console.error('draining'); await new Promise(() => {});"));
     const sets = ['--set', 'brokers.odd.use=./odd.mjs', '--set', 'node.drainTimeoutMs=1h'];
@@ -162,7 +162,7 @@ test('a file operation that never returns does not keep the process from ending'
     expect(node.child.signalCode).toBe('SIGKILL');
   }));
 
-test('what a command prints is whole, also when whoever reads it takes its time', () =>
+test("a command's output is complete even if the reader is slow", () =>
   inFolder(async (folder) => {
     const rules = Array.from({ length: 1000 }, (_, i) => `  - { match: "${'long'.repeat(50)}-${i}", engine: memory }`);
     await writeFile(join(folder, 'robust.yaml'), `topics:\n${rules.join('\n')}\n`);
@@ -172,7 +172,7 @@ test('what a command prints is whole, also when whoever reads it takes its time'
     });
     const closed = once(child, 'close');
     await once(child.stdout, 'readable');
-    // more than a pipe holds, and nobody takes it for a while
+    // the output exceeds the pipe's buffer and is not read for a while
     await sleep(1000);
     let text = '';
     child.stdout.setEncoding('utf8').on('data', (some: string) => {
@@ -183,7 +183,7 @@ test('what a command prints is whole, also when whoever reads it takes its time'
     expect(text).toContain('long-999');
   }));
 
-test('SIGHUP reads topic rules and log level again, a wrong file changes nothing, and SIGUSR1 opens no port', () =>
+test('SIGHUP reloads topic rules and the log level, an invalid file changes nothing, and SIGUSR1 opens no port', () =>
   inFolder(async (folder) => {
     const file = join(folder, 'robust.yaml');
     await writeFile(file, 'log: { level: warn }\n');

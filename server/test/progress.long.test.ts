@@ -6,7 +6,7 @@ import { command, withNode } from './node-fixture.ts';
 test.each([
   [false, '1000\n11000\n'],
   [true, '\r\x1b[K1000\r\x1b[K2000\r\x1b[K11000\r\x1b[K'],
-])('progress is told after a second; on a terminal (%s) in one line', async (isTerminal, expected) => {
+])('progress is shown after a second, and on a terminal (%s) in a single line', async (isTerminal, expected) => {
   let now = 0;
   const told = [];
   const run = async (tell) => {
@@ -16,7 +16,7 @@ test.each([
   expect(told.join('')).toBe(expected);
 });
 
-test('a thousand shards are a total, and those that fail or are furthest behind', () => {
+test('the status of a thousand shards shows a total, plus the failing and most lagging shards', () => {
   const none = { segments: 0, bytes: 0 };
   const shards = Array.from({ length: 1000 }, (_, shard) => ({
     topic: 't',

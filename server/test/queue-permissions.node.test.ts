@@ -4,7 +4,7 @@ import { urlOf, withNode } from './node-fixture.ts';
 const [QUEUE, JOBS, FAILED] = ['group work', 'topic jobs', 'topic failed'];
 const IDS = { ids: ['0:0'] };
 
-/** In an order in which each can be done, with all that it needs. */
+/** Each route with the permissions that it needs, in an order in which all can succeed. */
 const ROUTES = [
   ['PATCH', 'queues/work', { from: 'earliest' }, [`alter-configs ${QUEUE}`]],
   ['GET', 'queues/work', undefined, [`describe ${QUEUE}`]],
@@ -19,7 +19,7 @@ const ROUTES = [
   ['POST', 'dead-letters/failed/drop', IDS, [`read ${FAILED}`, `write ${FAILED}`]],
 ];
 
-test('each route of queues and dead letters needs all of its permissions and no others, and lists hide the rest', () =>
+test('each queue and dead letter route needs exactly its listed permissions, and listings hide what is not permitted', () =>
   withNode({ sets: ['access.anonymous=refused', 'access.adminPassword=a-secret-word'] }, async (node) => {
     const ask = (user, method, path, body) =>
       fetch(`${urlOf(node)}/api/v1/${path}`, {

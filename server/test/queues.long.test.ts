@@ -32,7 +32,7 @@ function withJobs(run) {
 
 const values = (messages) => messages.map(({ value, deliveries }) => `${value} ${deliveries}`);
 
-test('a queue keeps the order of keys, delivers again, and passes over what has expired', () =>
+test('a queue keeps per-key order, redelivers, and skips expired messages', () =>
   withJobs(async ({ cli, publish, receive, settle }) => {
     await cli('queue set work --from earliest --order key --max-deliveries 9');
     const expired = { value: 'old', timestamp: 1, headers: [{ key: 'robust.ttl', value: '1' }] };
@@ -81,7 +81,7 @@ test('dead letters are listed, shown, retried once and dropped', () =>
     expect((await cli('dead show failed nonsense')).error).toContain('SHARD:OFFSET');
   }));
 
-test('a message that the topic of dead letters does not take is retried from where it lies', () =>
+test('a message too large for the dead letter topic is retried from its original offset', () =>
   withJobs(async ({ cli, publish, receive, settle, dead }) => {
     await cli('topic create failed --max-message-bytes 1024');
     await receive();
@@ -92,7 +92,7 @@ test('a message that the topic of dead letters does not take is retried from whe
     expect(await receive({ waitMs: 20_000 })).toMatchObject([{ offset: 1, value: 'x'.repeat(5000) }]);
   }));
 
-test('a shared subscription gives up what is refused, and what members keep dying of', () =>
+test('a shared subscription dead-letters rejected messages and those that keep crashing its members', () =>
   withJobs(async ({ node, publish, dead }) => {
     const got = [];
     const member = () => {
@@ -128,7 +128,7 @@ test('a shared subscription gives up what is refused, and what members keep dyin
     await last.endAsync();
   }));
 
-test('a consumer group gives a record back by the metadata of a commit', () =>
+test('a consumer group releases a record through the metadata of a commit', () =>
   withJobs(async ({ node, publish, dead }) => {
     await publish({ value: 'poison' }, { value: 'good' });
     const kafka = new Kafka({ brokers: [`127.0.0.1:${portOf(node, 'kafka')}`], logLevel: logLevel.NOTHING });
@@ -153,7 +153,7 @@ test('a consumer group gives a record back by the metadata of a commit', () =>
     await Promise.all([consumer.disconnect(), admin.disconnect()]);
   }));
 
-test('what decompresses to much is handed out in parts, and buried and retried without a refusal', () =>
+test('a batch that decompresses to a large size is delivered in parts, then dead-lettered and retried without errors', () =>
   withJobs(async ({ node, cli, receive, settle, dead }) => {
     await receive();
     const kafka = new Kafka({ brokers: [`127.0.0.1:${portOf(node, 'kafka')}`], logLevel: logLevel.NOTHING });
@@ -170,7 +170,7 @@ test('what decompresses to much is handed out in parts, and buried and retried w
     expect((await cli('dead retry failed --all')).out).toBe('Retried 16.\n');
   }));
 
-test('a retry goes to the shard of its message, and a letter that was made up brings nothing else into the topic', () =>
+test("a retry goes to the original message's shard, and a forged dead letter cannot inject other data into the topic", () =>
   withJobs(async ({ node, cli, post, publish, receive, settle, dead }) => {
     await cli('topic alter jobs --shards 2');
     await receive();
@@ -196,7 +196,7 @@ test('a retry goes to the shard of its message, and a letter that was made up br
     expect(await forged({ topic: 'jobs', offset: '0', timestamp: '1', omitted: 'true' })).toMatch(/^OFFSET_TRIMMED/);
   }));
 
-test('dead letters wait while the user who named their topic may not write to it', () =>
+test('dead letters are held while the user who configured their topic may not write to it', () =>
   withJobs(async ({ node, cli, publish, receive, settle, dead }) => {
     await command('user add ann --role write --password-file -'.split(' '), { node, stdin: 'password-of-ann' });
     await cli('acl add allow ann alter topic jobs');

@@ -3,10 +3,10 @@ import type { MetaHealth } from '@robustmq/meta';
 import { expect, test } from 'vitest';
 import { Readiness } from '../src/node/readiness.ts';
 
-// only this is asked for
+// only `status` is called
 const storage = { status: () => ({ ready: true, problems: [], engines: [], loops: [] }) } as unknown as Storage;
 
-test('a node whose Meta takes no commits is not ready, and says why, until Meta is well again', () => {
+test('a node whose Meta rejects commits is unready, with the reason, until Meta recovers', () => {
   let health: MetaHealth = { status: 'ok', detail: '' };
   const readiness = new Readiness();
   readiness.phase = 'running';

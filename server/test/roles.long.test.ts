@@ -8,7 +8,7 @@ import { freePort } from '../../test/support/free-port.ts';
 import { ServerProcess } from '../../test/support/server-process.ts';
 import { command } from './node-fixture.ts';
 
-/** Real processes, of which no two have the same roles. */
+/** Real processes, each with a different set of roles. */
 const ROLES = { 1: 'meta', 2: 'meta,journal', 3: 'meta,broker', 4: 'journal', 5: 'broker,journal', 6: 'broker' };
 const BROKERS = [3, 5, 6];
 const SOON = { timeout: 60_000, interval: 200 };
@@ -32,7 +32,7 @@ beforeAll(async () => {
   const token = join(folder, 'token');
   await writeFile(token, 'a secret of six nodes');
   await start(1, ['--cluster', 'init', '--token-file', token]);
-  // a broker before any journal
+  // start a broker before any journal node
   for (const id of [6, 2, 3, 4, 5]) await start(id, ['--join', `127.0.0.1:${metaPorts.get(1)}`, '--token-file', token]);
 }, LONG_MS);
 
@@ -64,7 +64,7 @@ test('MQTT clients of different brokers reach each other', async () => {
   onTestFinished(() => Promise.all([from.endAsync(true), to.endAsync(true)]));
   const got = new Set();
   to.on('message', (topic) => got.add(topic));
-  // each group is run by a node of its own choice, which must be a broker
+  // each group is assigned to its own node, which must be a broker
   for (let i = 0; i < 8; i++) {
     await to.subscribeAsync(`$share/g${i}/news/${i}`, { qos: 1 });
     await from.publishAsync(`news/${i}`, 'x', { qos: 1 });
@@ -73,7 +73,7 @@ test('MQTT clients of different brokers reach each other', async () => {
 });
 
 test(
-  'records outlive the leader of Meta, a journal node and a broker, which come back without flags',
+  'records survive killing the Meta leader, a journal node and a broker, which restart without flags',
   async () => {
     const brokers = () => BROKERS.map((id) => `127.0.0.1:${nodes.get(id).ports.kafka}`);
     const kafka = new Kafka({ brokers, logLevel: logLevel.NOTHING, retry: { retries: 100, maxRetryTime: 500 } });
@@ -98,7 +98,7 @@ test(
 );
 
 test(
-  'a copy of a node that runs does not start, nor does a node that was removed',
+  'neither a copy of a running node nor a removed node can start',
   async () => {
     for (const name of ['FORMAT', 'raft'])
       await cp(join(folder, '6', name), join(folder, 'copy', name), { recursive: true });

@@ -11,8 +11,8 @@ const sets = ['brokers.amqp.port=0', 'brokers.rocketmq.port=0', 'brokers.rocketm
 const ENDLESS = `"${'a'.repeat(60)}!"`;
 const [REQUEST_TIMED_OUT, IMPLEMENTATION_SPECIFIC, SERVICE_NOT_AVAILABLE] = [7, 0x83, 14];
 
-test('a check that runs out of time is a retryable error in each protocol, and nothing is stored', async () => {
-  // no check of this test ends, so a lower limit only saves time
+test('a schema check that times out is a retryable error in each protocol, and nothing is stored', async () => {
+  // no check in this test ever finishes, so a lower limit only saves time
   const { checkMs } = SCHEMA_LIMITS;
   SCHEMA_LIMITS.checkMs = 100;
   onTestFinished(() => {

@@ -9,7 +9,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { KafkaWire } from '../../test/support/kafka-wire.ts';
 import { command, configIn, portOf, urlOf } from './node-fixture.ts';
 
-/** Two nodes over one Meta: schemas are registered with the first, records are sent to the second. */
+/** Two nodes that share a Meta. Schemas are registered on the first, and records are sent to the second. */
 const meta = new MemoryMeta();
 const folder = await mkdtemp(join(tmpdir(), 'robust-schemas-'));
 const nodes = [];
@@ -72,7 +72,7 @@ async function connect(options) {
   return client;
 }
 
-test('MQTT hears 0x99 for what does not fit; the rest is stored in order', async () => {
+test('MQTT gets 0x99 for a message that violates the schema; the rest is stored in order', async () => {
   await create('m', '--value-schema reading');
   const brief = await connect({ protocolVersion: 5 });
   const kept = await connect({ protocolVersion: 5, clientId: 'k', properties: { sessionExpiryInterval: 60 } });
@@ -100,7 +100,7 @@ test('MQTT hears 0x99 for what does not fit; the rest is stored in order', async
   expect(await first, 'the retained one is cleared').toBe('{"c":5}');
 });
 
-test('Kafka and the Admin HTTP refuse a batch whole, by value, key and framing', async () => {
+test('Kafka and the Admin API reject the whole batch for an invalid value, key or framing', async () => {
   await cli('schema add k-key - --type avro', '"int"');
   await create('k', '--value-schema reading --key-schema %t-key');
   await create('f', '--value-schema reading --schema-framing confluent');
@@ -197,7 +197,7 @@ test('listings, guids and compatibility tests answer as Confluent does', async (
   expect((await get('/v1/metadata/id')).scope.clusters['kafka-cluster']).toBe(nodes[1].status().clusterId);
 });
 
-test('a subject that normalizes takes another spelling for the same version', async () => {
+test('a subject with normalize treats an equivalent schema as the same version', async () => {
   const register = async (schema) => (await ask('POST', '/subjects/n/versions', { schema }))[1].id;
   expect(await ask('PUT', '/config/n', { normalize: true })).toEqual([200, { normalize: true }]);
   expect(await ask('GET', '/config/n')).toEqual([200, { compatibilityLevel: 'BACKWARD', normalize: true }]);
@@ -207,7 +207,7 @@ test('a subject that normalizes takes another spelling for the same version', as
   expect(await register('{"size":1,"name":"N","type":"fixed"}')).not.toBe(id);
 });
 
-test('a read-only subject serves its versions and takes no change, on any node', async () => {
+test('a read-only subject serves its versions and rejects changes, on any node', async () => {
   const codeOf = (...request) => ask(...request).then(([status, body]) => body.error_code ?? status);
   const register = (schema) => codeOf('POST', '/subjects/ro/versions', { schema });
   await register('"int"');
@@ -233,7 +233,7 @@ test('a read-only subject serves its versions and takes no change, on any node',
   expect((await cli('schema mode --set default')).out).toBe('READWRITE\n');
 });
 
-test('schema add reads files as Windows saves them, and Avro that is named .json', async () => {
+test('schema add reads Windows encodings, and Avro files named .json', async () => {
   const avro = '{"type":"record","name":"A",\r\n"fields":[]}\r\n';
   const files = { bom: Buffer.from(`\uFEFF${READING}\r\n`), wide: Buffer.from(`\uFEFF${avro}`, 'utf16le') };
   for (const [name, bytes] of Object.entries(files)) {
@@ -243,7 +243,7 @@ test('schema add reads files as Windows saves them, and Avro that is named .json
   expect((await cli('schema ls')).out).toMatch(/^bom .* JSON$.*^wide +1 +\d+ +AVRO$/ms);
 });
 
-test('topic create says when a setting is probably a slip', async () => {
+test('topic create warns about settings that are probably mistakes', async () => {
   expect(
     (await cli('topic create slips --value-schema %t-value --message-ttl 5 --dead-letter-topic slips')).out,
   ).toMatch(/expire after 5 ms.*its own dead-letter topic.*slips-value has no schema yet/s);
@@ -297,7 +297,7 @@ test('changing a subject that a topic will use, or that its schema refers to, ne
     200, 200, 200,
   ]);
 
-  // all rights on the subjects themselves are not enough
+  // full permissions on the subjects themselves are not enough
   for (const name of ['money', 'event']) await permit(['delete', 'alter-configs'], name);
   for (const subject of ['money', 'event-key'])
     expect([

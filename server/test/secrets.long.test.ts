@@ -10,7 +10,7 @@ import { command, FREE_PORTS, inFolder, urlOf } from './node-fixture.ts';
 
 const SECRET = /s3cr3t/i;
 
-/** Fails every request, with an answer that repeats it. */
+/** Starts a service that fails every request with a response that echoes it. */
 async function failingService(status) {
   const server = createServer(async (request, response) => {
     const body = (await request.toArray()).join('');
@@ -32,7 +32,7 @@ function leaks(texts) {
   return texts.flatMap((text) => text.split('\n')).filter((line) => SECRET.test(line));
 }
 
-test.each([200, 500])('a node whose services answer %i with nonsense shows no secret', (status) =>
+test.each([200, 500])('a node whose services answer %i with garbage leaks no secret', (status) =>
   inFolder(async (cwd) => {
     const at = await failingService(status);
     const settings = {
@@ -77,7 +77,7 @@ test.each([200, 500])('a node whose services answer %i with nonsense shows no se
   }),
 );
 
-test('a node whose etcd fails shows no secret', () =>
+test('a node whose etcd fails leaks no secret', () =>
   inFolder(async (cwd) => {
     const at = await failingService(500);
     const meta = { use: 'etcd', endpoints: [`http://u:s3cr3t-url@${at}`], user: 'u', password: 's3cr3t-etcd' };
@@ -95,7 +95,7 @@ test('a node whose etcd fails shows no secret', () =>
     expect(leaks(shown)).toEqual([]);
   }));
 
-test('a command shows no password of --admin', async () => {
+test('a command does not print the password in --admin', async () => {
   const server = createServer(({ socket }) => socket.destroy()).listen(0, '127.0.0.1');
   await once(server, 'listening');
   onTestFinished(() => server.close());

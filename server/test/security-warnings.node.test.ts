@@ -48,16 +48,17 @@ test('a node warns in its log, its start-up message and /readyz, and stays ready
   const logger = listeningLogger();
   await withNode({ sets, world: { logger, begin: { kind: 'init' } } }, async (node) => {
     const readyz = await fetch(`${urlOf(node)}/readyz`);
-    expect(readyz.status).toBe(200);
-    for (const text of [await readyz.text(), logger.lines.join('\n'), startUpText(node)])
+    const body = await readyz.text();
+    expect(readyz.status, body).toBe(200);
+    for (const text of [body, logger.lines.join('\n'), startUpText(node)])
       expect(text).toMatch(/ANONYMOUS_ACCESS brokers\.mqtt: .*\n.*CLUSTER_PLAINTEXT meta: /);
     expect(startUpText(node)).toMatch(new RegExp(`\n  meta +${OPEN_HOST}:${port}\n`));
   });
-  // a single node does not open that port
+  // a standalone node does not open the Meta port
   await withNode({ sets: sets.slice(1) }, async (node) => expect(node.status().warnings).toEqual([]));
 });
 
-test('/readyz tells only codes to those who may not describe the cluster', () =>
+test('/readyz shows only codes to clients that may not describe the cluster', () =>
   withNode({ sets: [`access={ anonymous: refused, adminPassword: secret, tokens: { ${KEYS} } }`] }, async (node) => {
     const readyz = (path, login) =>
       fetch(`${urlOf(node)}${path}`, { headers: login && { authorization: `Basic ${btoa(login)}` } });
@@ -84,7 +85,7 @@ test('a stored rule that can never match is reported until it is deleted', async
   let meta: Meta;
   const wrapMeta = (opened) => (meta = opened);
   await withNode({ world: { logger, wrapMeta } }, async (node) => {
-    // as a node of an earlier release stores it
+    // store the rule as an earlier release would
     const rows = await FollowedRows.open({
       meta,
       clock: systemClock,

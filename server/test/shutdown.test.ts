@@ -5,7 +5,9 @@ import { Shutdown, type StopSteps } from '../src/node/shutdown.ts';
 
 const never = (): Promise<void> => new Promise(() => {});
 
-/** Stops three parts. `closeStorage` is given a promise that resolves when the stop abandons what is in flight. */
+/**
+ * Stops three components. `closeStorage` receives a promise that resolves when the shutdown abandons in-flight work.
+ */
 function stop(
   given: Partial<StopSteps> & {
     drainTimeoutMs?: number;
@@ -34,14 +36,14 @@ function stop(
   return { clock, events };
 }
 
-test('parts close in reverse order, also after one has failed, and no timer is left', async () => {
+test('components close in reverse order, even if one fails, and no timer is left', async () => {
   const { clock, events } = stop({ closeStorage: () => Promise.reject(new Error('broken')) });
   await new Promise(setImmediate);
   expect(events).toEqual(['0 broker', '0 meta', '0 stopped']);
   expect(clock.pending).toBe(0);
 });
 
-test('without Meta, the stop does not wait for the drain timeout', async () => {
+test('without Meta, the shutdown does not wait for the drain timeout', async () => {
   const { clock, events } = stop({
     drain: never,
     isMetaAvailable: () => false,
@@ -51,13 +53,13 @@ test('without Meta, the stop does not wait for the drain timeout', async () => {
   expect(events).toEqual(['1000 abandon', '1000 broker', '1000 meta', '1000 stopped']);
 });
 
-test('a broker that keeps retrying after storage was abandoned does not hold up the stop', async () => {
+test('a broker that keeps retrying after storage was abandoned does not delay the shutdown', async () => {
   const { clock, events } = stop({ closeBroker: never, isMetaAvailable: () => false });
   await clock.advance(60_000);
   expect(events).toEqual(['1000 abandon', '2000 meta', '2000 stopped']);
 });
 
-test('what still waits after 20 s is abandoned, and the stop succeeds', async () => {
+test('work still pending after 20 s is abandoned, and the shutdown succeeds', async () => {
   const { clock, events } = stop({ drain: never, closeStorage: (abandoned) => abandoned });
   await clock.advance(60_000);
   expect(events).toEqual(['10000 broker', '20000 abandon', '20000 meta', '20000 stopped']);
@@ -67,10 +69,13 @@ test.each([
   [0, 28_000],
   [10_000, 28_000],
   [60_000, 128_000],
-])('with a drain timeout of %i ms, a part that never closes is named after %i ms', async (drainTimeoutMs, ms) => {
-  const { clock, events } = stop({ drainTimeoutMs, closeStorage: never });
-  await clock.advance(200_000);
-  expect(events.at(-1)).toBe(
-    `${ms} STOP_TIMED_OUT: storage has not closed ${ms} ms after the stop began; also still open: meta`,
-  );
-});
+])(
+  'with a drain timeout of %i ms, a component that never closes is reported after %i ms',
+  async (drainTimeoutMs, ms) => {
+    const { clock, events } = stop({ drainTimeoutMs, closeStorage: never });
+    await clock.advance(200_000);
+    expect(events.at(-1)).toBe(
+      `${ms} STOP_TIMED_OUT: storage has not closed ${ms} ms after the stop began; also still open: meta`,
+    );
+  },
+);

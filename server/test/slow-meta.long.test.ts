@@ -2,7 +2,7 @@ import { encodeBatch, type Meta, type Shard, systemClock } from '@robustmq/core'
 import { expect, test } from 'vitest';
 import { withNode } from './node-fixture.ts';
 
-/** Puts `before` in front of every call of Meta, and counts the calls. */
+/** Awaits `before` ahead of every call to Meta, and counts the calls. */
 function behind(before: () => Promise<void>): { readonly wrap: (meta: Meta) => Meta; calls: number } {
   const counting = {
     calls: 0,
@@ -37,7 +37,7 @@ async function readAll(shard: Shard): Promise<number> {
   return at;
 }
 
-test('produce and fetch go on while Meta does not answer at all', async () => {
+test('produce and fetch continue while Meta is unresponsive', async () => {
   let gate: Promise<void> | undefined;
   let open = (): void => {};
   const meta = behind(() => gate ?? Promise.resolve());
@@ -58,7 +58,7 @@ test('produce and fetch go on while Meta does not answer at all', async () => {
   });
 });
 
-test('with 200 ms on every call of Meta, appends that roll through many segments keep their order and wait for few of them', async () => {
+test('with 200 ms of Meta latency, appends across many segments keep their order and need few Meta calls', async () => {
   const meta = behind(() => pause(200));
   const sets = ['defaults.segment.bytes=50000'];
   await withNode({ sets, world: { wrapMeta: meta.wrap } }, async ({ storage }) => {
@@ -73,7 +73,7 @@ test('with 200 ms on every call of Meta, appends that roll through many segments
     expect(await readAll(shard)).toBe(1001);
     const segments = await shard.segments();
     expect(segments.length).toBeGreaterThan(3);
-    // some for each segment, none for a record
+    // a few calls per segment, none per record
     expect(meta.calls - before).toBeLessThan(segments.length * 6 + 20);
   });
 });

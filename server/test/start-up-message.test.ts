@@ -8,7 +8,7 @@ function nodeThat(status: { readonly ready: boolean; readonly problems: readonly
     listeners: () => [{ protocol: 'kafka', host: '127.0.0.1', port: 9092 }],
     status: () => ({ ...status, uptimeMs: 42 }),
   };
-  return node as unknown as RunningNode; // as much of one as the message tells of
+  return node as unknown as RunningNode; // has only the members that the message uses
 }
 
 test('the start-up message says whether the node is ready, and what is wrong if it is not', () => {

@@ -16,7 +16,7 @@ test('pub stores bytes that are not UTF-8, by line and as a whole', () =>
     expect(values).toEqual(['Z\xfcrich', '\xff\0', 'Z\xfcrich\r\n\xff\0\n']);
   }));
 
-test('a deny rule for a network applies, and one for a host name is refused', () =>
+test('a deny rule for a network applies, and one for a host name is rejected', () =>
   withNode({ sets: ['access.anonymous=admin'] }, async (node, cwd) => {
     const run = (line) => command(line.split(' '), { node, cwd });
     await writeFile(join(cwd, 'password'), 'secret\n');
@@ -45,7 +45,7 @@ test('the extension of a schema file may be upper case', () =>
     expect(JSON.parse(out).map(({ schemaType }) => schemaType)).toEqual(['AVRO', 'JSON', 'PROTOBUF']);
   }));
 
-test('never is accepted by the command line and the Admin HTTP, and shown as never', () =>
+test('the value never is accepted by the command line and the Admin API, and shown as never', () =>
   withNode({}, async (node) => {
     const flags = ['--retention', 'never', '--retention-bytes', 'never', '--keep-local', 'never'];
     expect(await command(['topic', 'create', 'a', ...flags], { node })).toMatchObject({ code: 0 });
@@ -61,7 +61,7 @@ test('never is accepted by the command line and the Admin HTTP, and shown as nev
     });
   }));
 
-test('the Admin HTTP takes a duration as the retention, and --retention forever suggests never', () =>
+test('the Admin API accepts a duration as the retention, and --retention forever suggests never', () =>
   withNode({}, async (node) => {
     const answer = await fetch(`${urlOf(node)}/api/v1/topics`, {
       method: 'POST',

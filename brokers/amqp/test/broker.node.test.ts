@@ -13,7 +13,7 @@ import { ScriptedHost } from './v091/scripted-host.ts';
 
 const pem = (name) => new URL(`../../../test/certificates/${name}.pem`, import.meta.url).pathname;
 
-/** The shell over a scripted virtual host, with the user alice. */
+/** Starts the broker over a scripted virtual host, with the user alice. */
 async function start(anonymous = 'refused', listener = {}) {
   const world = { clock: systemClock, random: systemRandom, logger: silentLogger };
   const access = new Access({ ...world, settings: { anonymous, external: 'write', rules: [] } });
@@ -49,7 +49,7 @@ async function start(anonymous = 'refused', listener = {}) {
   return { access, broker, host, port, open, users: () => [...broker.clients.list()].map(({ user }) => user) };
 }
 
-test('who speaks another protocol is told ours', async () => {
+test('a client that speaks another protocol receives the AMQP protocol header', async () => {
   const socket = connect((await start()).port, '127.0.0.1');
   socket.write('GET / HTTP/1.1\r\n\r\n');
   expect(await buffer(socket)).toEqual(HEADER);
@@ -62,7 +62,7 @@ test('a header may arrive in pieces', async () => {
   socket.destroy();
 });
 
-test('a user needs its password, and is sent away when it is deleted', async () => {
+test('a user needs the right password, and is disconnected when deleted', async () => {
   const { access, open } = await start();
   for (const user of ['alice:pen', 'guest:guest']) await expect(open(user)).rejects.toThrow(/403/);
   const { closed } = await open('alice:pencil');
@@ -78,7 +78,7 @@ test('guest/guest is anonymous, unless there is such a user', async () => {
   await expect(open('guest:guest')).rejects.toThrow(/403/);
 });
 
-test('with EXTERNAL a client is who its certificate names', async () => {
+test('EXTERNAL authenticates a client as the name in its certificate', async () => {
   const tls = { certificate: pem('server'), key: pem('server-key'), clientAuthorities: pem('authority') };
   const { open, users } = await start('refused', { tls });
   const [ca, cert, key] = ['authority', 'client', 'client-key'].map((name) => readFileSync(pem(name)));
@@ -93,7 +93,7 @@ test('an operator finds a client by its connection name, and disconnects it', as
   expect((await closed).message).toMatch(/320.*operator/);
 });
 
-test('a node that stops confirms what it has taken before it says so', async () => {
+test('a stopping node confirms accepted messages before it closes the connection', async () => {
   const { broker, host, open } = await start();
   const { connection, closed } = await open('alice:pencil');
   const channel = await connection.createConfirmChannel();

@@ -1,4 +1,4 @@
-/** What went wrong with RabbitMQ, by the number of the report on GitHub. */
+/** Regression tests for RabbitMQ bugs, by GitHub issue number. */
 import { afterEach, expect, test } from 'vitest';
 import { closeSites, deadTo, site } from './queue/site.ts';
 import { Peer } from './v091/peer.ts';
@@ -15,7 +15,7 @@ async function next(queue) {
   return await queue.get();
 }
 
-test('rabbitmq/rabbitmq-server#37: what expires while the node is down is dead-lettered', async () => {
+test('rabbitmq/rabbitmq-server#37: a message that expires while the node is down is dead-lettered', async () => {
   const first = await site();
   await first.declare('dead');
   // without the TTL, so that it cannot expire before the node stops
@@ -35,7 +35,7 @@ test('rabbitmq/rabbitmq-server#18: a dead letter does not expire again', async (
   expect((await next(dead)).message.properties.expiration).toBeUndefined();
 });
 
-test('rabbitmq/rabbitmq-server#10709: x-death counts on in a letter that is published again', async () => {
+test('rabbitmq/rabbitmq-server#10709: the x-death count keeps increasing when a dead letter is republished', async () => {
   const { declare } = await site();
   const [dead, q] = [await declare('dead'), await declare('q', deadTo('dead'))];
   let properties = {};
@@ -58,7 +58,7 @@ test('rabbitmq/rabbitmq-server#11159: a cycle with one rejection and two expirie
   expect(deathsOf(await next(q))).toEqual(['two expired 3', 'one expired 3', 'q rejected 3']);
 });
 
-test('rabbitmq/rabbitmq-server#2313: a full queue with reject-publish takes back what is requeued', async () => {
+test('rabbitmq/rabbitmq-server#2313: a full reject-publish queue accepts requeued messages', async () => {
   const q = await (await site()).declare('q', { 'x-max-length': 1, 'x-overflow': 'reject-publish' });
   await q.put('a');
   const held = await q.get();

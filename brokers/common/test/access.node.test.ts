@@ -26,7 +26,7 @@ async function openAccess(settings = {}, meta = new MemoryMeta(), clock = system
 const login = (user, password, more) => ({ protocol: 'mqtt', host: '127.0.0.1', user, password, ...more });
 
 describe('users', () => {
-  test('are not asked for until there are some, or the settings say so', async () => {
+  test('are not required until one exists or the settings require them', async () => {
     const open = await openAccess();
     expect(await open.login(login('out-of-habit', 'x'))).toMatchObject({ name: 'anonymous' });
     const strict = await openAccess({ anonymous: 'refused' });
@@ -34,13 +34,13 @@ describe('users', () => {
     expect(await strict.login(login('out-of-habit', 'x'))).toBeUndefined();
   });
 
-  test('by a certificate for the name anonymous do not get the role of strangers', async () => {
+  test('with a certificate for the name anonymous do not get the anonymous role', async () => {
     const access = await openAccess({ external: 'read' });
     expect(access.roleOf(await access.login(login(undefined, undefined, { certificate: 'anonymous' })))).toBe('read');
     expect(access.roleOf(await access.login(login()))).toBe('admin');
   });
 
-  test('come in by their password, on every node, until they are deleted', async () => {
+  test('log in with their password on every node until they are deleted', async () => {
     const meta = new MemoryMeta();
     const [one, other] = [await openAccess({}, meta), await openAccess({}, meta)];
     await one.setUser('alice', { password: 'first', role: 'read' });
@@ -58,7 +58,7 @@ describe('users', () => {
     expect(one.authorize(alice, 'read', { type: 'topic', name: 'x' })).toBe(false);
   });
 
-  test('who are deleted gain nothing by their certificate, on any node and after a restart', async () => {
+  test('who are deleted cannot use their certificate, on any node or after a restart', async () => {
     const meta = new MemoryMeta();
     const [one, other] = [await openAccess({ rules: [rule({ user: '*' })] }, meta), await openAccess({}, meta)];
     const byCertificate = login(undefined, undefined, { certificate: 'alice' });
@@ -101,7 +101,7 @@ describe('users', () => {
     expect(valid()).toEqual([false, false]);
   });
 
-  test('who are deleted come back with a token only if it names a role', async () => {
+  test('who are deleted can log in with a token only if it names a role', async () => {
     const tokens = { authenticate: async ({ token }) => ({ name: 'alice', ...(token && { role: token }) }) };
     const access = await openAccess({}, new MemoryMeta(), systemClock, [tokens]);
     await access.setUser('alice', { role: 'none' });
@@ -113,7 +113,7 @@ describe('users', () => {
     expect([access.isValid(again), access.roleOf(again)]).toEqual([true, 'read']);
   });
 
-  test('a new one never takes the place of one that is there, nor does a mistyped name make one', async () => {
+  test('are not overwritten by a create, nor created by an update with a mistyped name', async () => {
     const access = await openAccess();
     await access.setUser('alice', { password: 'first', role: 'none', exists: false });
     await expect(access.setUser('alice', { role: 'admin', exists: false })).rejects.toMatchObject({
@@ -126,7 +126,7 @@ describe('users', () => {
     expect([...access.users()].map(({ name, role }) => [name, role])).toEqual([['alice', 'read']]);
   });
 
-  test('who fails waits longer each time', async () => {
+  test('wait longer after each failed login', async () => {
     const clock = new VirtualClock();
     const wrong = new FailedLogins(clock);
     const answered = [];
@@ -138,7 +138,7 @@ describe('users', () => {
     expect(answered).toEqual(['first', 'other', 'second', 'third']);
   });
 
-  test.each(['SCRAM-SHA-256', 'SCRAM-SHA-512'])('prove by %s that they know it', async (mechanism) => {
+  test.each(['SCRAM-SHA-256', 'SCRAM-SHA-512'])('prove their password with %s', async (mechanism) => {
     const keys = await scramKeys(mechanism, 'pencil');
     const run = (password, { name = 'us=2Cer', inFront = '' } = {}) => {
       const exchange = new ScramExchange({ mechanism, nonce: 'server', keysOf: () => keys });
@@ -224,7 +224,7 @@ describe('rules', () => {
     expect(may(rules, operation, resource)).toBe(expected);
   });
 
-  test.each(['+', '#', 'a/b', ''])('a client that calls itself "%s" widens no filter', (clientId) => {
+  test.each(['+', '#', 'a/b', ''])('the client id "%s" does not widen a filter', (clientId) => {
     const own = [rule({ resource: 'mqtt-topic', name: 'devices/%c/#' })];
     expect(may(own, 'write', mqtt('devices/meter-2/t'), { ...alice, clientId })).toBe(false);
     const denied = [rule({}), rule({ resource: 'mqtt-topic', effect: 'deny', name: 'devices/%c/#' })];
@@ -237,14 +237,14 @@ test.each([
   ['::ffff:192.0.2.7', '::ffff:192.0.2.7'],
   ['0:0:0:0:0:0:0:1', '::1'],
   ['2001:DB8::7', '2001:db8:0:0:0:0:0:7'],
-])('a rule for the host %s holds for a client at %s', async (host, seen) => {
+])('a rule for the host %s applies to a client at %s', async (host, seen) => {
   const access = await openAccess({ anonymous: 'write', rules: [rule({ effect: 'deny', user: '*', host })] });
   const mayRead = (from) =>
     access.authorize(access.unnamed({ protocol: 'kafka', host: from }), 'read', { type: 'topic', name: 't' });
   expect([mayRead(seen), mayRead('::2')]).toEqual([false, true]);
 });
 
-test('a name without a password gives nobody that name, and does not undo a certificate', async () => {
+test('a user name without a password neither authenticates nor overrides a certificate', async () => {
   const access = await openAccess({ anonymous: 'read' });
   await access.setUser('alice', { password: 'pencil' });
   const nameOf = async (login) => (await access.login({ protocol: 'mqtt', host: '127.0.0.1', ...login }))?.name;

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { watchTlsFiles } from '../src/net/tls-files.ts';
 
-test('the log says once a day that a certificate is about to expire, or has', () => {
+test('a warning is logged once a day when a certificate is about to expire or has expired', () => {
   const certificate = join(import.meta.dirname, '../../../test/certificates/server.pem');
   const end = Date.parse(new X509Certificate(readFileSync(certificate)).validTo);
   const [timers, said] = [[], []];

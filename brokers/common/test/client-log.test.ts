@@ -19,10 +19,10 @@ beforeEach(() => {
   lines = [];
 });
 
-describe('what clients can make a node write to its log', () => {
-  it('is one line a minute of each kind and client, and the next one tells how many were suppressed', async () => {
+describe('logging caused by clients', () => {
+  it('is limited to one line per minute, kind and client, and the next line has the suppressed count', async () => {
     const limit = new LogLimit(clock);
-    // an old client that connects again and again, from another port each time
+    // an old client that keeps reconnecting, from a different port each time
     for (let i = 0; i < 177; i++) {
       const log = new ClientLog(limit, logger.child({ peer: `10.0.0.1:${i}` }), '10.0.0.1');
       log.clientId = 'old';
@@ -43,14 +43,14 @@ describe('what clients can make a node write to its log', () => {
     expect(lines.at(-1)).toEqual({ message: 'closing a connection', clientId: 'old', suppressed: 176 });
   });
 
-  it('takes a bounded amount of memory, however many clients there are, and no count is lost', async () => {
+  it('uses bounded memory for any number of clients, and loses no count', async () => {
     const limit = new LogLimit(clock, { maxLines: 10 });
     const say = (client: number) => new ClientLog(limit, logger, `host-${client}`).error({}, 'refused');
     for (let client = 0; client < 1000; client++) for (let i = 0; i < 3; i++) say(client);
-    // ten, and one for all others
+    // ten clients, plus one line for all the others
     expect(lines).toHaveLength(11);
     await clock.advance(60_000);
-    // takes the place of the first one
+    // evicts the first client
     say(5000);
     const others = 990 * 3 - 1;
     expect(lines.at(-1)).toEqual({ message: 'refused', suppressedOfOthers: others + 2 });
@@ -58,7 +58,7 @@ describe('what clients can make a node write to its log', () => {
     expect(lines.at(-1)).toEqual({ message: 'refused', suppressed: 2 });
   });
 
-  it('does not count lines for debugging', () => {
+  it('does not limit debug lines', () => {
     const log = new ClientLog(new LogLimit(clock), logger, 'host');
     log.debug({}, 'x');
     log.debug({}, 'x');

@@ -42,7 +42,7 @@ const DEFAULTS: TopicSettings = {
   archive: { to: 'none', after: 600_000, keepLocal: 3_600_000 },
 };
 
-/** The brokers' page of core in memory, with handles for what a real store only does on a bad day. */
+/** An in-memory `StorageAdapter`, with hooks to inject the failures and delays of a real store. */
 export class FakeStorage implements StorageAdapter {
   autoCreate = true;
   readonly #topics = new Map<string, { row: TopicRow; topic: Topic; readonly shards: FakeShard[] }>();
@@ -50,7 +50,7 @@ export class FakeStorage implements StorageAdapter {
   readonly #waiting = new Set<() => void>();
   #producerId = 1000;
 
-  /** How many wait for records right now. */
+  /** Number of callers currently waiting for records. */
   get waiting(): number {
     return this.#waiting.size;
   }
@@ -191,21 +191,21 @@ export class FakeShard implements Shard {
   epoch = 5;
   logStart = 0;
   end = 0;
-  /** The next appends fail so, one error each. */
+  /** The next appends fail with these errors, one each. */
   failures: StorageError[] = [];
-  /** Set: appends wait for it before they take effect. */
+  /** If set, appends wait for it before they take effect. */
   gate: Promise<void> | undefined;
-  /** What `ready` gives. */
+  /** The value that `ready` returns. */
   credit: Promise<void> | undefined;
-  /** What lies below is archived. */
+  /** Offsets below this count as archived. */
   coldBelow = 0;
   /** Reads wait for it. */
   readGate: (() => Promise<void>) | undefined;
-  /** How often it was read. */
+  /** Number of reads so far. */
   reads = 0;
-  /** What the store keeps, */
+  /** The stored batches. */
   readonly batches: Buffer[] = [];
-  /** and the very bytes it was given, also those that still wait at the gate. */
+  /** The original buffers passed to `append`, including those still waiting for `gate`. */
   readonly given: Uint8Array[] = [];
   readonly #sequences = new Map<number, number>();
   readonly #waiting: Set<() => void>;
@@ -225,7 +225,7 @@ export class FakeShard implements Shard {
     this.given.push(...batches);
     const failure = this.failures.shift();
     if (this.gate !== undefined) await this.gate;
-    // one with an unknown outcome has been applied all the same
+    // an append that fails with an unknown outcome is still applied
     if (failure !== undefined && !(isStorageError(failure) && failure.outcome === 'unknown')) throw failure;
     const base = this.end;
     for (const batch of batches) if (!this.#take(batch)) return { base, next: base, duplicate: true };
@@ -235,7 +235,7 @@ export class FakeShard implements Shard {
     return { base, next, duplicate: false };
   }
 
-  /** False for a batch that its producer has sent before. */
+  /** Returns false for a batch that its producer has sent before. */
   #take(batch: Uint8Array): boolean {
     const { producerId, baseSequence, recordCount, lastOffsetDelta } = readHeader(batch);
     if (producerId >= 0) {
@@ -307,7 +307,10 @@ export class FakeShard implements Shard {
   }
 }
 
-/** Until it is so, time is up or the signal is aborted; `waiting` holds what each append calls. */
+/**
+ * Waits until `isSo` is true, the timeout expires or the signal is aborted. `waiting` holds the callbacks that each
+ * append runs.
+ */
 async function waitFor(
   isSo: () => boolean,
   waiting: Set<() => void>,

@@ -2,11 +2,11 @@ import { describe, expect, test } from 'vitest';
 import { KnownTexts } from '../src/index.ts';
 
 describe('known texts', () => {
-  test('are found by their bytes alone, and only as long as no other has taken their place', () => {
+  test('are found by their bytes until another string evicts them', () => {
     const known = new KnownTexts();
     const bytes = Buffer.from('..a/ü..');
     known.add('a/ü', bytes, 2, 6);
-    bytes.fill(0); // as the buffer of a socket that is used again
+    bytes.fill(0); // simulates reuse of a socket buffer
     expect(known.find(Buffer.from('a/ü'))).toBe('a/ü');
     expect(known.find(Buffer.from('a/u'))).toBeUndefined();
     for (let at = 0; at < 10_000; at++) known.add(`${at}`, Buffer.from(`${at}`));

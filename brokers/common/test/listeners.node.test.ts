@@ -17,7 +17,7 @@ const pem = (name) => fileURLToPath(new URL(`../../../test/certificates/${name}.
 const tls = { certificate: pem('server'), key: pem('server-key') };
 const trusted = await readFile(pem('authority'));
 
-/** One listener whose broker says who came, and then repeats what it hears. */
+/** Opens a listener that writes the client's address and endpoint, then echoes its input. */
 async function openEcho(listener, clock = new VirtualClock()) {
   const counters = new Map();
   const reasons = [];
@@ -56,7 +56,7 @@ async function openEcho(listener, clock = new VirtualClock()) {
   };
 }
 
-/** What the echo has said when so many bytes are there, or when the connection ends. */
+/** Returns the data received once `bytes` bytes have arrived or the connection closes. */
 async function heard(socket, bytes) {
   let text = '';
   socket.on('error', () => {});
@@ -69,7 +69,7 @@ async function heard(socket, bytes) {
 }
 
 describe('a listener', () => {
-  test('speaks TLS, and tells clients the name by which they came', async () => {
+  test('serves TLS, and advertises the host name that the client used', async () => {
     const { port, listener } = await openEcho({ tls });
     expect(listener).toMatchObject({ protocol: 'echo-tls', setting: 'brokers.echo.listeners.0.port' });
     const socket = connectTls({ port, host: '127.0.0.1', servername: 'localhost', ca: trusted });
@@ -77,7 +77,7 @@ describe('a listener', () => {
     expect(await heard(socket, 25)).toBe('127.0.0.1 localhost:hello');
   });
 
-  test('lets in only who has a certificate of its authorities, where it asks for one', async () => {
+  test('accepts only certificates from its authorities when it requires client certificates', async () => {
     const { port, listener, count, reasons } = await openEcho({ tls: { ...tls, clientAuthorities: pem('authority') } });
     expect(listener.knowsClients).toBe(true);
     const by = async (name) => {
@@ -106,7 +106,7 @@ describe('a listener', () => {
   });
 
   test.each(['TLSv1.2', 'TLSv1.3'])(
-    'resumes sessions of %s, but not in place of a client certificate, which may have expired since',
+    'resumes %s sessions, except with client certificates, which may have expired since',
     async (maxVersion) => {
       const own = { cert: await readFile(pem('client')), key: await readFile(pem('client-key')) };
       const isResumed = async (settings) => {
@@ -127,7 +127,7 @@ describe('a listener', () => {
     },
   );
 
-  test('uses new certificates once all files are right together', async () => {
+  test('reloads certificates once all files are consistent', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'robust-tls-'));
     onTestFinished(() => rm(folder, { recursive: true }));
     const own = { certificate: join(folder, 'c.pem'), key: join(folder, 'k.pem') };
@@ -153,7 +153,7 @@ describe('a listener', () => {
   test.each([
     ['plain', {}],
     ['over TLS', { tls }],
-  ])('finds the bytes within WebSocket, %s', async (_, settings) => {
+  ])('carries bytes over WebSocket, %s', async (_, settings) => {
     const { port, count } = await openEcho({ ...settings, webSocket: true });
     const url = `${settings.tls ? 'wss' : 'ws'}://localhost:${port}/any`;
     const socket = new WebSocket(url, ['other', 'echo'], { ca: trusted });
@@ -209,7 +209,7 @@ describe('a listener', () => {
   });
 
   test.each([{}, { tls }, { webSocket: true }])(
-    'takes a health check for no client and no failure',
+    'counts a health check as neither a client nor a failure',
     async (settings) => {
       const { port, peers, reasons, count } = await openEcho({ ...settings, proxyProtocol: true });
       const local = Buffer.from('0d0a0d0a000d0a515549540a20000000', 'hex');
@@ -221,7 +221,7 @@ describe('a listener', () => {
     },
   );
 
-  test('ends a connection that says nothing, and refuses more than it may have', async () => {
+  test('closes silent connections, and refuses connections over its limit', async () => {
     const { port, clock, count } = await openEcho({ tls, maxConnections: 2, maxConnectionsPerSecond: 3 });
     const silent = [connectTcp(port, '127.0.0.1'), connectTcp(port, '127.0.0.1')];
     await Promise.all(silent.map((socket) => once(socket, 'connect')));
@@ -248,7 +248,7 @@ describe('a listener', () => {
     expect((await once(socket, 'close'))[0]).toBe(1000);
   });
 
-  test('gathers no message of WebSocket that is far larger than a packet', async () => {
+  test('rejects a WebSocket message far larger than a packet', async () => {
     const { port } = await openEcho({ webSocket: true });
     const socket = new WebSocket(`ws://127.0.0.1:${port}`, ['echo']);
     await once(socket, 'open');
@@ -256,7 +256,7 @@ describe('a listener', () => {
     expect((await once(socket, 'close'))[0]).toBe(1009);
   });
 
-  test('does not open with files that Node takes, though no client would get in', async () => {
+  test('fails to open with TLS files that Node accepts but no client could connect with', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'robust-tls-'));
     onTestFinished(() => rm(folder, { recursive: true }));
     const key = join(folder, 'of-another-kind.pem');
@@ -265,7 +265,7 @@ describe('a listener', () => {
       await expect(openEcho({ tls: { ...tls, ...wrong } })).rejects.toMatchObject({ code: 'TLS_INVALID' });
   });
 
-  test('does not open with files that do not fit', async () => {
+  test('fails to open with mismatched or missing TLS files', async () => {
     const wrong = { certificate: pem('server'), key: pem('client-key') };
     await expect(openEcho({ tls: wrong })).rejects.toMatchObject({ code: 'TLS_INVALID' });
     await expect(openEcho({ tls: { ...tls, key: '/none' } })).rejects.toMatchObject({

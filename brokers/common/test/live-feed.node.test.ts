@@ -34,7 +34,7 @@ function start(clock = systemClock): { feed: LiveFeed; storage: FakeStorage } {
   return { feed, storage };
 }
 
-/** A subscriber with a queue of so many messages. */
+/** A subscriber whose queue holds `room` messages. */
 class Sink implements DeliverySink {
   readonly clientId: string;
   readonly got: Delivery[] = [];
@@ -68,13 +68,13 @@ async function put(shard: FakeShard, key: string, ...values: string[]): Promise<
     await shard.append([encodeBatch([{ timestamp: Date.now(), key: Buffer.from(key), value: Buffer.from(value) }])]);
 }
 
-/** Until the tail readers have handed out everything: reads settle within a few turns of the loop. */
+/** Waits until the tail readers have delivered everything, which takes a few event loop iterations. */
 async function settled(): Promise<void> {
   for (let turn = 0; turn < 20; turn++) await new Promise((resolve) => setImmediate(resolve));
 }
 
 describe('the live feed', () => {
-  test('waits for the next owner of a shard whose node has died: the subscriber gets all that it takes', async () => {
+  test('waits for the new owner of a shard whose node has died, then delivers all new messages', async () => {
     const clock = new VirtualClock();
     const { feed, storage } = start(clock);
     const shard = storage.shard(await storage.createTopic('mqtt'), 0);
@@ -96,7 +96,7 @@ describe('the live feed', () => {
     expect(sink.payloads).toEqual(['after']);
   });
 
-  test('brings what is committed after the subscription, and nothing from before', async () => {
+  test('delivers only messages committed after the subscription', async () => {
     const { feed, storage } = start();
     const shard = storage.shard(await storage.createTopic('mqtt'), 0);
     await put(shard, 'a', 'before');
@@ -112,7 +112,7 @@ describe('the live feed', () => {
     expect(late.payloads).toEqual(['after']);
   });
 
-  test('reads a shard once for all subscribers, from the first to the last of them', async () => {
+  test('shares one reader per shard among all subscribers, until the last one leaves', async () => {
     const { feed, storage } = start();
     const shard = storage.shard(await storage.createTopic('mqtt'), 0);
     const inboxes = Array.from({ length: 50 }, () => new Inbox(new Sink(), feed));
@@ -126,7 +126,7 @@ describe('the live feed', () => {
     expect(feed.tails).toBe(0);
   });
 
-  test('reads a topic from its beginning that comes into being after the subscription', async () => {
+  test('reads a topic created after the subscription from its beginning', async () => {
     const { feed, storage } = start();
     const sink = new Sink();
     await feed.subscribe(new Inbox(sink, feed), subscription('sensors/#'));
@@ -140,7 +140,7 @@ describe('the live feed', () => {
     expect(feed.tails).toBe(0);
   });
 
-  test('a topic that comes or goes is compared with the filters that can read it, not with all', async () => {
+  test('compares a created or deleted topic only with the filters that can read it', async () => {
     const { feed, storage } = start();
     for (let at = 0; at < 200; at++) await feed.subscribe(new Inbox(new Sink(), feed), subscription(`device/${at}`));
     const readers = ['orders', 'orders/#', '+', '+/#', '#'].map((filter) => ({ filter, sink: new Sink() }));
@@ -168,7 +168,7 @@ describe('the live feed', () => {
     expect(sink.got.map(({ qos, identifiers }) => [qos, [...identifiers].sort()])).toEqual([[1, [1, 2]]]);
   });
 
-  test('a subscriber that throws is cut off, and the others get theirs', async () => {
+  test('drops a subscriber that throws, and keeps delivering to the others', async () => {
     const { feed, storage } = start();
     const shard = storage.shard(await storage.createTopic('mqtt'), 0);
     const broken = new Sink();
@@ -183,7 +183,7 @@ describe('the live feed', () => {
     expect(sink.payloads).toEqual(['1', '2']);
   });
 
-  test('a record without an MQTT name, a control batch and one that cannot be decoded are passed over', async () => {
+  test('skips records without an MQTT name, control batches and undecodable batches', async () => {
     const { feed, storage } = start();
     const shard = storage.shard(await storage.createTopic('mqtt'), 0);
     const sink = new Sink();
@@ -200,7 +200,7 @@ describe('the live feed', () => {
 });
 
 describe('a slow subscriber', () => {
-  test('goes on from a cursor of its own where its queue was full, and meets the tail again: nothing lost, repeated or out of order', async () => {
+  test('catches up with its own cursor after its queue was full, without loss, duplicates or reordering', async () => {
     const { feed, storage } = start();
     const shard = storage.shard(await storage.createTopic('mqtt'), 0);
     const slow = new Sink(3);
@@ -211,7 +211,7 @@ describe('a slow subscriber', () => {
     const all = Array.from({ length: 200 }, (_, at) => `${at}`);
     await put(shard, 'a', ...all.slice(0, 100));
     await settled();
-    expect(quick.payloads).toEqual(all.slice(0, 100)); // it waited for nobody
+    expect(quick.payloads).toEqual(all.slice(0, 100)); // the fast subscriber was not delayed
     expect(slow.got).toHaveLength(3);
     expect(inbox.behind).toBe(1);
     for (let round = 0; round < 60; round++) {
@@ -229,7 +229,7 @@ describe('a slow subscriber', () => {
     expect(inbox.behind).toBe(0);
   });
 
-  test('loses what is of QoS 0 and older than a minute, and only that', async () => {
+  test('loses only QoS 0 messages older than a minute', async () => {
     const { feed, storage } = start();
     const shard = storage.shard(await storage.createTopic('mqtt'), 0);
     const slow = new Sink(1);
@@ -252,7 +252,7 @@ describe('a slow subscriber', () => {
     expect(feed.droppedSlow.value).toBe(1);
   });
 
-  test('is read for together with the others that are behind, and its full queue holds up none of them', async () => {
+  test('shares reads with other lagging subscribers, and its full queue blocks none of them', async () => {
     const { feed, storage } = start();
     const shard = storage.shard(await storage.createTopic('mqtt'), 0);
     const sinks = Array.from({ length: 20 }, () => new Sink(1));
@@ -267,10 +267,10 @@ describe('a slow subscriber', () => {
     while (sinks.slice(1).some(({ got }) => got.length < all.length)) await settled();
     for (const sink of sinks.slice(1)) expect(sink.payloads).toEqual(all);
     expect(sinks[0].got).toHaveLength(1);
-    expect(shard.reads - before).toBeLessThan(60); // of 4 KiB each: two rounds at most, not twenty
+    expect(shard.reads - before).toBeLessThan(60); // reads of 4 KiB each: at most two passes, not twenty
   });
 
-  test('is read for at once when a reader for those who come back has passed it, however many still come', async () => {
+  test('is served immediately once a reader for resuming subscribers has passed it, however many more resume', async () => {
     const { feed, storage } = start(new VirtualClock());
     const shard = storage.shard(await storage.createTopic('mqtt'), 0);
     const slow = new Sink(1);
@@ -288,8 +288,8 @@ describe('a slow subscriber', () => {
   });
 });
 
-describe('a subscriber that comes back', () => {
-  test('reads on where it stood, also by a subscription that it makes again, and gets no old QoS 0', async () => {
+describe('a subscriber that resumes', () => {
+  test('continues from its position, even if it resubscribes, and gets no old QoS 0 messages', async () => {
     const { feed, storage } = start();
     const shard = storage.shard(await storage.createTopic('mqtt'), 0);
     const first = new Inbox(new Sink(), feed);
@@ -315,7 +315,7 @@ describe('a subscriber that comes back', () => {
     expect((await second.again(shard, 1)).message.topic).toBe('a');
   });
 
-  test('is not told that a message is gone which can only not be read for now', async () => {
+  test('is not told that a message is gone when it is only temporarily unreadable', async () => {
     const clock = new VirtualClock();
     const { feed, storage } = start(clock);
     const shard = storage.shard(await storage.createTopic('mqtt'), 0);
@@ -335,7 +335,7 @@ describe('a subscriber that comes back', () => {
   test.each([
     ['one batch', 200, 1],
     ['a batch each', 1, 2],
-  ])('gets 200 messages again that lie in %s without a read for each', async (_, perBatch, expectedReads) => {
+  ])('gets 200 messages stored in %s redelivered without a read for each', async (_, perBatch, expectedReads) => {
     const clock = new VirtualClock();
     const { feed, storage } = start(clock);
     const shard = storage.shard(await storage.createTopic('mqtt'), 0);
@@ -347,13 +347,13 @@ describe('a subscriber that comes back', () => {
     for (const [offset, value] of values.entries())
       expect(Buffer.from((await inbox.again(shard, offset)).message.payload).toString()).toBe(value);
     expect(reads).toHaveBeenCalledTimes(expectedReads);
-    // they are not kept for long
+    // the cached records expire quickly
     await clock.advance(2000);
     await inbox.again(shard, 199);
     expect(reads).toHaveBeenCalledTimes(expectedReads + 1);
   });
 
-  test('does not wait for a crowd because another was read for at that moment', async () => {
+  test('does not wait for a mass reconnect just because another subscriber is being served', async () => {
     const clock = new VirtualClock();
     const { feed, storage } = start(clock);
     const shard = storage.shard(await storage.createTopic('mqtt'), 0);
@@ -372,7 +372,7 @@ describe('a subscriber that comes back', () => {
     expect(sinks.map(({ payloads }) => payloads)).toEqual([['1'], ['0', '1']]);
   });
 
-  test('waits for the others when a crowd comes while it is read for: the log is read once for all', async () => {
+  test('waits for the others when many resume during its catch-up, so the log is read once for all', async () => {
     const clock = new VirtualClock();
     const { feed, storage } = start(clock);
     const shard = storage.shard(await storage.createTopic('mqtt'), 0);
@@ -406,10 +406,10 @@ describe('a subscriber that comes back', () => {
     await clock.advance(1000);
     while (crowd.some(({ got }) => got.length < 20)) await settled();
     expect(first.payloads).toEqual(['1', '2']);
-    expect(shard.reads - before).toBeLessThan(17); // one round takes ten
+    expect(shard.reads - before).toBeLessThan(17); // one pass takes ten reads
   });
 
-  test('reads what is for it, and not what is for others', async () => {
+  test('reads only its own messages and skips those for others', async () => {
     const { feed, storage } = start();
     const shard = storage.shard(await storage.createTopic('mqtt'), 0);
     const first = new Inbox(new Sink(), feed);
@@ -425,10 +425,10 @@ describe('a subscriber that comes back', () => {
     await feed.resume(new Inbox(sink, feed), subscriptions, (each) => positions.get(each));
     await settled();
     expect(sink.payloads.map((payload) => payload.split(' ')[0])).toEqual(['7']);
-    expect(shard.reads - before).toBeLessThan(4); // all of it would take eighty
+    expect(shard.reads - before).toBeLessThan(4); // reading everything would take eighty reads
   });
 
-  test('and one that asks for history gets it by that subscription alone', async () => {
+  test('gets requested history only for the subscription that asked for it', async () => {
     const { feed, storage } = start();
     const shard = storage.shard(await storage.createTopic('mqtt'), 0);
     const sink = new Sink();
@@ -463,7 +463,7 @@ describe('a subscriber that comes back', () => {
     expect(slow.payloads).toEqual(['0', '4']);
   });
 
-  test('is carried past what retention has removed', async () => {
+  test('skips records that retention has removed', async () => {
     const { feed, storage } = start();
     const shard = storage.shard(await storage.createTopic('mqtt'), 0);
     const slow = new Sink(1);
@@ -478,7 +478,7 @@ describe('a subscriber that comes back', () => {
     expect(slow.payloads).toEqual(['0', '3']);
   });
 
-  test('does not get, by a subscription it makes while behind, what was there before it', async () => {
+  test('gets no earlier messages for a subscription that it adds while behind', async () => {
     const { feed, storage } = start();
     const shard = storage.shard(await storage.createTopic('mqtt'), 0);
     const slow = new Sink(1);
@@ -497,7 +497,7 @@ describe('a subscriber that comes back', () => {
   });
 });
 
-describe('who comes while a shard is away', () => {
+describe('a subscriber that connects while a shard is unavailable', () => {
   async function away() {
     const { feed, storage } = start();
     const shard = storage.shard(await storage.ensureTopic('mqtt'), 0);
@@ -512,15 +512,18 @@ describe('who comes while a shard is away', () => {
   }
   const PATIENT = { timeout: 10_000 };
 
-  test.each([0, 1])('gets what it missed from %i on without a new message, for its old subscriptions', async (at) => {
-    const { feed, inbox, back, gets } = await away();
-    await feed.resume(inbox, [subscription('a')], () => at);
-    await feed.subscribe(inbox, subscription('b'));
-    back();
-    await gets(...['a0', 'a1', 'a3'].slice(at));
-  });
+  test.each([0, 1])(
+    'gets what its old subscriptions missed from offset %i, without waiting for a new message',
+    async (at) => {
+      const { feed, inbox, back, gets } = await away();
+      await feed.resume(inbox, [subscription('a')], () => at);
+      await feed.subscribe(inbox, subscription('b'));
+      back();
+      await gets(...['a0', 'a1', 'a3'].slice(at));
+    },
+  );
 
-  test('can go back in it', async () => {
+  test('can rewind in that shard', async () => {
     const { feed, shard, inbox, back, gets } = await away();
     await feed.subscribe(inbox, subscription('a'));
     feed.rewind(inbox, new Map([[shard, 1]]));

@@ -26,7 +26,7 @@ const name = fc
   .filter((text) => text !== '');
 
 describe('the mapping of MQTT names', () => {
-  test('leads back: the record of a name gives the name, and every filter that matches it reads the topic', () => {
+  test('round-trips: the record of a name yields the name, and every matching filter reads its topic', () => {
     const filter = fc
       .array(fc.oneof(level, fc.constant('+')), { minLength: 1, maxLength: 4 })
       .map((all) => all.join('/'));
@@ -46,7 +46,7 @@ describe('the mapping of MQTT names', () => {
     expect(mapping.mayHold({ name: '__offsets', internal: true }, '#')).toBe(false);
   });
 
-  test('reads the catch-all for everything but what a rule takes whole', () => {
+  test('reads the catch-all topic unless a rule covers the whole filter', () => {
     expect(mapping.configured('sensors/kitchen')).toEqual(['sensors']);
     expect(mapping.configured('devices/+/state')).toEqual(['devices', 'mqtt']);
     expect(mapping.configured('#')).toEqual(['sensors', 'devices', 'mqtt']);
@@ -64,7 +64,7 @@ describe('the mapping of MQTT names', () => {
 });
 
 describe('the shard of a key', () => {
-  // the function that kafkajs uses, as the witness
+  // the kafkajs implementation serves as the reference
   const theirs = createRequire(import.meta.url)('kafkajs/src/producer/partitioners/default/murmur2') as (
     key: Buffer,
   ) => number;
@@ -108,7 +108,7 @@ describe('headers and user properties', () => {
     { requiredKeys: [] },
   );
 
-  test('every message comes back as it was', () => {
+  test('every message round-trips', () => {
     fc.assert(
       fc.property(fc.constantFrom<QoS>(0, 1, 2), fc.boolean(), properties, (qos, retain, given) => {
         const back = fromHeaders(toHeaders({ qos, retain, properties: given }));
@@ -118,7 +118,7 @@ describe('headers and user properties', () => {
     );
   });
 
-  test('every list of headers without a field of ours comes back as it was', () => {
+  test('every header list without reserved fields round-trips', () => {
     const key = fc.oneof(text, reserved);
     const value = fc.oneof(
       fc.constant(null),
@@ -140,7 +140,7 @@ describe('headers and user properties', () => {
   });
 });
 
-test('the name of a header brings no U+0000 into a user property [MQTT-1.5.4-2]', () => {
+test('a header name never puts U+0000 into a user property [MQTT-1.5.4-2]', () => {
   const headers = [Buffer.from('v'), null].map((value) => ({ key: 'a\0', value }));
   expect(fromHeaders(headers).properties.user).toEqual([
     ['a\uFFFD', 'v'],

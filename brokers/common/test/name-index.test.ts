@@ -6,7 +6,7 @@ import { filterMatches } from '../src/mqtt/mapping/names.ts';
 
 const FILTERS = ['a', 'a/#', 'a/b', 'a/b/+', 'c/d/#', 'b/+/a'];
 
-test('leads to every message that a filter matches, however the log was read, and past almost all others', () => {
+test('the index finds every message that a filter matches and skips most others, however the log was read', () => {
   const level = fc.constantFrom('a', 'b', 'c', 'd');
   const name = fc.array(level, { minLength: 1, maxLength: 4 }).map((levels) => levels.join('/'));
   fc.assert(
@@ -39,7 +39,7 @@ test('leads to every message that a filter matches, however the log was read, an
   );
 });
 
-test('what it does not know has to be read: a beginning wildcard, another depth, what was dropped for want of memory', () => {
+test('the index skips nothing for a leading wildcard, an unindexed depth or an evicted block', () => {
   const shared = new NameIndexes(100_000);
   shared.expect('a/b');
   const index = new NameIndex(shared);

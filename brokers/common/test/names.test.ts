@@ -66,14 +66,14 @@ describe('topic filters', () => {
     },
   );
 
-  test.each([['a'], ['/'], ['//'], ['a b/ü'], ['$SYS/x']])('the name %j is fine', (text) => {
+  test.each([['a'], ['/'], ['//'], ['a b/ü'], ['$SYS/x']])('the name %j is valid', (text) => {
     expect(topicNameProblem(text)).toBeUndefined();
     expect(topicFilterProblem(text)).toBeUndefined();
   });
 });
 
 describe('the subscription trie', () => {
-  test('finds what the plain matcher finds, through any history of subscribing and unsubscribing', () => {
+  test('agrees with the plain matcher after any sequence of subscribes and unsubscribes', () => {
     const step = fc.record({ filter, subscriber: fc.integer({ min: 0, max: 3 }), add: fc.boolean() });
     fc.assert(
       fc.property(fc.array(step, { maxLength: 30 }), fc.array(name, { maxLength: 10 }), (steps, names) => {
@@ -102,7 +102,7 @@ describe('the subscription trie', () => {
     );
   });
 
-  test('meeting and covering agree with matching', () => {
+  test('filter overlap and coverage are consistent with matching', () => {
     fc.assert(
       fc.property(filter, filter, name, (a, b, text) => {
         const both = filterMatches(a, text) && filterMatches(b, text);

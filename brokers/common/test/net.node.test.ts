@@ -9,7 +9,7 @@ import { HandshakeScheduler } from '../src/net/handshake-scheduler.ts';
 import { TcpListener } from '../src/net/tcp-listener.ts';
 
 describe('the corked writer', () => {
-  test('hands a turn’s packets over in one write, and counts what is under way', async () => {
+  test('writes the packets of one tick together, and counts pending bytes', async () => {
     const writes: string[] = [];
     const socket = new Writable({
       write: (chunk, _encoding, done) => {
@@ -24,7 +24,7 @@ describe('the corked writer', () => {
     expect([writer.backlog, writes]).toEqual([0, ['abc']]);
   });
 
-  test('keeps the order of packets that are put together in it and of those that are not', () => {
+  test('preserves order between packets built in place and packets passed in', () => {
     const socket = new PassThrough();
     const writer = new CorkedWriter(socket);
     let expected = '';
@@ -43,7 +43,7 @@ describe('the corked writer', () => {
     expect(String(socket.read())).toBe(expected);
   });
 
-  test('does not copy large chunks together', async () => {
+  test('does not concatenate large chunks', async () => {
     const socket = new PassThrough({ highWaterMark: 1_000_000 });
     const writer = new CorkedWriter(socket);
     const large = Buffer.alloc(100_000, 'x');
@@ -77,7 +77,7 @@ describe('the corked writer', () => {
     server.close();
   });
 
-  test('writes nothing to a socket that is gone', () => {
+  test('writes nothing to a destroyed socket', () => {
     const socket = new PassThrough();
     const writer = new CorkedWriter(socket);
     writer.write(Buffer.from('late'));
@@ -87,7 +87,7 @@ describe('the corked writer', () => {
   });
 });
 
-test('of what many events ask for at once a few are done in each turn, in order', async () => {
+test('a burst of tasks runs a few per tick, in order', async () => {
   const few = new FewATurn(3);
   const done: number[] = [];
   for (let at = 0; at < 8; at++) few.run(() => done.push(at));
@@ -103,7 +103,7 @@ test('of what many events ask for at once a few are done in each turn, in order'
   expect(seen).toContain(6);
 });
 
-test('work of different sizes shares a turn by its amount, and waits in order', async () => {
+test('tasks of different sizes share the budget of a tick by size, and wait in order', async () => {
   const few = new FewATurn(100);
   const done: string[] = [];
   const ran = Object.entries({ a: 80, b: 300, c: 1, d: 1 }).map(([name, amount]) =>
@@ -117,7 +117,7 @@ test('work of different sizes shares a turn by its amount, and waits in order', 
   expect(done).toEqual(['a', 'b', 'c', 'd']);
 });
 
-test('strangers get as much of the event loop’s time as everybody else, a piece of work a turn at least', async () => {
+test('handshakes get as much event loop time as all other work, and at least one task per tick', async () => {
   let now = 0;
   const half = new HandshakeScheduler({ monotonic: () => now });
   const doneIn = async (turns, othersMs) => {
@@ -142,7 +142,7 @@ test('strangers get as much of the event loop’s time as everybody else, a piec
 });
 
 describe('the deadline sweep', () => {
-  test('tells each deadline once it is due, heeds that they move, and has no timer when there are none', async () => {
+  test('fires each deadline when due, follows changes to it, and has no timer when there are none', async () => {
     const clock = new VirtualClock();
     const sweep = new DeadlineSweep(clock, 500);
     const told: string[] = [];
@@ -170,7 +170,7 @@ describe('the deadline sweep', () => {
   });
 });
 
-test.runIf(process.platform === 'linux')('the kernel watches whether a silent client is still there', async () => {
+test.runIf(process.platform === 'linux')('TCP keepalive is enabled on client connections', async () => {
   const at = { protocol: 'test', host: '127.0.0.1', port: 0, setting: 'test' };
   const listener = await TcpListener.bind({ ...at, connection: (socket) => socket.resume() });
   const client = connect(listener.port, at.host);

@@ -10,7 +10,7 @@ const HEADERS = [
   Buffer.from('0d0a0d0a000d0a515549540a2111000cc00002077f0000013039075b', 'hex'),
 ];
 
-test('a PROXY header with a wrong byte, cut anywhere, gives an address or is refused in words', () =>
+test('a PROXY header with a corrupt byte, split anywhere, gives an address or a descriptive error', () =>
   fc.assert(
     fc.asyncProperty(fc.constantFrom(...HEADERS), fc.nat(45), fc.nat(255), fc.nat(45), async (whole, at, byte, cut) => {
       const bytes = Buffer.from(whole);

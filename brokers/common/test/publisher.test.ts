@@ -38,7 +38,7 @@ async function valuesIn(shard: FakeShard): Promise<string[][]> {
   return chunks.map((batch) => decodeRecords(batch).map(({ value }) => Buffer.from(value ?? []).toString()));
 }
 
-/** In steps, so that what one timer's promises set is due within the time that passes. */
+/** Advances the clock in steps, so that timers set by the promises of earlier timers also fire within `ms`. */
 async function pass(clock: VirtualClock, ms: number): Promise<void> {
   for (let at = 0; at < ms; at += 10) await clock.advance(10);
 }
@@ -51,7 +51,7 @@ describe('the publisher', () => {
       open = resolve;
     });
     publisher.publish(shard, record('a'), 0, sink, 1, 'n');
-    publisher.publish(shard, record('b'), 0, sink, 2, 'n'); // the same turn: the same batch
+    publisher.publish(shard, record('b'), 0, sink, 2, 'n'); // same tick, so same batch
     await Promise.resolve();
     await Promise.resolve();
     for (let token = 3; token < 6; token++) publisher.publish(shard, record(`${token}`), 0, sink, token, 'n');
@@ -65,7 +65,7 @@ describe('the publisher', () => {
     expect(told).toEqual(['1 ok', '2 ok', '3 ok', '4 ok', '5 ok']);
   });
 
-  test('stores nothing that came behind a failure, of a client that hangs up over it and sends all of it again', async () => {
+  test('stores no later messages of a client that disconnects on a failure and will resend them', async () => {
     const { publisher, shard, told, sink } = await setup();
     const quitter = {
       hasEnded: false,
@@ -85,7 +85,7 @@ describe('the publisher', () => {
     expect(told).toEqual(['1 CORRUPT', '2 CORRUPT', '3 ok']);
   });
 
-  test('bounds what waits for one shard, and says when there is room again', async () => {
+  test('limits pending bytes per shard, and signals when capacity is available again', async () => {
     const { publisher, shard, sink } = await setup({ pending: 1000 });
     let open: () => void = () => {};
     shard.gate = new Promise((resolve) => {
@@ -100,7 +100,7 @@ describe('the publisher', () => {
     expect(publisher.reserve(shard, 200)).toBeUndefined();
   });
 
-  test('takes the bytes from the memory share and gives all of them back', async () => {
+  test('reserves bytes from the memory share and releases all of them', async () => {
     const { publisher, shard, memory, sink } = await setup({ memory: 1000 });
     expect(publisher.reserve(shard, 800)).toBeUndefined();
     publisher.publish(shard, record('a'), 800, sink, 1, 'n');
@@ -112,7 +112,7 @@ describe('the publisher', () => {
     expect(await valuesIn(shard)).toEqual([['a']]);
   });
 
-  test('tries again what is refused for now, and gives up in time', async () => {
+  test('retries temporary failures until the timeout', async () => {
     const clock = new VirtualClock();
     const { publisher, shard, told, sink } = await setup({ clock });
     shard.failures = [new StorageError('DISK_FULL', 'full'), new StorageError('BACKPRESSURE', 'no credit')];
@@ -125,10 +125,10 @@ describe('the publisher', () => {
     expect(told).toEqual(['1 ok', '2 DISK_FULL']);
   });
 
-  test('does not try again a QoS 0 message that may have been stored', async () => {
+  test('does not retry a QoS 0 message that may have been stored', async () => {
     const clock = new VirtualClock();
     const { publisher, shard, told, sink } = await setup({ clock });
-    shard.failures = [new StorageError('TIMEOUT', 'who knows')]; // the fake applies it all the same
+    shard.failures = [new StorageError('TIMEOUT', 'who knows')]; // the fake still applies the append
     publisher.publishAtMostOnce(shard, record('qos 0'), 0);
     publisher.publish(shard, record('qos 1'), 0, sink, 1, 'n');
     await pass(clock, 100);
@@ -136,7 +136,7 @@ describe('the publisher', () => {
     expect(await valuesIn(shard)).toEqual([['qos 0', 'qos 1'], ['qos 1']]);
   });
 
-  test('does not try again what can never succeed', async () => {
+  test('does not retry permanent failures', async () => {
     const { publisher, shard, told, sink } = await setup();
     shard.failures = [new StorageError('BATCH_TOO_LARGE', 'large')];
     publisher.publish(shard, record('a'), 0, sink, 1, 'n');

@@ -5,7 +5,7 @@ import { QuotaTracker } from '../src/access/quotas.ts';
 const alice = { user: 'alice', clientId: 'a', protocol: 'kafka' };
 
 describe('quotas', () => {
-  test('let a client use a second’s worth at once, and then what comes back', async () => {
+  test('allow a burst of one second’s quota, then refill over time', async () => {
     const clock = new VirtualClock();
     const book = new QuotaTracker(clock);
     const meter = book.meter(alice);
@@ -19,7 +19,7 @@ describe('quotas', () => {
     expect(meter.take({ messagesIn: 19 })).toBe(1000);
   });
 
-  test('the most exact one holds, and each user has its own', () => {
+  test('apply the most specific match, separately for each user', () => {
     const book = new QuotaTracker(new VirtualClock());
     book.set([
       { user: 'alice', clientId: 'a', bytesIn: 1 },

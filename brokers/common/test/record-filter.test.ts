@@ -24,14 +24,14 @@ test.each([
 test.each([
   ...['region=e', 'region=EU', 'region=eur*', 'region!=us,eu', 'region=eu&hop=3', 'hop!=1', 'missing=*', 'missing='],
   ...['key=h', 'key!=*', 'flag=', 'Region=eu'],
-])('%s does not', (text) => {
+])('%s does not match', (text) => {
   expect(new RecordFilter(text).matches(RECORD)).toBe(false);
 });
 
 test.each([
   ...['', 'region', '=eu', 'a=1&', 'a==1', 'a>=1', 'a = 1', 'a=*x', 'a=100%', 'a=\0'],
   ...[`a=${'x'.repeat(1023)}`, Array(17).fill('a=1').join('&')],
-])('no filter, %#', (text) => {
+])('invalid filter %# is rejected', (text) => {
   expect(RecordFilter.parse(text)).toMatchObject({ code: 'FILTER_INVALID' });
 });
 
@@ -43,11 +43,14 @@ test.each([
   expect(new RecordFilter(text).text).toBe(text);
 });
 
-test.each(['id=YQ==,Yg==', "name=O'Hara", 'title=war and peace', 'etag=%22x%22', 'q=a%3Db'])('%s is text', (text) => {
-  expect(RecordFilter.parse(text)).toBeInstanceOf(RecordFilter);
-});
+test.each(['id=YQ==,Yg==', "name=O'Hara", 'title=war and peace', 'etag=%22x%22', 'q=a%3Db'])(
+  '%s is accepted as a literal value',
+  (text) => {
+    expect(RecordFilter.parse(text)).toBeInstanceOf(RecordFilter);
+  },
+);
 
-test('any text is a filter or a typed error, and != is the opposite of =', () => {
+test('any string is a filter or a typed error, and != is the opposite of =', () => {
   const text = fc.string({ unit: fc.constantFrom(...'ab=!&,*%2F \0é\ud800', 'key', 'hop', 'header.'), maxLength: 12 });
   fc.assert(
     fc.property(text, (written) => {
@@ -60,7 +63,7 @@ test('any text is a filter or a typed error, and != is the opposite of =', () =>
   );
 });
 
-test('any bytes can be asked for, in signs and in words', () => {
+test('any bytes can be matched, in symbol and in word syntax', () => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 1 }), fc.uint8Array(), (key, other) => {
       const name = filteredName(`t__where__key__is__0x${Buffer.from(key).toString('hex')}`);

@@ -22,7 +22,7 @@ test.each([
   expect(offsets.flat()).toEqual([...all.keys()].slice(1));
 });
 
-test('a batch that cannot be decoded is skipped if there is a logger to tell, and is an error if not', async () => {
+test('an undecodable batch is skipped if a logger is given, and throws otherwise', async () => {
   const chunks = [0, 2, 4].map((baseOffset) => encodeBatch(records(2), { baseOffset }));
   chunks[1][chunks[1].length - 1] = 0x7e;
   expect(await pieces(chunks, 0, { logger: silentLogger })).toEqual([[0, 1, 4, 5]]);

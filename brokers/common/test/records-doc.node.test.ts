@@ -92,7 +92,7 @@ function bytes(text: string | null): Uint8Array | null {
   return text.startsWith('base64:') ? Buffer.from(text.slice(7), 'base64') : Buffer.from(text);
 }
 
-/** Comparable: bytes as hex, whatever class they are of. */
+/** Makes a value comparable by converting byte arrays of any class to hex. */
 function plain(value: unknown): unknown {
   if (value instanceof Uint8Array) return `hex:${Buffer.from(value).toString('hex')}`;
   if (Array.isArray(value)) return value.map(plain);

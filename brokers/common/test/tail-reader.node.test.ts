@@ -8,7 +8,7 @@ test('a reader has caught up with a log whose records are all gone, without wait
   const shard = await shardOf(node.storage, 'state');
   await shard.append([batch(['a', 'b'])]);
   await shard.trim(2);
-  // as the shard of another node: it is asked before its first read has come back
+  // as with a remote shard, `caughtUp` is called before the first read has returned
   const asked = Promise.withResolvers<void>();
   const slow = {
     offsets: () => shard.offsets().finally(() => setImmediate(asked.resolve)),

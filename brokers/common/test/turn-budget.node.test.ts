@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { TurnBudget } from '../src/net/turn-budget.ts';
 
-test('a long job lets others run, and a short one in a later turn does not wait', async () => {
+test('a long job yields to others, and a short one in a later tick does not wait', async () => {
   let now = 0;
   const budget = new TurnBudget({ monotonic: () => now });
   function* job(ms: number) {

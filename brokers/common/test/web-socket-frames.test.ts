@@ -10,7 +10,7 @@ function frame(opcode, payload = '', more = {}) {
   return Buffer.concat(Sender.frame(Buffer.from(payload), options));
 }
 
-/** What ws makes of the regrouped chunks. */
+/** Returns what the `ws` receiver parses from the regrouped chunks. */
 function read(chunks, maxMessageBytes = 1e6) {
   const seen = { data: '', pings: [], closed: false, refusal: undefined };
   const receiver = new Receiver({ isServer: true })
@@ -26,7 +26,7 @@ function read(chunks, maxMessageBytes = 1e6) {
   return seen;
 }
 
-test('data, pings and the close frame come through however the stream is cut', () => {
+test('data, pings and the close frame pass through however the stream is split', () => {
   const [small, medium, large] = [5, 300, 70_000].map((length) => 'abcdefg'.repeat(length).slice(0, length));
   const bytes = Buffer.concat([
     ...[frame(BINARY, small, { fin: false }), frame(PING, 'p'), frame(CONTINUATION, medium), frame(BINARY)],
@@ -60,6 +60,6 @@ test.each([
   ['a fragmented ping', [frame(PING, '', { fin: false })], 1002],
   ['a long ping', [frame(PING, 'a'.repeat(126))], 1002],
   ['too large a message', [frame(BINARY, 'a'.repeat(11))], 1009],
-])('%s is refused, and nothing behind it is read', (_, frames, refusal) => {
+])('%s is refused, and nothing after it is read', (_, frames, refusal) => {
   expect(read([...frames, frame(BINARY, 'more')], 10)).toMatchObject({ data: '', refusal });
 });

@@ -9,7 +9,7 @@ const API_VERSIONS = 18;
 const METADATA = 3;
 
 describe('a connection', () => {
-  it('answers requests in their order, however they arrive in pieces', async () => {
+  it('answers requests in order, however their bytes are split', async () => {
     const client = new CoreClient();
     await client.storage.createTopic('t');
     const stream = Buffer.concat([
@@ -38,7 +38,7 @@ describe('a connection', () => {
     expect(client.correlationIds()).toEqual([1, 2]);
   });
 
-  it('works on a bounded number of requests and stops reading beyond it', async () => {
+  it('limits in-flight requests and stops reading at the limit', async () => {
     const client = new CoreClient({ settings: { maxInFlightPerConnection: 2 } });
     const topic = await client.storage.createTopic('t');
     let go = (): void => {};
@@ -57,7 +57,7 @@ describe('a connection', () => {
     expect(client.reading).toBe(true);
   });
 
-  it('takes nothing while the memory of the node is used up, and goes on when there is room', async () => {
+  it('stops reading while node memory is exhausted, and resumes when memory is released', async () => {
     const memory = new MemoryShare('in flight', 1000);
     memory.tryTake(990);
     const client = new CoreClient({ memory });
@@ -67,7 +67,7 @@ describe('a connection', () => {
     await settled();
     expect(client.connection.inFlight).toBe(0);
     expect(client.reading).toBe(false);
-    // who does not carry data is not kept out
+    // requests without record data are still served
     const other = new CoreClient({ memory });
     await other.call(API_VERSIONS, 0, {});
     memory.give(990);
@@ -77,7 +77,7 @@ describe('a connection', () => {
     expect(memory.used).toBe(0);
   });
 
-  it('takes nothing while its client does not read, and gives its record bytes back at the end', async () => {
+  it('stops reading while its client does not read, and releases its record bytes at the end', async () => {
     const client = new CoreClient();
     await client.storage.createTopic('t');
     await client.call(0, 7, produceTo('t'));
@@ -95,7 +95,7 @@ describe('a connection', () => {
     expect(client.correlationIds()).toEqual([2, 3]);
   });
 
-  it('gives back everything it holds when it is closed in the middle of things', async () => {
+  it('releases all memory when closed with requests in flight', async () => {
     const memory = new MemoryShare('in flight', 1_000_000);
     const client = new CoreClient({ memory });
     const topic = await client.storage.createTopic('t');
@@ -126,7 +126,7 @@ describe('a connection', () => {
     expect(client.storage.waiting).toBe(0);
   });
 
-  it('finishes what is in flight when the node drains, and takes no more', async () => {
+  it('finishes in-flight requests when the node drains, and accepts no new ones', async () => {
     const client = new CoreClient();
     const topic = await client.storage.createTopic('t');
     let go = (): void => {};
@@ -155,7 +155,7 @@ describe('a connection', () => {
     expect(client.closed).toBe('flushed');
   });
 
-  it('is closed when nothing has moved for the idle timeout, but not while it is served', async () => {
+  it('is closed after the idle timeout, but not while a request is in progress', async () => {
     const client = new CoreClient({ settings: { idleTimeoutMs: 5000 } });
     await client.storage.createTopic('t');
     client.send(1, 11, fetchOne('t', 0, { maxWaitMs: 60_000 }));
@@ -170,7 +170,7 @@ describe('a connection', () => {
     client.connection.close('client');
   });
 
-  it('keeps no memory for a request that is only announced, and not for long for one that does not go on arriving', () => {
+  it('reserves no memory for a request that is only announced, and times out one that stalls', () => {
     const memory = new MemoryShare('in flight', 100_000_000);
     const client = new CoreClient({ memory });
     const announced = Buffer.alloc(65_539);
@@ -199,7 +199,7 @@ describe('a connection', () => {
   });
 });
 
-describe('a connection is closed with a log line, and the node goes on, for', () => {
+describe('a connection is closed with a log line, and the node keeps running, for', () => {
   it.each([
     ['a negative length', Buffer.from('ffffffff', 'hex'), /a request of -1 bytes, the minimum is 8/],
     ['a length below any request', Buffer.from('00000003', 'hex'), /a request of 3 bytes/],
@@ -233,7 +233,7 @@ describe('a connection is closed with a log line, and the node goes on, for', ()
     );
   });
 
-  it('garbage behind a good frame', async () => {
+  it('a valid header followed by garbage', async () => {
     const header = fc.record({
       key: fc.constantFrom(0, 1, 2, 3, 10, 18, 19, 20, 22, 23, 32, 60),
       version: fc.nat({ max: 18 }),

@@ -3,7 +3,7 @@ import { FramePool } from '../src/frame-pool.ts';
 
 const KIB = 1024;
 
-it('gives out memory again, as long as was asked for, and never to two at a time', () => {
+it('reuses memory at the requested length, and never hands out one buffer twice at a time', () => {
   const pool = new FramePool(1000 * KIB);
   const first = pool.take(100 * KIB);
   expect(pool.take(100 * KIB).buffer).not.toBe(first.buffer);
@@ -14,13 +14,13 @@ it('gives out memory again, as long as was asked for, and never to two at a time
   expect(pool.take(70 * KIB).buffer).not.toBe(first.buffer);
 });
 
-it('leaves alone what is not from it', () => {
+it('ignores buffers that it did not allocate', () => {
   const pool = new FramePool(1000 * KIB);
   pool.give(Buffer.alloc(100 * KIB));
   expect(pool.freeBytes).toBe(0);
 });
 
-it('keeps no more than its limit, and what was used last', () => {
+it('stays within its limit, keeping the most recently used buffers', () => {
   const pool = new FramePool(256 * KIB);
   const [old, large, huge] = [pool.take(100 * KIB), pool.take(150 * KIB), pool.take(300 * KIB)];
   for (const frame of [old, large, huge]) pool.give(frame);

@@ -9,10 +9,10 @@ function frame(size: number, fill: number): Buffer {
 }
 
 test.each([1, 3, 1000, 65_536, 200_000, 1_000_000])(
-  'frames of any size come out whole from chunks of %i bytes',
+  'frames of any size are reassembled from chunks of %i bytes',
   (step) => {
     const sizes = [8, ADMISSION_BYTES, ADMISSION_BYTES + 1, 300_000, 9, 500_000, 8];
-    // a byte at a time is enough for the small ones
+    // with tiny chunks, only the first small frame is sent
     const sent = sizes.slice(0, step < 1000 ? 1 : undefined).map((size, at) => frame(size, at + 1));
     const stream = Buffer.concat(sent);
     const frames = new Frames(1_000_000, new FramePool(0));

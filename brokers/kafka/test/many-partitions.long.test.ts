@@ -6,7 +6,7 @@ import { turnsDuring } from '../../../core/test/turns.ts';
 import { makeBatch } from './support/batch.ts';
 import { CoreClient, type Message } from './support/core-client.ts';
 
-/** A clock on which a piece of work has taken its time at each look. */
+/** A clock that advances 10 ms on every reading, so that each time slice expires immediately. */
 class BusyClock extends VirtualClock {
   #looks = 0;
 
@@ -43,7 +43,7 @@ function each<T>(count: number, of: (partition: number) => T): T[] {
   return Array.from({ length: count }, (_, partition) => of(partition));
 }
 
-it('Metadata of 10,000 partitions opens none of them, and gives way to others', async () => {
+it('Metadata of 10,000 partitions opens none of them, and yields to the event loop', async () => {
   await storage.createTopic('t', { overrides: { shards: 10_000 } });
   const before = meta.reads;
   let answer: Message = {};
@@ -62,11 +62,11 @@ it('Metadata of 10,000 partitions opens none of them, and gives way to others', 
     offlineReplicas: [],
   });
   expect(meta.reads).toBe(before);
-  // the clock is looked at after 32 partitions
+  // the clock is checked every 32 partitions
   expect(turns).toBeGreaterThanOrEqual(300);
 });
 
-it('Metadata of 1,000 topics gives way to others, too', async () => {
+it('Metadata of 1,000 topics yields to the event loop', async () => {
   const names = each(1000, (i) => `topic-${i}`);
   for (const name of names) await storage.createTopic(name, { overrides: { shards: 10 } });
   for (const topics of [null, names.map((name) => ({ name }))]) {
@@ -79,15 +79,15 @@ it('Metadata of 1,000 topics gives way to others, too', async () => {
   }
 });
 
-/** Resolves when the method has been called so many times. */
+/** Resolves when the method has been called `times` times. */
 function once(target: Storage, method: 'wait', times: number): Promise<void> {
   const spy = vi.spyOn(target, method);
   return vi.waitFor(() => expect(spy).toHaveBeenCalledTimes(times), 20_000).finally(() => spy.mockRestore());
 }
 
-/** More than is read or written at once. */
+/** More partitions than are read or written at once. */
 const MANY = 3000;
-/** More than is appended at once. */
+/** More partitions than are appended to at once. */
 const SOME = 600;
 
 it.each([
@@ -137,7 +137,7 @@ it.each([
     },
   ],
 ])(
-  '%s of thousands of partitions answers for each in order, and gives way to others',
+  '%s of thousands of partitions answers for each in order, and yields to the event loop',
   async (_, key, count, list, own, request) => {
     await storage.createTopic('t', { overrides: { shards: count } });
     let answer: Message = {};
@@ -152,7 +152,7 @@ it.each([
   },
 );
 
-it('a Fetch waits for thousands of partitions, and a record in any of them ends that', async () => {
+it('a Fetch waiting on thousands of partitions completes when any of them gets a record', async () => {
   const topic = await storage.createTopic('t', { overrides: { shards: MANY } });
   const partitions = each(MANY, (partition) => ({ partition, fetchOffset: 0, partitionMaxBytes: 9999 }));
   const wait = { maxWaitMs: 1_000_000_000, minBytes: 1, maxBytes: 1_000_000, isolationLevel: 0 };
@@ -171,7 +171,7 @@ it('a Fetch waits for thousands of partitions, and a record in any of them ends 
   }
 });
 
-it('OffsetCommit and OffsetFetch of thousands of partitions give way to others', async () => {
+it('OffsetCommit and OffsetFetch of thousands of partitions yield to the event loop', async () => {
   await storage.createTopic('t', { overrides: { shards: MANY } });
   const member = { groupId: 'g', generationIdOrMemberEpoch: -1, memberId: '', groupInstanceId: null };
   const offsets = each(MANY, (partitionIndex) => ({
@@ -180,7 +180,7 @@ it('OffsetCommit and OffsetFetch of thousands of partitions give way to others',
     committedMetadata: null,
   }));
   const turns = await turnsDuring(() => client.call(8, 7, { ...member, topics: [{ name: 't', partitions: offsets }] }));
-  // a step's records are decided, applied and written in one go: some hundred of them
+  // each step decides, applies and writes a few hundred records without yielding
   expect(turns).toBeGreaterThanOrEqual(MANY / 200);
   const partitionIndexes = each(MANY, (i) => i);
   const { topics } = (await client.call(9, 5, { groupId: 'g', topics: [{ name: 't', partitionIndexes }] })) as {
@@ -189,7 +189,7 @@ it('OffsetCommit and OffsetFetch of thousands of partitions give way to others',
   expect(topics[0]?.partitions.map(({ committedOffset }) => committedOffset)).toEqual(partitionIndexes);
 });
 
-it('a topic that is deleted while its partitions are gone through is unknown from then on', async () => {
+it('a topic deleted during a request is reported as unknown for its remaining partitions', async () => {
   await storage.createTopic('t', { overrides: { shards: SOME } });
   const partitions = each(SOME, (partition) => ({ partition, currentLeaderEpoch: -1, leaderEpoch: 0 }));
   const answering = client.call(23, 2, { topics: [{ topic: 't', partitions }] });
@@ -198,7 +198,7 @@ it('a topic that is deleted while its partitions are gone through is unknown fro
   expect(topics[0]?.partitions.at(-1)?.errorCode).toBe(3);
 });
 
-it('an ordinary request is answered in the turn in which it came', async () => {
+it('an ordinary request is answered in the tick in which it arrived', async () => {
   client.send(18, 0, {});
   expect(client.frames).toHaveLength(1);
 });

@@ -34,7 +34,7 @@ async function fetched(offset: number, options: Parameters<typeof fetchOne>[2] =
 }
 
 describe('over core’s own storage', () => {
-  it('the epoch that Metadata tells is the one that Fetch takes and batches carry', async () => {
+  it('Metadata, Fetch and stored batches use the same leader epoch', async () => {
     await produced();
     const metadata = await client.call(3, 9, { topics: [{ name: 't' }] });
     const { leaderEpoch } = firstPartition(metadata, 'topics') as { leaderEpoch: number };
@@ -53,7 +53,7 @@ describe('over core’s own storage', () => {
     expect(firstPartition(await client.call(23, 3, epochs), 'topics')).toMatchObject({ leaderEpoch, endOffset: 3 });
   });
 
-  it('says where the log is to who asks outside of it', async () => {
+  it('returns the log range for an out-of-range offset', async () => {
     await produced();
     expect(await fetched(99)).toMatchObject({
       errorCode: ERRORS.OFFSET_OUT_OF_RANGE,
@@ -73,7 +73,7 @@ describe('over core’s own storage', () => {
     expect(await fetched(0)).toMatchObject({ highWatermark: 2 });
   });
 
-  it('refuses a wrong CRC and a batch larger than the topic takes', async () => {
+  it('refuses a wrong CRC and a batch over the topic limit', async () => {
     const broken = makeBatch();
     broken[70] = 0;
     expect(await produced(broken)).toMatchObject({ errorCode: ERRORS.CORRUPT_MESSAGE });
@@ -81,7 +81,7 @@ describe('over core’s own storage', () => {
     expect(await produced()).toMatchObject({ errorCode: 0, baseOffset: 0 });
   });
 
-  it('wakes a waiting fetch when its topic goes, and tells the next one', async () => {
+  it('wakes a waiting fetch when its topic is deleted, and fails the next one', async () => {
     await produced();
     client.send(1, 12, fetchOne('t', 3, { maxWaitMs: 60_000 }));
     await settled();
@@ -106,7 +106,7 @@ describe('over core’s own storage', () => {
     expect(await added.offsets()).toMatchObject({ committed: 1 });
   });
 
-  it('a client cannot write to what the broker keeps its own state in, nor create it', async () => {
+  it('a client can neither write to nor create internal topics', async () => {
     await storage.internalTopic('__groups');
     const produce = async (name: string) =>
       firstPartition(await client.call(0, 8, produceTo(name, { batch: makeBatch() })), 'responses').errorCode;
@@ -117,7 +117,7 @@ describe('over core’s own storage', () => {
     expect(await produce('__debezium-heartbeat.server1')).toBe(0);
   });
 
-  it('a name that differs only by . for _ is refused beside a topic, and no other; those that are there go on', async () => {
+  it('refuses a new topic name that collides with another by . and _, while existing collisions keep working', async () => {
     await storage.createTopic('a.b');
     const create = async (name: string) => {
       const wanted = { name, numPartitions: -1, replicationFactor: -1, assignments: [], configs: [] };
@@ -133,9 +133,9 @@ describe('over core’s own storage', () => {
     expect(firstPartition(produced, 'responses').errorCode).toBe(ERRORS.UNKNOWN_TOPIC_OR_PARTITION);
     expect(await create('a.b')).toBe(ERRORS.TOPIC_ALREADY_EXISTS);
     expect([await create('a-b'), await use('a.c')]).toEqual([0, 0]);
-    await storage.createTopic('a_b'); // as one from before may be there
+    await storage.createTopic('a_b'); // such a topic may already exist
     expect([await use('a_b'), await use('a.b')]).toEqual([0, 0]);
-    // no name costs a look through all topics
+    // no name requires a scan of all topics
     const all = vi.spyOn(storage, 'topics');
     expect([await create('x.y_z.1'), await create('x_y.z.1')]).toEqual([0, ERRORS.INVALID_TOPIC_EXCEPTION]);
     expect([await create('x.'.repeat(40)), await create('x_'.repeat(40))]).toEqual([0, ERRORS.INVALID_TOPIC_EXCEPTION]);

@@ -1,6 +1,6 @@
 /**
- * What went wrong in Apache Kafka's transactions and share groups, by the number of its report. Those about the log are
- * in core's tests.
+ * Regression tests for Apache Kafka's transaction and share group bugs, by issue number. Those about the log are in
+ * core's tests.
  */
 import { systemClock } from '@robustmq/core';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -11,7 +11,7 @@ import { CoreClient } from './support/core-client.ts';
 import { produceTo } from './support/requests.ts';
 import { committedValues, Producer } from './transactions/producer.ts';
 
-/** With the topic `t` of two partitions. */
+/** Starts a broker with the two-partition topic `t`. */
 async function broker() {
   const { storage, close } = await openNode();
   const topic = await storage.createTopic('t', { overrides: { shards: 2 } });
@@ -57,18 +57,21 @@ describe('offsets in a transaction', () => {
   test.each([
     ['both commit', true, 't/0 20'],
     ['the later one aborts', false, 't/0 10'],
-  ])('KAFKA-5247: count in the order they were sent, not ended: %s', (_, isCommit, expected) => {
-    for (const changesOwner of [false, true]) {
-      const script = new GroupScript();
-      send(script, 2, 5);
-      send(script, 1, 10);
-      send(script, 2, 20);
-      if (changesOwner) script.changeOwner();
-      end(script, 2, isCommit);
-      end(script, 1, true);
-      expect(script.committed()).toEqual([expected]);
-    }
-  });
+  ])(
+    'KAFKA-5247: apply in the order they were sent, not the order their transactions ended: %s',
+    (_, isCommit, expected) => {
+      for (const changesOwner of [false, true]) {
+        const script = new GroupScript();
+        send(script, 2, 5);
+        send(script, 1, 10);
+        send(script, 2, 20);
+        if (changesOwner) script.changeOwner();
+        end(script, 2, isCommit);
+        end(script, 1, true);
+        expect(script.committed()).toEqual([expected]);
+      }
+    },
+  );
 
   test.each([
     ['offset', { type: 'deleteOffsets', positions: [{ ...position, topic: 't' }] }],
@@ -82,7 +85,7 @@ describe('offsets in a transaction', () => {
     expect(script.committed()).toEqual([]);
   });
 
-  test('KAFKA-14505: keep the committed offset from expiring, which an abort goes back to', () => {
+  test('KAFKA-14505: prevent expiry of the committed offset that an abort falls back to', () => {
     const script = new GroupScript({ offsetsRetentionMs: 1000 });
     script.commit(1);
     script.pass(1000);
@@ -107,7 +110,7 @@ describe('offsets in a transaction', () => {
 });
 
 describe('a transactional producer', () => {
-  test('KAFKA-20785: that commits after the time-out is told that it is fenced, which Streams survives', async () => {
+  test('KAFKA-20785: that commits after the timeout gets PRODUCER_FENCED, which Streams can recover from', async () => {
     const { call, shard } = await broker();
     const producer = new Producer(call);
     await producer.init(1);
@@ -118,7 +121,7 @@ describe('a transactional producer', () => {
     expect(await committedValues(shard)).toEqual([]);
   });
 
-  test('KAFKA-20357: that asks the next coordinator again for its new epoch is not fenced', async () => {
+  test('KAFKA-20357: that retries its epoch bump on the next coordinator is not fenced', async () => {
     const { call, restart } = await broker();
     const producer = new Producer(call);
     await producer.init();
@@ -134,7 +137,7 @@ describe('a transactional producer', () => {
 describe('a share group', () => {
   const RELEASE = 2;
 
-  /** `fetch` gives `partition:first-last` of what the member has acquired. */
+  /** `fetch` returns the ranges that the member acquired, as `partition:first-last`. */
   function member({ call, topic }, groupId, memberId) {
     let epoch = 0;
     const about = (...partitions) => ({ groupId, memberId, topics: [{ topicId: topic.id, partitions }] });
@@ -161,7 +164,7 @@ describe('a share group', () => {
     };
   }
 
-  test('KAFKA-19953: gets back all that a leaving member held, also behind a record of another', async () => {
+  test('KAFKA-19953: releases all records of a leaving member, including those after a record held by another', async () => {
     const at = await broker();
     await at.begin('g');
     await at.produce(3);
@@ -186,7 +189,7 @@ describe('a share group', () => {
     expect(await member(at, 'g', 'a').fetch(10)).toEqual(['0:2-2']);
   });
 
-  test('KAFKA-17951: starves no partition, also when it fetches in step with another group', async () => {
+  test('KAFKA-17951: starves no partition, even when it fetches in lockstep with another group', async () => {
     const at = await broker();
     for (const group of 'gh') await at.begin(group);
     for (const index of [0, 1]) await at.produce(20, index);

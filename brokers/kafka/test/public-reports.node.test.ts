@@ -1,5 +1,5 @@
 /**
- * What went wrong with other brokers that speak Kafka, by the number of the report on GitHub. Those about logins are in
+ * Regression tests for bugs in other Kafka-compatible brokers, by GitHub issue number. Those about logins are in
  * `access/sasl.long.test.ts`.
  */
 import { encodeBatch, patchMaxTimestamp, writeCrc } from '@robustmq/core';
@@ -20,7 +20,7 @@ beforeAll(async () => {
   for (const id of [1, 2]) {
     const { storage } = await nodes.start(id, { traits: { zone: `zone-${id}` } });
     const one = await runBrokerOver(storage, {}, { node: { id, clusterId: 'two' } });
-    // as a node tells of itself that listens on all addresses and has no `advertised`
+    // what a node announces when it listens on all addresses and has no `advertised` setting
     await storage.announce([
       { setting: 'brokers.kafka.port', host: '0.0.0.0', port: one.port },
       { setting: 'cluster.port', host: `node-${id}.test`, port: 9645 },
@@ -49,7 +49,7 @@ async function create(set = {}, more = {}) {
   return (await call(19, 5, { topics: [topic], timeoutMs: 1, validateOnly: false })).topics[0];
 }
 
-/** A new partition, once its owner serves it. */
+/** Creates a partition and waits until its owner serves it. */
 async function partition(configs = {}) {
   const { name } = await create(configs);
   const { storage } = running.get(1);
@@ -96,7 +96,7 @@ describe('a topic is created', () => {
     expect(valuesOf(created)).toEqual(await configsOf(2, created.name));
   });
 
-  test('but not with a deadline for compaction before its earliest time', async () => {
+  test('but not with max.compaction.lag.ms below min.compaction.lag.ms', async () => {
     const created = await create({ 'min.compaction.lag.ms': '2', 'max.compaction.lag.ms': '1' });
     expect(created.errorCode).toBe(ERRORS.INVALID_CONFIG);
   });
@@ -105,7 +105,7 @@ describe('a topic is created', () => {
     ['before', [ERRORS.INVALID_TIMESTAMP, 0]],
     ['after', [0, ERRORS.INVALID_TIMESTAMP]],
     ['difference', [ERRORS.INVALID_TIMESTAMP, ERRORS.INVALID_TIMESTAMP]],
-  ])('with message.timestamp.%s.max.ms, which holds for each record that has a time', async (side, expected) => {
+  ])('with message.timestamp.%s.max.ms, which applies to each record that has a timestamp', async (side, expected) => {
     const { produce } = await partition({ [`message.timestamp.${side}.max.ms`]: '3600000' });
     const now = Date.now();
     const codes = [];
@@ -129,7 +129,7 @@ describe('a topic is created', () => {
 });
 
 describe('tools see', () => {
-  test('each broker with its zone as rack, and at an address that is no wildcard', async () => {
+  test('each broker with its zone as rack, and with a non-wildcard address', async () => {
     const brokers = [
       { host: '127.0.0.1', rack: 'zone-1' },
       { host: 'node-2.test', port: running.get(2).port, rack: 'zone-2' },
@@ -139,7 +139,7 @@ describe('tools see', () => {
     expect((await call(74, 1, { resourceTypes: [4] })).configResources).toHaveLength(2);
   });
 
-  test('redpanda-data/redpanda#1276: whether topics are created by use', async () => {
+  test('redpanda-data/redpanda#1276: whether topics are auto-created', async () => {
     expect(await configsOf(4, '1')).toMatchObject({ 'auto.create.topics.enable': 'true' });
   });
 
@@ -160,7 +160,7 @@ describe('tools see', () => {
   });
 });
 
-describe('a look-up by time', () => {
+describe('a lookup by timestamp', () => {
   const NONE = { errorCode: 0, offset: -1, timestamp: -1 };
 
   test.each([

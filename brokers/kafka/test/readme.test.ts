@@ -8,7 +8,7 @@ import { DEFAULT_SETTINGS, settingsSchema } from '../src/settings.ts';
 const readme = readFileSync(join(import.meta.dirname, '../README.md'), 'utf8');
 
 describe('the README', () => {
-  it('lists each API with the versions that are served, and no other', () => {
+  it('lists exactly the supported APIs and versions', () => {
     const listed = [...readme.matchAll(/^\| (\d+) \| (\w+) \| (\S+) \|/gm)].map(
       ([, key, name, range]) => `${key} ${name} ${range}`,
     );

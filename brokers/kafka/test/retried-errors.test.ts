@@ -18,7 +18,7 @@ async function withShard() {
   return { shard, fetch, produce };
 }
 
-it('Fetch answers every transient failure with a code after which the Java consumer goes on', async () => {
+it('Fetch maps every transient failure to a code that the Java consumer recovers from', async () => {
   const survived = [ERRORS.NOT_LEADER_OR_FOLLOWER, ERRORS.KAFKA_STORAGE_ERROR, ERRORS.UNKNOWN_TOPIC_OR_PARTITION];
   expect(TRANSIENT.map(({ code }) => code)).toContain('STORE_UNAVAILABLE');
   for (const error of TRANSIENT) {
@@ -30,7 +30,7 @@ it('Fetch answers every transient failure with a code after which the Java consu
   }
 });
 
-it('KAFKA_STORAGE_ERROR goes only to versions that know it', async () => {
+it('KAFKA_STORAGE_ERROR is returned only to versions that define it', async () => {
   const { shard, fetch, produce } = await withShard();
   shard.unavailable = new StorageError('IO_ERROR', 'the disk');
   const codes = [ERRORS.NOT_LEADER_OR_FOLLOWER, ERRORS.KAFKA_STORAGE_ERROR];
@@ -38,7 +38,7 @@ it('KAFKA_STORAGE_ERROR goes only to versions that know it', async () => {
   expect([await produce(3), await produce(4)]).toEqual(codes);
 });
 
-it('an idempotent producer is told to ask for its id again while Meta is away, and the log says why', async () => {
+it('InitProducerId returns a retryable error while Meta is unavailable, and logs the cause', async () => {
   const client = new CoreClient();
   vi.spyOn(client.storage, 'allocateProducerId').mockRejectedValue(new StorageError('META_UNAVAILABLE', 'no leader'));
   const { errorCode } = await client.call(22, 4, { transactionalId: null, transactionTimeoutMs: 1 });
@@ -54,24 +54,21 @@ it.each([
   ['JoinGroup', 11, [NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE, COORDINATOR_LOAD_IN_PROGRESS]],
   ['Heartbeat', 12, [NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE, NONE]],
   ['SyncGroup', 14, [NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE, REBALANCE_IN_PROGRESS]],
-])(
-  '%s answers for a coordinator in trouble with a code after which the Java consumer goes on',
-  async (_, key, survived) => {
-    const client = new CoreClient();
-    const request = {
-      groupId: 'g',
-      memberId: 'm',
-      generationId: 1,
-      sessionTimeoutMs: 10_000,
-      protocolType: 'consumer',
-      topics: [],
-      protocols: [],
-      assignments: [],
-    };
-    const moving = ['NOT_COORDINATOR', 'COORDINATOR_LOADING'].map((code) => new RobustError(code, 'for now'));
-    for (const error of [...TRANSIENT, ...moving]) {
-      vi.spyOn(client.services.groups, 'request').mockRejectedValue(error);
-      expect(survived, error.code).toContain((await client.call(key, 2, request)).errorCode);
-    }
-  },
-);
+])('%s maps coordinator failures to a code that the Java consumer recovers from', async (_, key, survived) => {
+  const client = new CoreClient();
+  const request = {
+    groupId: 'g',
+    memberId: 'm',
+    generationId: 1,
+    sessionTimeoutMs: 10_000,
+    protocolType: 'consumer',
+    topics: [],
+    protocols: [],
+    assignments: [],
+  };
+  const moving = ['NOT_COORDINATOR', 'COORDINATOR_LOADING'].map((code) => new RobustError(code, 'for now'));
+  for (const error of [...TRANSIENT, ...moving]) {
+    vi.spyOn(client.services.groups, 'request').mockRejectedValue(error);
+    expect(survived, error.code).toContain((await client.call(key, 2, request)).errorCode);
+  }
+});

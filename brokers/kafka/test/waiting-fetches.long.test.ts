@@ -6,7 +6,7 @@ import { makeBatch } from './support/batch.ts';
 import { CoreClient, settled } from './support/core-client.ts';
 import { fetchOne } from './support/requests.ts';
 
-it('10,000 waiting fetches share one timer, and all wake by one commit', async () => {
+it('10,000 waiting fetches share one timer, and one commit wakes them all', async () => {
   let pending = 0;
   const clock: Clock = {
     ...systemClock,
@@ -33,7 +33,7 @@ it('10,000 waiting fetches share one timer, and all wake by one commit', async (
   const clients = Array.from({ length: 625 }, () => new CoreClient({}, { storage, clock }));
   for (const client of clients)
     for (let i = 0; i < 16; i++) client.send(1, 11, fetchOne('t', 1, { maxWaitMs: 60_000 + i }));
-  // a connection takes at least one pipelined request in each turn of the event loop, and more while it has time
+  // a connection handles at least one pipelined request per event loop iteration, and more while its time budget lasts
   for (let i = 0; i < 16 + 5; i++) await settled();
   expect(clients.every((client) => client.connection.inFlight === 16)).toBe(true);
   expect(pending - before).toBeLessThanOrEqual(1);

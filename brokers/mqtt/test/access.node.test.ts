@@ -41,23 +41,26 @@ async function brokerWithUsers(settings = {}, listener = {}, externals = []) {
 
 const alice = { username: 'alice', password: 'pencil' };
 
-describe('a client of MQTT', () => {
+describe('an MQTT client', () => {
   test.each([
     [4, 4, 5],
     [5, 0x86, 0x87],
-  ])('of version %i comes in by its password, and is told why it does not', async (protocolVersion, wrong, nobody) => {
-    const { connect } = await brokerWithUsers();
-    const client = await connect({ ...alice, protocolVersion });
-    await client.publishAsync('a', 'b', { qos: 1 });
-    await expect(connect({ ...alice, password: 'pen', protocolVersion })).rejects.toMatchObject({ code: wrong });
-    await expect(connect({ protocolVersion })).rejects.toMatchObject({ code: nobody });
-  });
+  ])(
+    'of version %i logs in with its password, or gets the reason for the refusal',
+    async (protocolVersion, wrong, nobody) => {
+      const { connect } = await brokerWithUsers();
+      const client = await connect({ ...alice, protocolVersion });
+      await client.publishAsync('a', 'b', { qos: 1 });
+      await expect(connect({ ...alice, password: 'pen', protocolVersion })).rejects.toMatchObject({ code: wrong });
+      await expect(connect({ protocolVersion })).rejects.toMatchObject({ code: nobody });
+    },
+  );
 
   test.each([
     ['TLS', { tls }],
     ['WebSocket', { webSocket: true }],
     ['WebSocket over TLS', { tls, webSocket: true }],
-  ])('comes in over %s', async (_, listener) => {
+  ])('connects over %s', async (_, listener) => {
     const { connect } = await brokerWithUsers({}, listener);
     const client = await connect(alice);
     const came = new Promise((resolve) => client.on('message', (topic, payload) => resolve(`${topic} ${payload}`)));
@@ -66,7 +69,7 @@ describe('a client of MQTT', () => {
     expect(await came).toBe(`a/b ${'x'.repeat(300_000)}`);
   });
 
-  test('is who its certificate says', async () => {
+  test('is authenticated by its certificate', async () => {
     const rules = [
       { effect: 'allow', user: 'meter-1', host: '*', operation: 'write', resource: 'mqtt-topic', name: 'devices/%u/#' },
     ];
@@ -81,7 +84,7 @@ describe('a client of MQTT', () => {
     await expect(client.subscribeAsync('devices/meter-1/t')).rejects.toThrow();
   });
 
-  test('is sent away when it may no longer read what it reads', async () => {
+  test('is disconnected when it loses read permission for a subscription', async () => {
     const { access, connect } = await brokerWithUsers();
     const client = await connect(alice);
     await client.subscribeAsync('a/#');
@@ -90,7 +93,7 @@ describe('a client of MQTT', () => {
     await gone;
   });
 
-  test('is sent away when its user is deleted, and when its token ends', async () => {
+  test('is disconnected when its user is deleted or its token expires', async () => {
     const tokens = {
       authenticate: async ({ user }) => (user === 'token' ? { name: 'bob', until: Date.now() + 500 } : undefined),
     };
@@ -102,7 +105,7 @@ describe('a client of MQTT', () => {
   });
 });
 
-describe('what outlives a permission check', () => {
+describe('state that outlives a permission check', () => {
   const bob = { username: 'bob', password: 'pencil' };
   const kept = { clientId: 'worker', clean: false, protocolVersion: 5, properties: { sessionExpiryInterval: 600 } };
   const deny = (fields) => ({ effect: 'deny', user: 'bob', host: '*', operation: 'all', resource: 'topic', ...fields });
@@ -121,7 +124,7 @@ describe('what outlives a permission check', () => {
     await client.gone;
   }
 
-  /** What a client has received by the time that a later message reaches it. */
+  /** Returns everything that a client has received before a marker message. */
   async function receivedBy(client, writer) {
     await client.subscribeAsync('marker', { qos: 1 });
     await writer.publishAsync('marker', 'marker', { qos: 1 });
@@ -134,7 +137,7 @@ describe('what outlives a permission check', () => {
     ['does not go to another user', alice, bob, false],
     ['does not go to an anonymous client', bob, {}, false],
     ['of an anonymous client goes to a user', {}, bob, true],
-  ])('a kept session %s', async (_, first, second, isResumed) => {
+  ])('a persistent session %s', async (_, first, second, isResumed) => {
     const broker = await brokerWithBob({ anonymous: 'write' });
     await leaveUnacknowledged(broker, first);
     const client = await broker.connect({ ...second, ...kept });
@@ -151,7 +154,7 @@ describe('what outlives a permission check', () => {
     expect(await receivedBy(client, broker.writer)).toEqual([]);
   });
 
-  test('a user that is created again does not get the sessions of the deleted one', async () => {
+  test('a recreated user does not get the sessions of the deleted one', async () => {
     const { access, connect, broker } = await brokerWithBob();
     await (await connect({ ...bob, ...kept })).endAsync();
     await connect({ ...bob, ...kept, clientId: 'connected' });
@@ -167,7 +170,7 @@ describe('what outlives a permission check', () => {
     ['nothing has changed', () => {}, ['will']],
     ['its user was deleted', (access) => access.deleteUser('bob'), []],
     ['a rule denies it', (access) => access.addRule(deny({ name: 'mqtt' })), []],
-  ])('the will of a kept session, when %s', async (_, change, expected) => {
+  ])('the will of a persistent session, when %s', async (_, change, expected) => {
     const { access, connect, writer } = await brokerWithBob();
     await writer.subscribeAsync('valves/+', { qos: 1 });
     const will = (payload) => ({ topic: 'valves/1', payload, qos: 1 });
@@ -201,7 +204,7 @@ describe('what outlives a permission check', () => {
     expect(await receivedBy(await connect({ ...bob, ...kept }), writer)).toEqual(['missed']);
   });
 
-  test('a wildcard subscription gets nothing of a denied topic that is created later, and goes on', async () => {
+  test('a wildcard subscription gets nothing from a denied topic that is created later, and keeps working', async () => {
     const { connect, storage, writer } = await brokerWithBob({ rules: [deny({ name: 'hr.*' })] });
     const client = await connect(bob);
     await client.subscribeAsync('hr.salaries/#', { qos: 1 });

@@ -32,7 +32,7 @@ test('level 0x85 is a bridge with MQTT 5', async () => {
   wire.destroy();
 });
 
-test('the state that a bridge tells of itself is there for dashboards', async () => {
+test('the connection state that a bridge publishes is available to dashboards', async () => {
   const { port } = await startBroker();
   const topic = '$SYS/broker/connection/house/state';
   const bridge = await Peer.connect(port, 'bridge', { version: 4, bridgeMode: true });

@@ -35,13 +35,13 @@ describe('acknowledgements', () => {
     const wire = await connected(started.port, 4, 'a');
     wire.send(publishBytes(4, 'x', '1', 1, 7));
     wire.send(Buffer.of(0xc0, 0));
-    expect(hex(await wire.next())).toBe('d000'); // the ping behind it is answered meanwhile
+    expect(hex(await wire.next())).toBe('d000'); // the ping that follows is answered in the meantime
     open();
     expect(hex(await wire.next())).toBe('40020007');
     wire.destroy();
   });
 
-  test('what the storage refuses for good is a reason for MQTT 5 and a closed connection for MQTT 3', async () => {
+  test('a permanent storage error gives a reason code in MQTT 5 and closes the connection in MQTT 3', async () => {
     const started = await startBroker();
     const shard = await shardOf(started);
     for (const [code, reason] of [
@@ -60,7 +60,7 @@ describe('acknowledgements', () => {
     expect(await four.next()).toBe('closed');
   });
 
-  test('a full disk is waited for, and the message stored once there is room', async () => {
+  test('a publish to a full disk waits, and is stored once there is space', async () => {
     const started = await startBroker();
     const shard = await shardOf(started);
     shard.failures = Array.from({ length: 3 }, () => new StorageError('DISK_FULL', 'full'));
@@ -95,7 +95,7 @@ describe('acknowledgements', () => {
   });
 });
 
-test('what a Kafka client has compressed reaches subscribers, also when its batch holds more than any message may', async () => {
+test('messages compressed by a Kafka client reach subscribers, even if the batch exceeds the message size limit', async () => {
   const started = await startBroker();
   const shard = await shardOf(started);
   const wire = await connected(started.port, 4, 'a');
@@ -125,7 +125,7 @@ describe('connections', () => {
     await until(() => metric('robust_mqtt_connections') === 0);
   });
 
-  test('[MQTT-3.1.2-22] silence for 1.5 keep alive intervals ends the connection, a packet in time keeps it', async () => {
+  test('[MQTT-3.1.2-22] 1.5 keep alive intervals without a packet close the connection; a packet in time keeps it open', async () => {
     const clock = new VirtualClock();
     const { port } = await startBroker({}, { clock });
     const wire = await connected(port, 5, 'quiet'); // keep alive: a minute
@@ -139,7 +139,7 @@ describe('connections', () => {
     expect(await wire.closes()).toBe(true);
   });
 
-  test('is not ended for silence while it is the storage that keeps it waiting', async () => {
+  test('a connection does not time out while it is waiting for storage', async () => {
     const clock = new VirtualClock();
     const started = await startBroker({}, { clock, memory: new MemoryShare('inflight', 200) });
     const shard = await shardOf(started);
@@ -160,7 +160,7 @@ describe('connections', () => {
     wire.destroy();
   });
 
-  test('without a CONNECT in time the connection is closed, and without a word', async () => {
+  test('a connection without a CONNECT in time is closed without a response', async () => {
     const clock = new VirtualClock();
     const { port, metric } = await startBroker({ connectTimeoutMs: 5000 }, { clock });
     const wire = new Wire(port);
@@ -170,7 +170,7 @@ describe('connections', () => {
     expect(await wire.next()).toBe('closed');
   });
 
-  test('a peer that does not hang up after our last word is hung up on', async () => {
+  test('a peer that stays connected after our final packet is disconnected', async () => {
     const clock = new VirtualClock();
     const { port, metric } = await startBroker({}, { clock });
     const wire = new Wire(port, true);
@@ -206,7 +206,7 @@ describe('connections', () => {
     watcher.destroy();
   });
 
-  test('drain says good-bye to MQTT 5 clients once everything is acknowledged', async () => {
+  test('drain sends DISCONNECT to MQTT 5 clients once everything is acknowledged', async () => {
     const { port, broker } = await startBroker();
     const wire = await connected(port, 5, 'a');
     wire.send(publishBytes(5, 'x', '1', 1, 7));
@@ -237,7 +237,7 @@ describe('connections', () => {
     wire.destroy();
   });
 
-  test('a port in use is named with its setting', async () => {
+  test('the error for a port in use names its setting', async () => {
     const { port } = await startBroker();
     await expect(startBroker({ port })).rejects.toThrow(`brokers.mqtt.port`);
   });
@@ -250,7 +250,7 @@ describe('bad input', () => {
     ['a TLS hello', '16030100c6010000c20303'],
     ['a packet above the limit', '10ffffff7f'],
     ['a CONNECT cut off inside, with its length right', '1006' + '00044d515454'],
-  ])('%s closes the connection, and the broker goes on', async (_what, bytes) => {
+  ])('%s closes the connection, and the broker keeps running', async (_what, bytes) => {
     const { port, metric } = await startBroker();
     const wire = new Wire(port);
     wire.send(Buffer.from(bytes, 'hex'));
@@ -268,7 +268,7 @@ describe('bad input', () => {
     expect(await wire.closes()).toBe(true);
   });
 
-  test('bytes behind a packet that ended the connection are not looked at', async () => {
+  test('bytes after a packet that ended the connection are ignored', async () => {
     const started = await startBroker();
     const wire = await connected(started.port, 4, 'a');
     wire.send(Buffer.concat([Buffer.of(0xe0, 0), publishBytes(4, 'x', 'late', 1, 1)]));
@@ -292,7 +292,7 @@ describe('limits', () => {
     wire.destroy();
   });
 
-  test('half-arrived large packets take their room from the memory share, wait for it, and give it back', async () => {
+  test('partly received large packets reserve memory, wait for it, and release it', async () => {
     const clock = new VirtualClock();
     const memory = new MemoryShare('inflight', 1_000_000);
     const { port, metric } = await startBroker({ maxPacketBytes: 2_000_000 }, { clock, memory });
@@ -301,7 +301,7 @@ describe('limits', () => {
     first.send(whole.subarray(0, 300_000));
     await until(() => memory.used > 600_000);
     const second = await connected(port, 4, 'second');
-    second.send(whole); // waits: there is no room for two
+    second.send(whole); // waits, because there is not enough memory for two
     await until(() => memory.waiting > 0);
     expect(memory.used).toBeLessThan(700_000);
     first.send(whole.subarray(300_000));
@@ -320,7 +320,7 @@ describe('limits', () => {
     await until(() => metric('robust_mqtt_connections') === 0);
   });
 
-  test('drain ends while clients go on publishing', async () => {
+  test('drain completes while clients keep publishing', async () => {
     const { port, broker } = await startBroker();
     const wire = await connected(port, 5, 'busy');
     const more = publishBytes(5, 'x', '1', 1, 1);
@@ -333,7 +333,7 @@ describe('limits', () => {
 });
 
 describe('pressure', () => {
-  test('a storage that stalls stops the reading of publishers, and memory stays bounded', async () => {
+  test('stalled storage pauses reading from publishers, and memory stays bounded', async () => {
     const memory = new MemoryShare('inflight', 500_000);
     const started = await startBroker({}, { memory });
     const shard = await shardOf(started);
@@ -348,7 +348,7 @@ describe('pressure', () => {
     await until(() => memory.used > 400_000 && wire.socket.writableLength > 0);
     for (let turn = 0; turn < 50; turn++) await new Promise((resolve) => setImmediate(resolve));
     expect(memory.used).toBeLessThanOrEqual(500_000);
-    expect(wire.socket.writableLength).toBeGreaterThan(1_000_000); // it waits on the client's side
+    expect(wire.socket.writableLength).toBeGreaterThan(1_000_000); // the backlog stays in the client's send buffer
     open();
     shard.gate = undefined;
     for (let at = 1; at <= count; at++) {
@@ -360,7 +360,7 @@ describe('pressure', () => {
     wire.destroy();
   });
 
-  test('QoS 0 waits while there is no room, and none of it is lost', async () => {
+  test('QoS 0 waits while memory is full, and none of it is lost', async () => {
     const memory = new MemoryShare('inflight', 5000);
     const started = await startBroker({}, { memory });
     const shard = await shardOf(started);
@@ -379,7 +379,7 @@ describe('pressure', () => {
     wire.destroy();
   });
 
-  test('a subscriber that never reads holds a bounded amount, and holds back nobody; when it reads it gets every QoS 1 message in order', async () => {
+  test('a subscriber that does not read uses bounded memory and blocks no one; later it gets every QoS 1 message in order', async () => {
     const started = await startBroker({ maxQueuedBytes: 100_000, maxInflight: 65_535 });
     const dead = await connected(started.port, 4, 'dead');
     dead.send(subscribeBytes(4, 'x', 1));
@@ -399,7 +399,7 @@ describe('pressure', () => {
       peak = Math.max(peak, started.metric('robust_mqtt_queued_bytes'));
     }
     for (let at = 1; at <= count; at++) expect(await quick.next()).toBeInstanceOf(Buffer);
-    expect(peak).toBeLessThan(1_000_000); // of 20 MB
+    expect(peak).toBeLessThan(1_000_000); // out of 20 MB published
     expect(started.metric('robust_subscriber_fell_behind_total')).toBeGreaterThan(0);
     dead.socket.resume();
     for (let at = 1; at <= count; at++) {
@@ -410,7 +410,7 @@ describe('pressure', () => {
     for (const wire of [dead, quick, publisher]) wire.destroy();
   });
 
-  test('a client that sends pings and reads no answers is not read any further', async () => {
+  test('the broker stops reading from a client that sends pings and reads no responses', async () => {
     const started = await startBroker();
     const wire = await connected(started.port, 4, 'a');
     wire.socket.pause();

@@ -17,7 +17,7 @@ async function connect(url: string, options: IClientOptions): Promise<MqttClient
   return client;
 }
 
-/** Collects what comes; `count` resolves when there are so many. */
+/** Collects incoming messages. `count` resolves when that many have arrived. */
 function inbox(client: MqttClient): { packets: IPublishPacket[]; count(wanted: number): Promise<IPublishPacket[]> } {
   const packets: IPublishPacket[] = [];
   let wake: () => void = () => {};
@@ -47,13 +47,13 @@ const storages: [string, () => Promise<StorageAdapter>][] = [
 ];
 
 describe.each(storages)('a topic gets more shards, on %s', (_name, open) => {
-  test('subscribers who were there before miss nothing of the new ones, whoever writes there', async () => {
+  test('existing subscribers miss nothing on the new shards, whoever writes to them', async () => {
     const { url, storage } = await startOn(await open());
     const topic = await storage.createTopic('orders');
     const got = inbox(await connect(url, { clientId: 'before' }).then((client) => subscribed(client, 'orders')));
     await (await connect(url, {})).publishAsync('orders', 'first', { qos: 1 });
     const grown = await storage.alterTopic('orders', { shards: 8 });
-    // such as a Kafka producer
+    // simulates another writer, such as a Kafka producer
     const batch = encodeBatch([{ timestamp: 1, key: Buffer.from('orders'), value: Buffer.from('at once') }]);
     await storage.shard(grown, 5).append([batch]);
     const publisher = await connect(url, { protocolVersion: 5 });
@@ -66,7 +66,7 @@ describe.each(storages)('a topic gets more shards, on %s', (_name, open) => {
       ['first', 'at once', ...Array.from({ length: 20 }, (_, i) => `${i}`)].toSorted(),
     );
     const ends = await Promise.all(storage.shards(grown).map(async (shard) => (await shard.offsets()).committed));
-    expect(ends.filter((end) => end > 0).length).toBeGreaterThan(4); // the publisher uses them
+    expect(ends.filter((end) => end > 0).length).toBeGreaterThan(4); // the publisher uses the new shards
     expect(grown.id).toBe(topic.id);
   });
 });
@@ -76,7 +76,7 @@ async function subscribed(client: MqttClient, filter: string): Promise<MqttClien
   return client;
 }
 
-test('a name that the brokers use for a topic of their own is an ordinary one in MQTT, and does not lead there', async () => {
+test('the name of an internal topic is an ordinary MQTT name, and does not map to that topic', async () => {
   const { url, storage } = await startOn(await coresOwn());
   const own = await storage.internalTopic('__groups');
   const subscriber = await connect(url, {});
@@ -88,7 +88,7 @@ test('a name that the brokers use for a topic of their own is an ordinary one in
   expect(ends.every((end) => end === 0)).toBe(true);
 });
 
-test('a message without a key is refused by a compacted topic, and takes no other along', async () => {
+test('a message without a key is refused by a compacted topic, without failing other messages', async () => {
   const { url, storage } = await startOn(await coresOwn());
   await storage.createTopic('state', { overrides: { cleanup: 'compact' } });
   const client = await connect(url, { protocolVersion: 5 });
@@ -121,7 +121,7 @@ describe.each(storages)('on %s', (_name, open) => {
       ]);
     });
 
-    test('gets everything that a crowd publishes at once, in each publisher’s order', async () => {
+    test('gets all messages of concurrent publishers, in each publisher’s order', async () => {
       const { url } = await startOn(await open(), { mappings: [{ match: 'crowd/#', topic: 'crowd', shards: 4 }] });
       const subscriber = await connect(url, { protocolVersion });
       const got = inbox(subscriber);
@@ -186,7 +186,8 @@ describe.each(storages)('on %s', (_name, open) => {
       const client = await connect(url, { protocolVersion });
       const got = inbox(client);
       await client.subscribeAsync('#', { qos: 1 });
-      const devices = await storage.createTopic('devices'); // after the subscription: read from its beginning
+      // created after the subscription, so it is read from the beginning
+      const devices = await storage.createTopic('devices');
       const record = (key: string | null, value: string | null): Uint8Array =>
         encodeBatch(
           [

@@ -12,7 +12,7 @@ const STEPS = 100;
 const PAIRS = 3;
 const AT_ONCE = 5;
 
-/** A writer and a reader, each connected to any node that is there. */
+/** Starts a writer and a reader that each connect to any available node. */
 async function startPair(name, nodes) {
   const connect = (clientId, first) => {
     const servers = [...nodes.slice(first), ...nodes.slice(0, first)].map(({ port }) => ({
@@ -31,7 +31,7 @@ async function startPair(name, nodes) {
   await reader.subscribeAsync(`${name}`, { qos: 2 });
   const write = async (from) => {
     for (let at = from; !pair.isOver; at += AT_ONCE)
-      // MQTT.js does not take what it is given in the moment in which a connection breaks
+      // MQTT.js rejects a publish made just as the connection breaks
       await writer.publishAsync(`${name}`, `${at}`, { qos: 2 }).then(
         () => pair.stored.push(at),
         () => {},
@@ -58,7 +58,7 @@ test('QoS 2 is exactly once while shards move, connections break and nodes are k
     }
     const { storage } = nodes[2];
     const topic = pick([...storage.topics()]);
-    // whoever is dead gets nothing
+    // a move to a dead node fails
     await storage.moveShard(topic, Math.floor(random.next() * topic.shards), pick([1, 2, 3])).catch(() => {});
     if (step % 5 === 0) pick(pick(pairs).clients).stream.destroy();
     await new Promise((resolve) => systemClock.timer(random.next() * 30, resolve));

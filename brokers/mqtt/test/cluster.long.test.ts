@@ -20,7 +20,7 @@ async function startNodes(count, options = {}) {
 }
 
 describe('a client of a cluster', () => {
-  test('finds its session on any node, with what it missed, and has one connection in all of them', async () => {
+  test('resumes its session on any node with the messages it missed, and has only one connection in the cluster', async () => {
     const nodes = await startNodes(2);
     for (const owner of nodes) {
       const id = `client${owner.id}`;
@@ -47,7 +47,7 @@ describe('a client of a cluster', () => {
     }
   });
 
-  test('gets a session only if it is the same user, also after the node that had it was killed', async () => {
+  test('resumes a session only as the same user, even after the node that held it was killed', async () => {
     const authenticator = {
       login: async ({ user }) => ({ name: user, tenant: 'default' }),
       unnamed: () => ANONYMOUS,
@@ -72,7 +72,7 @@ describe('a client of a cluster', () => {
     expect(present).toEqual({ same: true, other: false, anonymous: false });
   });
 
-  test('hears nothing of it when the node is killed that has its session: QoS 2 goes on, and each message comes once', async () => {
+  test('stays connected when the node with its session is killed: QoS 2 continues, and each message arrives once', async () => {
     const [one, two, three] = await startNodes(3);
     for (const id of ['writer', 'reader']) await cluster.own(id, three);
     const options = { protocolVersion: 5, clean: false, properties: KEPT.properties, reconnectPeriod: 0 };
@@ -97,7 +97,7 @@ describe('a client of a cluster', () => {
     for (const client of [reader, writer]) await client.endAsync();
   });
 
-  test('that goes with its node leaves its will, and comes back to another one', async () => {
+  test('whose node is killed has its will published, and reconnects to another node', async () => {
     const [one, two] = await startNodes(2);
     const watcher = await Peer.connect(one.port, 'watcher');
     await watcher.subscribe('will');
@@ -105,11 +105,11 @@ describe('a client of a cluster', () => {
     await Peer.connect(two.port, 'clean', { will: { ...will, payload: 'clean' } });
     const kept = await Peer.connect(two.port, 'kept', KEPT);
     await kept.subscribe('a');
-    // nobody waits for that
+    // the CONNACK does not wait for the will to be stored
     await expect.poll(() => cluster.stored('clean', one), { timeout: 20_000 }).toContain('"will"');
     await two.kill();
     expect((await Peer.connect(one.port, 'kept', KEPT)).connack.sessionPresent).toBe(true);
-    // that ends the session which it had
+    // the clean start ends its previous session
     await Peer.connect(one.port, 'clean', { ...KEPT, clean: true });
     expect(await watcher.next()).toMatchObject({ cmd: 'publish', payload: Buffer.from('clean') });
   });
@@ -122,7 +122,7 @@ describe('a client of a cluster', () => {
     },
   );
 
-  test('gets what is retained, whichever node took it in and whichever one has it', async () => {
+  test('gets retained messages, whichever node received them and whichever stores them', async () => {
     const nodes = await startNodes(3);
     const [one, two, three] = nodes;
     const writers = await Promise.all(nodes.map(({ port }) => Peer.connect(port, `writer${port}`)));
@@ -142,7 +142,7 @@ describe('a client of a cluster', () => {
     for (const reader of await readers()) expect(await reader.payloads()).toEqual([]);
   });
 
-  test('shares a subscription with members on other nodes, also when its node or the one that serves the group is killed', async () => {
+  test('shares a subscription with members on other nodes, even when its node or the node serving the group is killed', async () => {
     const [one, two, three] = await startNodes(3);
     // this group is served by node 3, and then by node 2
     const connect = (url) => mqtt.connectAsync(url, { reconnectPeriod: 0 });

@@ -20,7 +20,7 @@ export class Cluster {
       if (process.isDead) throw new StorageError('NODE_DOWN', 'it is dead');
       return own.call(...request);
     };
-    // the dead wait for nobody
+    // timers of a dead node fire immediately
     const timer = (ms, run) => clock.timer(process.isDead ? 0 : ms, run);
     const started = await startOn(storage, settings, {
       clock: { ...clock, timer },
@@ -39,8 +39,8 @@ export class Cluster {
   }
 
   /**
-   * Gives a node what a topic of brokers has of a key: the client id of a session, topic id and shard of what is
-   * retained.
+   * Moves the shard for `key` of an internal topic to a node. The key is the client id for a session, or the topic id
+   * and shard for retained messages.
    */
   async own(key, { id, storage }, name = '__sessions') {
     const topic = await storage.internalTopic(name);
@@ -49,7 +49,7 @@ export class Cluster {
     await expect.poll(() => storage.ownerOf(topic, shard).node, { timeout: 20_000 }).toBe(id);
   }
 
-  /** What the log has that the session of this client is in. */
+  /** Returns the contents of the shard that holds this client's session. */
   async stored(client, { storage }) {
     const topic = await storage.internalTopic('__sessions');
     return (await readAll(storage.shard(topic, shardOf(Buffer.from(client), topic.shards)))).join('\n');

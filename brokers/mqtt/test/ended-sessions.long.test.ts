@@ -59,7 +59,7 @@ describe.each([
 ])('on %s a shared group', (_, start) => {
   const gauge = (nodes) => nodes.reduce((sum, { metric }) => sum + metric('robust_subscriptions'), 0);
 
-  /** Its members are away, and one message waits for them. */
+  /** Sets up a group whose members are offline, with one message in its backlog. */
   async function withBacklog(clients) {
     const authenticator = fakeUsers();
     const nodes = await start({ authenticator });
@@ -74,7 +74,7 @@ describe.each([
     return { nodes, office, authenticator, port: nodes.at(-1).port };
   }
 
-  test.each(Object.keys(ENDINGS))('ends with its backlog when its last member %s', async (ending) => {
+  test.each(Object.keys(ENDINGS))('is removed with its backlog when its last member %s', async (ending) => {
     const { nodes, office, authenticator, port } = await withBacklog(['member']);
     expect(gauge(nodes)).toBe(1);
     await ENDINGS[ending](port, authenticator);
@@ -85,7 +85,7 @@ describe.each([
     expect(await newcomer.take(1)).toEqual(['new']);
   });
 
-  test('keeps its backlog while another member is away', async () => {
+  test('keeps its backlog while another member is offline', async () => {
     const { port } = await withBacklog(['member', 'other']);
     await ENDINGS['makes a clean start'](port);
     const newcomer = await Peer.connect(port, 'newcomer');
@@ -107,7 +107,7 @@ test('a session whose subscriptions exceed one batch is stored, resumed and remo
   expect(await list()).toEqual([]);
 });
 
-test('a kept session with the longest client id gets 256 subscriptions', async () => {
+test('a persistent session with the longest client id gets 256 subscriptions', async () => {
   const [{ port }] = await startOne();
   const client = await Peer.connect(port, 'c'.repeat(65_535), KEPT);
   const subscriptions = Array.from({ length: 257 }, (_, at) => ({ topic: `a/${at}`, qos: 1 }));

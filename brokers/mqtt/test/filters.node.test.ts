@@ -23,7 +23,7 @@ async function start(settings = {}) {
 }
 
 describe('a subscription with robust.filter', () => {
-  test('gets live messages that match, each once, with what the subscriptions that want it come to', async () => {
+  test('gets each matching live message once, with the QoS and identifiers of the subscriptions that match', async () => {
     const { port, writer } = await start();
     const reader = await Peer.connect(port, 'reader');
     await reader.subscribe('a/+', { qos: 1 }, { ...where('region=eu'), subscriptionIdentifier: 1 });
@@ -59,7 +59,7 @@ describe('a subscription with robust.filter', () => {
     expect(await reader.take(1)).toEqual(['end']);
   });
 
-  test('is refused with the reason when the filter is none', async () => {
+  test('is refused with a reason when the filter is invalid', async () => {
     const { writer } = await start();
     writer.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'a', qos: 1 }], properties: where('a>1') });
     expect(await writer.next()).toMatchObject({
@@ -68,7 +68,7 @@ describe('a subscription with robust.filter', () => {
     });
   });
 
-  test('stays with the session, on any node; shared ones with other filters are other groups', async () => {
+  test('persists with the session on any node; shared subscriptions with different filters are separate groups', async () => {
     const cluster = new Cluster();
     closing.push(cluster);
     const [one, two] = [await cluster.start(1), await cluster.start(2)];
@@ -96,7 +96,7 @@ describe('a subscription with robust.filter', () => {
 describe('a record that has expired', () => {
   const EXPIRED = 'robust_messages_expired_total';
 
-  test('by a header or its topic is not delivered live, and counted; others say how long they have left', async () => {
+  test('by header or topic TTL is counted and not delivered live; other records carry their remaining expiry', async () => {
     const { port, storage, metric } = await start();
     await storage.createTopic('t');
     const reader = await Peer.connect(port, 'reader');

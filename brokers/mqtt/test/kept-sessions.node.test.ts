@@ -11,7 +11,7 @@ afterEach(closeWorlds);
 
 const KEPT = { clean: false, properties: { sessionExpiryInterval: 600 } };
 
-/** A node whose storage outlives it: `kill` is the end of everything that it does. */
+/** Starts a node whose storage outlives it. `kill` simulates a crash. */
 async function node(world, settings = {}, options = {}) {
   const host = await world.host();
   const started = await startOn(host.node.storage, settings, options);
@@ -21,8 +21,8 @@ async function node(world, settings = {}, options = {}) {
   return { ...started, kill };
 }
 
-describe('a session that outlives its connection', () => {
-  test('is there again, with what its client missed, and says so', async () => {
+describe('a persistent session', () => {
+  test('is resumed with the messages its client missed, and sets Session Present', async () => {
     const { port } = await node(new World());
     const away = await Peer.connect(port, 'away', KEPT);
     expect(away.connack.sessionPresent).toBe(false);
@@ -40,7 +40,7 @@ describe('a session that outlives its connection', () => {
     expect((await Peer.connect(port, 'away', KEPT)).connack.sessionPresent).toBe(false);
   });
 
-  test('gets what it missed also when its client comes back while the shard cannot be read', async () => {
+  test('gets missed messages even if its client reconnects while the shard is unreadable', async () => {
     const world = new World();
     const first = await node(world);
     const other = await Peer.connect(first.port, 'other');
@@ -79,7 +79,7 @@ describe('a session that outlives its connection', () => {
     expect(reading).toHaveBeenCalledTimes(2);
   });
 
-  test('that is taken over while it opens is closed without a refusal, after which clients would give up', async () => {
+  test('that is taken over while opening is closed without a refusal, which would make clients give up', async () => {
     const { port } = await node(new World());
     const opening = vi.spyOn(SessionHost.prototype, 'connect');
     onTestFinished(() => opening.mockRestore());
@@ -87,7 +87,7 @@ describe('a session that outlives its connection', () => {
     expect((await Peer.connect(port, 'device', KEPT)).connack).toBe('closed');
   });
 
-  test('is there again under MQTT 3.1, too, whose CONNACK has no word for it', async () => {
+  test('is also resumed under MQTT 3.1, whose CONNACK has no Session Present flag', async () => {
     const { port } = await startBroker();
     const options = { clean: false, version: 3, protocolId: 'MQIsdp' };
     const away = await Peer.connect(port, 'away', options);
@@ -99,7 +99,7 @@ describe('a session that outlives its connection', () => {
     expect(await back.atLeast(1)).toEqual(['missed']);
   });
 
-  test('holds what its client missed, and what is retained, though a clock that is months ahead says that it has expired', async () => {
+  test('keeps missed and retained messages even if a clock that is months ahead says they have expired', async () => {
     const machine = { ...systemClock, shift: 0, wall: () => systemClock.wall() + machine.shift };
     const clock = new DeletionClock(machine, { lastSeen: undefined, maxStepMs: 86_400_000 });
     const { port } = await startBroker({}, { clock });
@@ -115,9 +115,9 @@ describe('a session that outlives its connection', () => {
     expect(await late.atLeast(1)).toEqual(['missed']);
   });
 
-  test('is there again when its client left by a clock that was years behind, and that is right now', async () => {
+  test('is resumed if its client left while the clock was years behind, and the clock is now correct', async () => {
     const world = new World();
-    // no two readings are the same
+    // makes every clock reading distinct
     let ticks = 0;
     const machine = { ...systemClock, wall: () => systemClock.wall() - 20 * 365 * 86_400_000 + ticks++ };
     const clock = new DeletionClock(machine, { lastSeen: systemClock.wall(), maxStepMs: 86_400_000 });
@@ -130,7 +130,7 @@ describe('a session that outlives its connection', () => {
     expect((await Peer.connect(port, 'away', KEPT)).connack.sessionPresent).toBe(true);
   });
 
-  test('[MQTT-4.4.0-1] sends again what was not acknowledged, under the same packet id, and first', async () => {
+  test('[MQTT-4.4.0-1] first resends unacknowledged messages, with the same packet ids', async () => {
     const { port } = await node(new World());
     const first = await Peer.connect(port, 'c', KEPT);
     await first.subscribe('a', { qos: 2 });
@@ -156,7 +156,7 @@ describe('a session that outlives its connection', () => {
     ]);
   });
 
-  test('survives that the node is killed, also with a message of QoS 2 in each direction half done', async () => {
+  test('survives a node kill, even with a QoS 2 exchange half done in each direction', async () => {
     const world = new World();
     const one = await node(world);
     const reader = await Peer.connect(one.port, 'reader', KEPT);
@@ -177,7 +177,7 @@ describe('a session that outlives its connection', () => {
     expect(await reads.payloads()).toEqual([]);
   });
 
-  test('ends when its time is over', async () => {
+  test('ends when its expiry interval has passed', async () => {
     const clock = new VirtualClock();
     const { port, broker } = await startBroker({}, { clock });
     const properties = { sessionExpiryInterval: 1 };
@@ -222,7 +222,7 @@ describe('the will of a session', () => {
 });
 
 describe('a shared subscription', () => {
-  test('gives each message to one member, and to another what one has left unacknowledged', async () => {
+  test('delivers each message to one member, and reassigns what a member left unacknowledged', async () => {
     const { port } = await startBroker();
     const members = [await Peer.connect(port, 'one'), await Peer.connect(port, 'two')];
     for (const member of members) expect(await member.subscribe('$share/g/a')).toEqual([1]);
@@ -236,7 +236,7 @@ describe('a shared subscription', () => {
     expect((await members[1].atLeast(5)).sort()).toEqual(held.sort());
   });
 
-  test('waits for members that are all away, also when the node is killed meanwhile', async () => {
+  test('keeps messages while all members are offline, even if the node is killed meanwhile', async () => {
     const world = new World();
     const one = await node(world);
     const member = await Peer.connect(one.port, 'member', KEPT);
@@ -257,7 +257,7 @@ describe('a shared subscription', () => {
 });
 
 describe('retained messages', () => {
-  test('[MQTT-3.3.1-9 to 3.3.1-11] come as the subscription asks, and go with an empty one', async () => {
+  test('[MQTT-3.3.1-9 to 3.3.1-11] follow the retain handling option, and are deleted by an empty message', async () => {
     const { port } = await startBroker();
     const other = await Peer.connect(port, 'other');
     await other.publish('a/b', 'old', { retain: true });
@@ -265,7 +265,7 @@ describe('retained messages', () => {
     const client = await Peer.connect(port, 'c');
     for (const [rh, expected] of [
       [2, []],
-      [1, []], // it is there already
+      [1, []], // the subscription already exists
       [0, ['new']],
     ]) {
       await client.subscribe('a/+', { qos: 1, rh });
@@ -279,7 +279,7 @@ describe('retained messages', () => {
 });
 
 describe('history', () => {
-  test('is sent to a subscription that asks for it, and a question that nobody understands is refused', async () => {
+  test('is sent to a subscription that requests it, and an invalid start position is refused', async () => {
     const { port } = await startBroker();
     const client = await Peer.connect(port, 'c');
     for (const payload of ['1', '2', '3']) await client.publish('a', payload);
@@ -293,7 +293,7 @@ describe('history', () => {
   });
 });
 
-test('[MQTT-3.1.2-25] a message of QoS 2 that was too large for one connection is done with for the next', async () => {
+test('[MQTT-3.1.2-25] a QoS 2 message that was too large for one connection is not sent to the next', async () => {
   const { port } = await startBroker();
   const come = (more) => Peer.connect(port, 'c', { clean: false, properties: { sessionExpiryInterval: 600, ...more } });
   const small = await come({ maximumPacketSize: 60 });

@@ -50,7 +50,7 @@ test('all retained messages are delivered, ahead of live ones of the same names'
 });
 
 test.each([2, 1000])(
-  'a kept session gets the rest of its retained messages once (queue of %i)',
+  'a persistent session gets the rest of its retained messages once (queue of %i)',
   async (maxQueuedMessages) => {
     const { port } = await node({ maxQueuedMessages });
     await retainNames(port);
@@ -70,7 +70,7 @@ test.each([
   [2, 1000, 1],
   [1, 1000, 300_000],
 ])(
-  'acknowledged retained messages do not come again (QoS %i, queue of %i, %i bytes)',
+  'acknowledged retained messages are not redelivered (QoS %i, queue of %i, %i bytes)',
   async (qos, maxQueuedMessages, bytes) => {
     const { port } = await node({ maxQueuedMessages });
     const office = await Peer.connect(port, 'office');

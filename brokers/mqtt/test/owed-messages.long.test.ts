@@ -13,7 +13,7 @@ const NARROW = { clean: false, properties: { sessionExpiryInterval: 600, receive
 const NAMES = Array.from({ length: 9 }, (_, at) => `r/${at}`);
 const NEWS = NAMES.map((name) => `news ${name}`);
 
-/** The answer to an UNSUBSCRIBE comes when the session is stored as it is now. */
+/** Forces the current session state to be stored: the UNSUBACK is sent only after that. */
 async function store(client) {
   client.send({ cmd: 'unsubscribe', messageId: 9, unsubscriptions: ['none'] });
   while ((await client.next()).cmd === 'publish');
@@ -47,7 +47,7 @@ async function expectTheRest(port) {
   expect(await (await Peer.connect(port, 'device', NARROW)).atLeast(NEWS.length + 1)).toEqual([...NEWS, 'new']);
 }
 
-test('a kept session gets exactly what it is owed after kill -9, and after a restore from a snapshot', () =>
+test('a persistent session gets exactly its pending messages after kill -9, and after a restore from a snapshot', () =>
   inFolder(async (folder) => {
     const dir = join(folder, 'snapshots');
     const running = async (data, work) => {
@@ -70,7 +70,7 @@ test('a kept session gets exactly what it is owed after kill -9, and after a res
     await running('new', ({ mqtt }) => expectTheRest(mqtt));
   }));
 
-test('a kept session gets exactly what it is owed after the node with its connection and its state is killed', async () => {
+test('a persistent session gets exactly its pending messages after the node with its connection and state is killed', async () => {
   const cluster = new Cluster();
   const [one, two, three] = [await cluster.start(1), await cluster.start(2), await cluster.start(3)];
   onTestFinished(() => cluster.close());

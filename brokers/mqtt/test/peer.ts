@@ -1,7 +1,7 @@
 import mqttPacket from 'mqtt-packet';
 import { Wire } from './wire.ts';
 
-/** A client that says what it is told to, packet by packet. */
+/** A scripted client that sends and receives individual packets. */
 export class Peer {
   readonly #wire;
   readonly #version;
@@ -38,7 +38,7 @@ export class Peer {
     return (await this.next()).granted;
   }
 
-  /** Acknowledged with QoS 1 and 2. */
+  /** With QoS 1 and 2, waits for the acknowledgement. */
   async publish(topic, payload, { qos = 1, messageId = 1, ...more } = {}) {
     this.send({ cmd: 'publish', topic, payload, qos, messageId, dup: false, retain: false, ...more });
     if (qos > 0) await this.next();
@@ -47,7 +47,7 @@ export class Peer {
     await this.next();
   }
 
-  /** Payloads of what comes until it is silent; each is acknowledged. */
+  /** Returns the payloads received until nothing arrives for `quietMs`, acknowledging each. */
   async payloads(quietMs = 150) {
     const found = [];
     for (let packet = await this.next(quietMs); packet.cmd !== undefined; packet = await this.next(quietMs))
@@ -55,7 +55,7 @@ export class Peer {
     return found;
   }
 
-  /** So many payloads, however long they take. */
+  /** Waits for `count` payloads and returns them. */
   async take(count) {
     const found = [];
     while (found.length < count) {
@@ -71,20 +71,20 @@ export class Peer {
     return [...(await this.take(count)), ...(await this.payloads())];
   }
 
-  /** Acknowledges it. @returns its payload, if it is a message */
+  /** Acknowledges a packet. @returns its payload, if it is a PUBLISH */
   #take({ cmd, qos, messageId, payload }) {
     if (cmd === 'publish' && qos > 0) this.send({ cmd: qos === 1 ? 'puback' : 'pubrec', messageId });
     if (cmd === 'pubrel') this.send({ cmd: 'pubcomp', messageId });
     return cmd === 'publish' ? [payload.toString()] : [];
   }
 
-  /** Sends these in one piece and hangs up, without waiting for any answer. */
+  /** Sends the packets in one write and disconnects without waiting for a response. */
   end(...packets) {
     const options = { protocolVersion: this.#version };
     this.#wire.socket.end(Buffer.concat(packets.map((packet) => mqttPacket.generate(packet, options))));
   }
 
-  /** Without a word. */
+  /** Closes the socket without a DISCONNECT. */
   drop() {
     this.#wire.destroy();
   }

@@ -1,4 +1,4 @@
-/** What went wrong in other brokers and their clients, by the number of the report on GitHub. */
+/** Regression tests for bugs in other brokers and their clients, by GitHub issue number. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Storage, systemClock } from '@robustmq/core';
 import { beforeEach, describe, expect, test } from 'vitest';
@@ -34,35 +34,35 @@ async function subscriber(filter, { id = 'subscriber', qos = 1, ...options } = {
   return peer;
 }
 
-/** These come, and nothing else before a last message of this name. */
+/** Asserts that exactly `payloads` arrive before a final marker message on `topic`. */
 async function expectOnly(peer, topic, payloads) {
   expect(await peer.take(payloads.length)).toEqual(payloads);
   await publisher.publish(topic, 'end');
   expect(await peer.take(1)).toEqual(['end']);
 }
 
-describe('a client that hangs up', () => {
+describe('a client that disconnects', () => {
   const state = (payload) => ({ cmd: 'publish', topic: WILL.topic, payload, qos: 0, retain: true });
 
   beforeEach(() => {
-    // as with a disk: the end of the connection is there before the first packet is done
+    // as with a real disk, the connection ends before the first packet has been processed
     const internalTopic = storage.internalTopic.bind(storage);
     storage.internalTopic = (name) => sleep(50).then(() => internalTopic(name));
   });
 
-  test('wialon/gmqtt#59: right behind its messages and a DISCONNECT loses none, and leaves no will', async () => {
+  test('wialon/gmqtt#59: right after its messages and a DISCONNECT loses none, and has no will published', async () => {
     const watcher = await subscriber('a/#');
     (await connect('device', { will: WILL })).end(state('on'), state('off'), { cmd: 'disconnect' });
     await expectOnly(watcher, WILL.topic, ['on', 'off']);
   });
 
-  test('before its CONNACK is heard all the same (section 3.1.4)', async () => {
+  test('before its CONNACK still has its packets processed (section 3.1.4)', async () => {
     const watcher = await subscriber('a/#');
     new Peer(port).end({ cmd: 'connect', protocolVersion: 5, clientId: 'device', will: WILL, ...KEPT }, state('on'));
     await expectOnly(watcher, WILL.topic, ['on', 'will']);
   });
 
-  test('eclipse-mosquitto/mosquitto#26: with many others leaves its will', async () => {
+  test('eclipse-mosquitto/mosquitto#26: together with many others has its will published', async () => {
     const watcher = await subscriber('a/#');
     const devices = await Promise.all(Array.from({ length: 50 }, (_, i) => connect(`d${i}`, { will: WILL })));
     for (const device of devices) device.drop();
@@ -74,14 +74,14 @@ describe('a takeover', () => {
   test.each([
     ['eclipse-mosquitto/mosquitto#1946, clean', { version: 4 }],
     ['eclipse-mosquitto/mosquitto#3509, kept', KEPT],
-  ])('%s: publishes the will, before what the new connection says', async (_, options) => {
+  ])('%s: publishes the will before the messages of the new connection', async (_, options) => {
     const watcher = await subscriber('a/#');
     await connect('device', { ...options, will: WILL });
     await (await connect('device', options)).publish(WILL.topic, 'on');
     await expectOnly(watcher, WILL.topic, ['will', 'on']);
   });
 
-  test('eclipse-mosquitto/mosquitto#1650: brings what went into the half-open connection', async () => {
+  test('eclipse-mosquitto/mosquitto#1650: redelivers messages sent to the half-open connection', async () => {
     const old = await subscriber('a/b', KEPT);
     await publisher.publish('a/b', 'unanswered');
     await old.next();
@@ -89,11 +89,11 @@ describe('a takeover', () => {
   });
 });
 
-describe('a client that comes back', () => {
+describe('a client that reconnects', () => {
   test.each([
     ['eclipse-mosquitto/mosquitto#898, kept', { version: 4, clean: false }],
     ['eclipse-mosquitto/mosquitto#1752, delayed will', { will: { ...WILL, properties: { willDelayInterval: 10 } } }],
-  ])('%s: gets messages the twelfth time, too', async (_, options) => {
+  ])('%s: still gets messages the twelfth time', async (_, options) => {
     for (let round = 0; round < 12; round++) {
       const peer = await subscriber('a/#', { ...options, qos: 2 });
       await publisher.publish('a/b', `${round}`, { qos: 2 });
@@ -111,7 +111,7 @@ describe('a client that comes back', () => {
     await expectOnly(peer, 'a/b', ['missed']);
   });
 
-  test('with the PUBREC that it still owed does not get the message again [MQTT-4.3.3-6]', async () => {
+  test('and sends its outstanding PUBREC does not get the message again [MQTT-4.3.3-6]', async () => {
     const old = await subscriber('a/b', { ...KEPT, qos: 2 });
     for (const payload of ['first', 'second']) await publisher.publish('a/b', payload, { qos: 2 });
     await old.next();
@@ -134,7 +134,7 @@ describe('expiry', () => {
     expect(await watcher.take(1)).toEqual(['will']);
   });
 
-  test('eclipse-mosquitto/mosquitto#2609: removes all that waits for a client', async () => {
+  test('eclipse-mosquitto/mosquitto#2609: removes all messages queued for a client', async () => {
     await (await subscriber('a/b', KEPT)).leave();
     for (let i = 0; i < 30; i++) await publisher.publish('a/b', 'old', A_MINUTE);
     passedMs = 120_000;
@@ -194,7 +194,7 @@ describe('filters', () => {
     await expectOnly(peer, 'a/b', []);
   });
 
-  test('dotnet/MQTTnet#1612: one may be the beginning of another', async () => {
+  test('dotnet/MQTTnet#1612: one may be a prefix of another', async () => {
     const peer = await subscriber('house/+/room');
     await peer.subscribe('house/+/room/+');
     for (const name of ['house/1/room', 'house/1/room/bed']) await expectOnly(peer, name, []);

@@ -8,8 +8,8 @@ export const SESSIONS = [
 ];
 
 /**
- * A device loses its link and returns at once, to each port in turn. Each will has to come once, before the next
- * "online".
+ * A device loses its connection and reconnects immediately, to each port in turn. Each will must arrive once, before
+ * the next "online".
  */
 export async function expectWillsInOrder(ports, session) {
   const watcher = await Peer.connect(ports[0], 'watcher');

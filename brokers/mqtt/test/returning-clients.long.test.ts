@@ -1,4 +1,4 @@
-/** What the differential tests found, shrunk to a few steps. */
+/** Failures found by the differential tests, reduced to a few steps. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { closeWorlds, World } from '../../common/test/state/world.ts';
 import { Cluster } from './cluster.ts';
@@ -92,7 +92,7 @@ describe('after a restart, a shared group', () => {
   });
 });
 
-test('a clean session without a will publishes behind the will of its connection on another node', async () => {
+test('a clean session without a will publishes after the will of its previous connection on another node', async () => {
   const cluster = new Cluster();
   const [one, two] = [await cluster.start(1), await cluster.start(2)];
   running.push(one, two);

@@ -14,7 +14,7 @@ describe.skipIf(sequences.length === 0)('packet exchanges of the Mosquitto suite
   const problems = new Map<string, string | undefined>();
 
   beforeAll(async () => {
-    // a lane has a broker of its own: sequences share client ids and topics
+    // each lane has its own broker, because sequences share client ids and topics
     await Promise.all(
       Array.from({ length: LANES }, async (_, lane) => {
         const { broker, port } = await startBroker(PROFILE);
@@ -25,7 +25,7 @@ describe.skipIf(sequences.length === 0)('packet exchanges of the Mosquitto suite
     );
   }, 120_000);
 
-  test('names of sequences are unique, and the list of those left out names real ones', () => {
+  test('sequence names are unique, and the exclusion list names only existing ones', () => {
     expect(new Set(sequences.map(({ id }) => id)).size).toBe(sequences.length);
     const names = new Set(sequences.map(({ id }) => id));
     expect(Object.keys(NOT_YET).filter((id) => !names.has(id))).toEqual([]);

@@ -22,7 +22,7 @@ export interface StartedBroker<Storage extends StorageAdapter = FakeStorage> {
   readonly port: number;
   readonly url: string;
   readonly memory: MemoryShare;
-  /** By name: what counters and gauges say now. */
+  /** Returns the current value of a counter or gauge. */
   metric(name: string): number;
 }
 
@@ -31,7 +31,7 @@ export interface StartOptions {
   readonly authorize?: BrokerContext['authorizer']['authorize'];
   readonly clock?: Clock;
   readonly authenticator?: BrokerContext['authenticator'];
-  /** Its id, and how it reaches the others of its cluster. */
+  /** The node's id, and its links to the other nodes of the cluster. */
   readonly node?: number;
   readonly nodes?: Nodes;
 }

@@ -4,7 +4,7 @@ import { Peer } from './peer.ts';
 import { startBroker } from './start-broker.ts';
 import { connectBytes, Wire } from './wire.ts';
 
-test('a CONNECT that comes byte by byte has no more time than any other', async () => {
+test('a CONNECT sent byte by byte gets the same timeout as any other', async () => {
   const { port } = await startBroker({ connectTimeoutMs: 300 });
   const wire = new Wire(port);
   const slowly = (async () => {
@@ -17,7 +17,7 @@ test('a CONNECT that comes byte by byte has no more time than any other', async 
   await slowly;
 });
 
-test('two clients that fight for one id take it from each other, and a session of theirs stays whole', async () => {
+test('two clients with the same id take over from each other, and the session stays intact', async () => {
   const { port } = await startBroker();
   const kept = { clean: false, properties: { sessionExpiryInterval: 600 } };
   let peer = await Peer.connect(port, 'same', kept);
@@ -32,7 +32,7 @@ test('two clients that fight for one id take it from each other, and a session o
   expect(await peer.atLeast(1)).toEqual(['once']);
 });
 
-test('names without end cost nothing once their messages are stored', async () => {
+test('many distinct names use no memory once their messages are stored', async () => {
   const { port, metric, memory } = await startBroker();
   const client = await Peer.connect(port, 'many');
   for (let at = 0; at < 5000; at++) client.send({ cmd: 'publish', topic: `name/${at}/x`, payload: 'x', qos: 0 });
@@ -41,7 +41,7 @@ test('names without end cost nothing once their messages are stored', async () =
   expect(metric('robust_tail_readers')).toBe(0);
 });
 
-test('what a client sends in a rush before it leaves is taken, to its last word', async () => {
+test('a burst sent just before a disconnect is processed to the last message', async () => {
   const { port } = await startBroker();
   const other = await Peer.connect(port, 'other');
   await other.subscribe('end/#');
@@ -54,7 +54,7 @@ test('what a client sends in a rush before it leaves is taken, to its last word'
   expect(await other.atLeast(1)).toEqual(['last']);
 });
 
-test('a password without a user name is looked at, also where strangers may come in', async () => {
+test('a password without a user name is checked, even when anonymous clients are allowed', async () => {
   const authenticator = { unnamed: () => ANONYMOUS, login: async () => undefined, onChange: () => {} };
   const wire = new Wire((await startBroker({}, { authenticator })).port);
   wire.send(Buffer.from('1011 00044d515454 05 42 003c 00 000163 000178'.replaceAll(' ', ''), 'hex'));

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { Peer } from './peer.ts';
 import { startBroker } from './start-broker.ts';
 
-/** The values that come until it is silent, by their names behind `$SYS/broker/`. */
+/** Collects values until no more arrive, keyed by their names after `$SYS/broker/`. */
 async function values(peer) {
   const found = {};
   for (let packet = await peer.next(); packet.cmd !== undefined; packet = await peer.next(150))
@@ -11,7 +11,7 @@ async function values(peer) {
   return found;
 }
 
-test('a dashboard gets the state of the broker under the names of mosquitto, and what has changed every 10 s', async () => {
+test('a dashboard gets the broker state under the mosquitto names, and changed values every 10 s', async () => {
   const clock = new VirtualClock();
   const { port } = await startBroker({}, { clock });
   const dashboard = await Peer.connect(port, 'dashboard');
@@ -33,11 +33,11 @@ test('a dashboard gets the state of the broker under the names of mosquitto, and
   const changed = await values(dashboard);
   expect(changed).toMatchObject({ uptime: '10 seconds', 'clients/connected': '2', 'publish/messages/received': '6' });
   expect(changed).not.toHaveProperty('version');
-  // 36 a minute for a sixth of it
+  // a rate of 36 per minute, for one sixth of a minute
   expect(Number(changed['load/publish/received/1min'])).toBeCloseTo(36 * (1 - Math.exp(-1 / 6)), 1);
 });
 
-test('[MQTT-4.7.2-1] the state of the broker does not come with #, and clients cannot publish it', async () => {
+test('[MQTT-4.7.2-1] # does not match the broker state, and clients cannot publish it', async () => {
   const { port } = await startBroker();
   const client = await Peer.connect(port, 'client');
   await client.subscribe('#');
@@ -49,7 +49,7 @@ test('[MQTT-4.7.2-1] the state of the broker does not come with #, and clients c
   expect(await late.atLeast(1)).toEqual([expect.stringMatching(/^RobustMQ/)]);
 });
 
-test('[MQTT-3.3.1-10, 3.3.1-11] retain handling holds for the state of the broker, too', async () => {
+test('[MQTT-3.3.1-10, 3.3.1-11] retain handling also applies to the broker state', async () => {
   const { port } = await startBroker({}, { clock: new VirtualClock() });
   const client = await Peer.connect(port, 'client');
   for (const rh of [2, 1]) expect(await client.subscribe('$SYS/broker/version', { qos: 0, rh })).toEqual([0]);

@@ -12,7 +12,7 @@ afterEach(closeWorlds);
 const KEPT = { clean: false, properties: { sessionExpiryInterval: 600 } };
 const DEVICE = { ...KEPT, will: { topic: 'status', payload: 'offline', qos: 1, retain: false } };
 
-/** The device starts a new session, which makes its will due at the latest. @returns all messages of its status */
+/** Starts a new session for the device, which makes any pending will due. @returns all messages on its status topic */
 async function statusAfterReturn(port) {
   const device = await Peer.connect(port, 'device', { ...KEPT, clean: true });
   await device.publish('status', 'back');

@@ -23,7 +23,7 @@ export class Wire {
     if (!this.socket.destroyed) this.socket.write(bytes);
   }
 
-  /** The next packet, `closed` when there will be none, `silence` when none comes in time. */
+  /** Returns the next packet, `closed` if the connection has closed, or `silence` on timeout. */
   async next(timeoutMs = 15_000): Promise<Buffer | 'closed' | 'silence'> {
     const until = Date.now() + timeoutMs;
     while (Date.now() < until) {
@@ -41,7 +41,7 @@ export class Wire {
     return 'silence';
   }
 
-  /** Resolves with true when the peer has closed, whatever it says before. */
+  /** Resolves with true when the peer closes the connection, ignoring any packets before that. */
   async closes(timeoutMs = 15_000): Promise<boolean> {
     for (;;) {
       const got = await this.next(timeoutMs);
@@ -64,7 +64,7 @@ export class Wire {
   }
 }
 
-/** Of the first whole packet, if it is there. */
+/** Returns the size of the first packet, if it is complete. */
 function sizeOf(bytes: Buffer): number | undefined {
   let length = 0;
   for (let at = 1; at < Math.min(5, bytes.length); at++) {

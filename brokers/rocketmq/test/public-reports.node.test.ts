@@ -1,4 +1,4 @@
-/** What went wrong with RocketMQ, and with Pulsar's delays and dead letters, by the number of the report on GitHub. */
+/** Regression tests for RocketMQ bugs and for Pulsar's delay and dead-letter bugs, by GitHub issue number. */
 import { systemClock } from '@robustmq/core';
 import { afterEach, expect, test } from 'vitest';
 import { bodyOf, closeSites, site } from './model/site.ts';
@@ -7,7 +7,7 @@ afterEach(closeSites);
 
 const LONG = { maxWaitMs: 30_000 };
 
-test('apache/rocketmq#10276: a message whose invisible time is set to what it was comes again', async () => {
+test('apache/rocketmq#10276: a message is redelivered after its invisible time was set to the same value', async () => {
   const { model, caller, send, receive } = await site();
   await send('a');
   const [{ handle }] = await receive();
@@ -15,7 +15,7 @@ test('apache/rocketmq#10276: a message whose invisible time is set to what it wa
   expect(await receive(LONG)).toMatchObject([{ attempt: 2 }]);
 });
 
-test('apache/rocketmq#7914: exactly the messages that were not acknowledged come again', async () => {
+test('apache/rocketmq#7914: exactly the unacknowledged messages are redelivered', async () => {
   const { model, caller, send, receive, ack } = await site();
   await Promise.all(Array.from({ length: 40 }, (_, at) => send(at)));
   const got = await receive();
@@ -36,7 +36,7 @@ test('apache/rocketmq#544: half messages with a check time of their own are all 
   await expect.poll(() => [...asked].sort()).toEqual([...'abc']);
 });
 
-test('apache/rocketmq#6984: a delayed message that cannot be stored does not repeat those due with it', async () => {
+test('apache/rocketmq#6984: a delayed message that cannot be stored does not duplicate others due at the same time', async () => {
   let wall = Date.now();
   const { storage, send, bodies } = await site({ clock: { ...systemClock, wall: () => wall } });
   const large = 'x'.repeat(5000);
@@ -55,7 +55,7 @@ test('apache/pulsar#21898: the time to live of a delayed message counts from its
   const deliverAt = Date.now() + 50;
   await send('a', { deliverAt });
   const [{ storedAt }] = await receive(LONG);
-  // expiry goes by the record's timestamp
+  // expiry is computed from the record's timestamp
   expect(storedAt).toBeGreaterThanOrEqual(deliverAt);
 });
 

@@ -16,7 +16,7 @@ test.each([
   [3, 1e6],
   [99, 1],
   [99, 400],
-])('pulls of %i messages or %i bytes go on in a read without gap or repetition', async (max, maxBytes) => {
+])('pulls of %i messages or %i bytes continue a cached read without gaps or duplicates', async (max, maxBytes) => {
   const ahead = new PullReadCache({ ...systemClock, timer: () => ({ cancel() {} }) });
   const got: number[] = [];
   let next = 2;

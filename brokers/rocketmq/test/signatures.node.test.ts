@@ -1,4 +1,4 @@
-/** What is refused. That real clients' signatures are taken shows in test/rocketmq-clients. */
+/** Tests which signatures are refused. test/rocketmq-clients shows that the signatures of real clients are accepted. */
 import { createHmac } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -38,7 +38,7 @@ test('each remoting request needs the signature of its own fields and body, by t
   wire.socket.destroy();
 }, 60_000);
 
-test('a gRPC call is let in with the secret key, and not with another', async () => {
+test('a gRPC call is accepted only with the right secret key', async () => {
   const time = '20260101T000000Z';
   const code = (secret) => {
     const signature = sign(secret, time, 'hex');

@@ -15,9 +15,9 @@ export const mutant: Mutant = {
     'nats-server #7564 (Jepsen, 2025): JetStream acknowledged what it would sync within two minutes. kill -9 does not show it, the next power cut does',
   stage: 'engine',
   caughtBy: 'SHARD-216',
-  // the sync that failed was not waited for
+  // the failed sync was not awaited
   alsoFails: ['SHARD-210'],
-  // the search of these has a time, and finds it unless the machine is too slow
+  // these searches are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297'],
   definition: oneFile(OneFileEngine, Broken),
 };

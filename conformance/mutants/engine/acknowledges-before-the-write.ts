@@ -32,8 +32,7 @@ export const mutant: Mutant = {
     'etcd #14370: with a single member a put was answered before it was in the log. A clean stop writes everything, kill -9 nothing of it',
   stage: 'engine',
   caughtBy: 'SHARD-021',
-  // each of them crashes right behind an answer
-  // and those who fail or hold the write that is late
+  // each of these crashes right after an acknowledgement, or fails or stalls the late write
   alsoFails: [
     'SHARD-011',
     'SHARD-022',
@@ -50,8 +49,8 @@ export const mutant: Mutant = {
     'SHARD-216',
     'SHARD-307',
   ],
-  // the search of these has a time, and finds it unless the machine is too slow; SHARD-306 reads before it crashes, and
-  // the write may be done by then
+  // These searches are time-limited, so a slow machine may miss the bug. SHARD-306 reads before it crashes, and the
+  // write may have finished by then.
   mayFail: ['SHARD-200', 'SHARD-297', 'SHARD-306'],
   definition: oneFile(OneFileEngine, Broken),
 };

@@ -1,7 +1,7 @@
 import { StorageError } from '@robustmq/core';
 import { broken, MEMORY, type Mutant, wrongWriter } from '../mutant.ts';
 
-/** Of all its segments together: the largest append fits. */
+/** Budget shared by all segments, large enough for the largest append. */
 const SHARE_BYTES = 2 * MEMORY.capabilities.maxBatchBytes + 1024 * 1024;
 
 export const mutant: Mutant = {

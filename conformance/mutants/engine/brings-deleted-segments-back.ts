@@ -15,9 +15,9 @@ export const mutant: Mutant = {
     'Bitcask #82: a merge dropped the mark of a deletion and kept the older file with the key: after a restart what had been deleted was served again',
   stage: 'engine',
   caughtBy: 'SHARD-103',
-  // each of these deletes a segment and starts again
+  // deletes a segment and restarts
   alsoFails: ['SHARD-210'],
-  // the search of these has a time, and finds it unless the machine is too slow
+  // these searches are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297'],
   definition: oneFile(Broken),
 };

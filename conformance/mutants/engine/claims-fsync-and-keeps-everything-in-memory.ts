@@ -6,8 +6,7 @@ export const mutant: Mutant = {
     'kafka-docker #517: each new container made itself a log directory of a new name, and what the one before had kept was gone',
   stage: 'engine',
   caughtBy: 'SHARD-020',
-  // whatever asks for something behind a restart
-  // and knows ten thousand segments again
+  // every check that reads after a restart, including the one with ten thousand segments
   alsoFails: [
     'SHARD-011',
     'SHARD-021',
@@ -27,9 +26,9 @@ export const mutant: Mutant = {
     'SHARD-306',
     'SHARD-307',
   ],
-  // the search of these has a time, and finds it unless the machine is too slow
+  // these searches are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297'],
-  // an incarnation of the medium, or it would not even open again
+  // without a fixed incarnation, the engine would not even reopen
   definition: broken(MEMORY, () => ({ incarnation: 'the-same' }), { durability: 'fsync' }),
 };
 

@@ -6,7 +6,7 @@ export const mutant: Mutant = {
     'HADOOP-18596: between stores whose checksums cannot be compared, distcp -update took a file of the same length for the same file',
   stage: 'engine',
   caughtBy: 'SHARD-060',
-  // a large batch is one that is copied, too
+  // these also ingest large batches
   alsoFails: ['SHARD-069', 'SHARD-271', 'SHARD-279', 'SHARD-295'],
   definition: broken(MEMORY, (engine) => ({
     ingest: async (id, options, batches) => {

@@ -15,7 +15,7 @@ export const mutant: Mutant = {
     'BookKeeper #2908: a damaged entry log said "no such entry", and recovery closed the ledger there: all that was acknowledged behind it was cut off',
   stage: 'engine',
   caughtBy: 'SHARD-223',
-  // sealed segments lie in the middle of the same file
+  // sealed segments are stored in the middle of the same file
   alsoFails: ['SHARD-222', 'SHARD-281'],
   definition: oneFile(OneFileEngine, Broken),
 };

@@ -6,7 +6,7 @@ export const mutant: Mutant = {
     'InfluxDB #522: commits to a log that was being replayed moved the list of its files: the replay was off by one of them, then by two',
   stage: 'engine',
   caughtBy: 'SHARD-050',
-  // each of them recovers twice
+  // each of these recovers twice
   alsoFails: ['SHARD-040', 'SHARD-042', 'SHARD-044', 'SHARD-290'],
   mayFail: ['SHARD-041'],
   definition: broken(MEMORY, (engine) => {

@@ -6,8 +6,7 @@ export const mutant: Mutant = {
     'nats-server #2241: a header that was extended was written into a buffer which held more than that: the payload came out damaged',
   stage: 'engine',
   caughtBy: 'SHARD-001',
-  // each of them reads batches of more than 1000 bytes
-  // and its crowd writes batches of more than 1000 bytes
+  // each of these reads batches of more than 1000 bytes, or writes them to many segments at once
   alsoFails: ['SHARD-010', 'SHARD-071', 'SHARD-074', 'SHARD-077', 'SHARD-120', 'SHARD-250', 'SHARD-289', 'SHARD-291'],
   definition: brokenWriter(MEMORY, (writer) => ({
     append: (batches, options) =>

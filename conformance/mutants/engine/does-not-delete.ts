@@ -5,9 +5,7 @@ export const mutant: Mutant = {
   incident: 'Aiven #590, KAFKA-17428: objects of failed and expired copies stayed in the bucket, and on the bill',
   stage: 'engine',
   caughtBy: 'SHARD-100',
-  // of a writer whose segment is deleted
-  // and one of its crowd is deleted
-  // and one was deleted before the housekeeping: it can still be read after it
+  // these delete a segment that has a writer, one of many segments, and a segment before maintenance runs
   alsoFails: ['SHARD-101', 'SHARD-250', 'SHARD-279'],
   definition: broken(MEMORY, () => ({ delete: async () => {} })),
 };

@@ -22,8 +22,7 @@ export const mutant: Mutant = {
     'Lance #6532: a restart left out what was in the log and not flushed yet: acknowledged rows were gone, without a word',
   stage: 'engine',
   caughtBy: 'SHARD-020',
-  // each of them recovers what was acknowledged in an earlier life
-  // and each of these recovers after a restart
+  // each of these recovers acknowledged appends after a restart
   alsoFails: [
     'SHARD-011',
     'SHARD-021',
@@ -35,7 +34,7 @@ export const mutant: Mutant = {
     'SHARD-251',
     'SHARD-307',
   ],
-  // the search of these has a time, and finds it unless the machine is too slow
+  // these searches are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297', 'SHARD-220', 'SHARD-221'],
   definition: oneFile(Broken),
 };

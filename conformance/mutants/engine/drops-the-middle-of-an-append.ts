@@ -6,7 +6,7 @@ export const mutant: Mutant = {
     'SlimMessageBus #426: a large batch was published chunk by chunk, and messages at the border of two chunks were skipped',
   stage: 'engine',
   caughtBy: 'SHARD-010',
-  // begins with an append of four batches
+  // starts with an append of four batches
   alsoFails: ['SHARD-071'],
   definition: brokenWriter(MEMORY, (writer) => ({
     append: (batches, options) =>

@@ -14,8 +14,7 @@ export const mutant: Mutant = {
     'Kafka before KIP-112: one disk that failed took all partitions of its broker along. A fence for the whole journal does it to a thousand shards',
   stage: 'engine',
   caughtBy: 'SHARD-111',
-  // goes on in a new segment while it recovers those of before
-  // and each of these goes on beside a segment that was recovered or deleted
+  // each of these keeps writing to one segment while another is recovered or deleted
   alsoFails: ['SHARD-055', 'SHARD-210', 'SHARD-250', 'SHARD-287'],
   definition: oneFile(Broken),
 };

@@ -16,7 +16,7 @@ export const mutant: Mutant = {
   stage: 'engine',
   caughtBy: 'SHARD-043',
   alsoFails: [],
-  // the search of these has a time, and finds it unless the machine is too slow
+  // these searches are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297'],
   definition: oneFile(Broken),
 };

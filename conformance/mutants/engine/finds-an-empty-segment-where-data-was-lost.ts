@@ -7,7 +7,7 @@ export const mutant: Mutant = {
     'BookKeeper #2612, BP-46: a replica with an emptied disk said "no such entry", and acknowledged entries were given up',
   stage: 'engine',
   caughtBy: 'SHARD-024',
-  // what was never there, or was deleted, is lost to an engine in memory
+  // a memory engine also reports a deleted or never-created segment as lost
   alsoFails: ['SHARD-053', 'SHARD-100'],
   definition: broken(MEMORY, (engine) => ({
     recover: (id, options) =>

@@ -16,7 +16,7 @@ export const mutant: Mutant = {
     'BookKeeper #2614 once more: an end that is found while the writer is still heard leaves out what it acknowledges next',
   stage: 'engine',
   caughtBy: 'SHARD-041',
-  // races recoveries with appends in flight
+  // SHARD-041 races recoveries against in-flight appends
   alsoFails: [],
   definition: oneFile(Broken),
 };

@@ -6,7 +6,7 @@ export const mutant: Mutant = {
     'Tansu answered ListOffsets by timestamp wrongly; one off, and a consumer that resumes at a time loses the record of that very time',
   stage: 'engine',
   caughtBy: 'SHARD-081',
-  // asks the same of many batches
+  // runs the same lookup on many batches
   alsoFails: ['SHARD-082'],
   definition: brokenReader(MEMORY, (reader) => ({
     offsetForTimestamp: (timestamp) => reader.offsetForTimestamp(timestamp + 1),

@@ -18,9 +18,9 @@ export const mutant: Mutant = {
     'Typhon #715, 2026: recovery let go of the log that it had replayed before its result could be found again: a second crash lost everything',
   stage: 'engine',
   caughtBy: 'SHARD-051',
-  // each of them restarts twice; checks of I/O faults recover in their second life, and have no third
+  // each of these restarts twice; the I/O fault checks restart only once
   alsoFails: ['SHARD-020', 'SHARD-021', 'SHARD-043'],
-  // the search of these has a time, and finds it unless the machine is too slow
+  // these searches are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297'],
   definition: oneFile(Broken),
 };

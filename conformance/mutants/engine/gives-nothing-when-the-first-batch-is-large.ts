@@ -5,7 +5,7 @@ export const mutant: Mutant = {
   incident: 'Consumers before KIP-74 stood still in front of a message larger than their fetch size',
   stage: 'engine',
   caughtBy: 'SHARD-071',
-  // reads the largest batch by small reads
+  // reads the largest batch with a small maxBytes
   alsoFails: ['SHARD-120'],
   definition: brokenWriter(MEMORY, (writer) => ({
     read: async (from, options) => {

@@ -18,7 +18,7 @@ export const mutant: Mutant = {
     'DuckDB #14785: what was written behind the torn end of a log was taken for garbage, and discarded, by the next start',
   stage: 'engine',
   caughtBy: 'SHARD-210',
-  // a write that fails is one that may be half done
+  // a failed write may be half done
   alsoFails: ['SHARD-275'],
   definition: oneFile(OneFileEngine, Broken),
 };

@@ -2,7 +2,7 @@ import type { EngineDefinition, FileSystem } from '@robustmq/core';
 import localFile from '@robustmq/engine-local-file';
 import type { Mutant } from '../mutant.ts';
 
-const sound = localFile as EngineDefinition; // settings of the suite's own hands are those of its schema
+const sound = localFile as EngineDefinition; // the suite builds the config from the engine's schema
 
 function cut(fs: FileSystem): FileSystem {
   return {

@@ -6,7 +6,7 @@ export const mutant: Mutant = {
     'SlateDB #766 seen from the other side: who cannot tell his own success from a stranger takes one for the other',
   stage: 'engine',
   caughtBy: 'SHARD-063',
-  // of two that arrive at once, too
+  // also checks two concurrent ingests
   alsoFails: ['SHARD-271'],
   definition: broken(MEMORY, (engine) => ({
     ingest: (id, options, batches) => engine.ingest(id, { ...options, uid: 'same' }, batches),

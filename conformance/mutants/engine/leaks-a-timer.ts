@@ -6,7 +6,7 @@ export const mutant: Mutant = {
     'no-kafka #90: a timer of a connection outlived its end, and kept a process alive for seconds that had nothing left to do',
   stage: 'engine',
   caughtBy: 'SHARD-134',
-  // counts the timers of a crowd
+  // counts timers with many segments open
   alsoFails: ['SHARD-251'],
   definition: {
     ...MEMORY,

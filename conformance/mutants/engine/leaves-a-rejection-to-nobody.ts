@@ -6,7 +6,7 @@ export const mutant: Mutant = {
   incident: 'A background promise without a catch: Aiven #820 stopped without a word, and Node ends the whole process',
   stage: 'engine',
   caughtBy: 'SHARD-136',
-  // wherever an append fails
+  // every check in which an append fails
   alsoFails: ['SHARD-011', 'SHARD-210', 'SHARD-275', 'SHARD-290'],
   apart: true,
   definition: brokenWriter(oneFile(), (writer) => ({

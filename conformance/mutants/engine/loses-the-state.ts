@@ -6,7 +6,7 @@ export const mutant: Mutant = {
     'Tansu wrote what it knew of producers apart from the data: after a crash in between a retry was dropped, or stored twice',
   stage: 'engine',
   caughtBy: 'SHARD-023',
-  // of what was taken in, and of the largest size: the same reader
+  // these read the state of an ingested segment and the largest state through the same reader
   alsoFails: ['SHARD-060', 'SHARD-125'],
   definition: brokenReader(MEMORY, () => ({ state: async () => new Uint8Array(0) })),
 };

@@ -5,7 +5,7 @@ import type { ServiceAddress } from '@robustmq/conformance';
 import type { EngineDefinition } from '@robustmq/core';
 import { MEMORY, type Mutant, override } from '../mutant.ts';
 
-const own = MEMORY.configSchema.properties as object; // a schema of settings has them by name
+const own = MEMORY.configSchema.properties as object; // a config schema always has `properties`
 
 const definition: EngineDefinition = {
   ...MEMORY,
@@ -14,11 +14,11 @@ const definition: EngineDefinition = {
     additionalProperties: false,
     properties: { ...own, host: { type: 'string' }, port: { type: 'integer' } },
   },
-  // among its settings, as above
+  // the schema above adds `host` and `port` to the config
   open: async (ctx) => override(await MEMORY.open(ctx), { maintain: () => look(ctx.config as ServiceAddress) }),
 };
 
-/** Whatever it may spend: it only wants to know what is there. */
+/** Sends a listing request regardless of the budget. */
 async function look({ host, port }: ServiceAddress): Promise<void> {
   const asked = get({ host, port, agent: false });
   const [reply] = await once(asked, 'response');
@@ -26,13 +26,13 @@ async function look({ host, port }: ServiceAddress): Promise<void> {
   await once(reply, 'end');
 }
 
-/** One that keeps no process alive. */
+/** Starts a server that does not keep the process alive. */
 async function service(): Promise<ServiceAddress> {
   const server = createServer((_, reply) => reply.end());
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
   server.unref();
-  return { host: '127.0.0.1', port: (server.address() as AddressInfo).port }; // it listens on one
+  return { host: '127.0.0.1', port: (server.address() as AddressInfo).port }; // it listens on a TCP port
 }
 
 export const mutant: Mutant = {

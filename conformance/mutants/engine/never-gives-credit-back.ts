@@ -6,7 +6,7 @@ export const mutant: Mutant = {
     'Pulsar #6360: a send that failed did not release the semaphore on every path, and whoever sent next could wait for ever',
   stage: 'engine',
   caughtBy: 'SHARD-122',
-  // whoever waits when the writer ends waits for ever, too
+  // a caller that is waiting when the writer ends also waits for ever
   alsoFails: ['SHARD-272', 'SHARD-289'],
   definition: brokenWriter(MEMORY, (writer) => {
     let left = 2 ** 25;

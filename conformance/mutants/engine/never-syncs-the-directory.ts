@@ -19,7 +19,7 @@ export const mutant: Mutant = {
   stage: 'engine',
   caughtBy: 'SHARD-200',
   alsoFails: [],
-  // the search of this has a time, too
+  // this search is also time-limited
   mayFail: ['SHARD-297'],
   definition: oneFile(Broken),
 };

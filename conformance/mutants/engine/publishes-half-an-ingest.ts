@@ -6,7 +6,7 @@ export const mutant: Mutant = {
     'KAFKA-17062: copies that had failed halfway were counted as copies, and live data was deleted on the strength of them',
   stage: 'engine',
   caughtBy: 'SHARD-062',
-  // a batch that the wrapper refuses is a source that fails, too
+  // a batch that the guard rejects also makes the source fail
   alsoFails: ['SHARD-067'],
   definition: broken(MEMORY, (engine) => ({
     ingest: (id, options, batches) =>

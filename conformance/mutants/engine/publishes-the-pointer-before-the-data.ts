@@ -29,9 +29,9 @@ export const mutant: Mutant = {
     'Tansu moves watermark.json, then writes the batch: a crash in between is a hole below the high watermark, for good',
   stage: 'engine',
   caughtBy: 'SHARD-061',
-  // each of these stops an ingest between the two
+  // interrupts an ingest between the pointer and the data
   alsoFails: ['SHARD-210'],
-  // the search of these has a time, and finds it unless the machine is too slow
+  // these searches are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297'],
   definition: oneFile(Broken),
 };

@@ -11,7 +11,7 @@ class Broken extends OneFileLog {
     return found !== undefined && found.payload.length > LARGEST_READ ? undefined : found;
   }
 
-  /** Damage is still told from a torn tail: a frame that is whole and large alone is not. */
+  /** Still distinguishes damage from a torn tail, but does not treat an intact oversized frame as damage. */
   protected override isProven(bytes: Buffer): boolean {
     return super.frameAt(bytes, this.end) === undefined && super.isProven(bytes);
   }

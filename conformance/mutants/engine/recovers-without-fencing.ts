@@ -7,7 +7,7 @@ export const mutant: Mutant = {
     "BookKeeper's recovery read entries without the fence (#2614, found with TLA+): the old writer went on meanwhile",
   stage: 'engine',
   caughtBy: 'SHARD-040',
-  // asks for the refusal of the fenced writer, too
+  // these also expect the fenced writer to be rejected
   alsoFails: ['SHARD-111', 'SHARD-290'],
   definition: broken(MEMORY, (engine) => {
     const writers = new Map<string, { readonly writer: SegmentWriter; readonly epoch: number }>();

@@ -7,7 +7,7 @@ export const mutant: Mutant = {
   stage: 'engine',
   caughtBy: 'SHARD-091',
   alsoFails: [],
-  // segments of a random length end there with one seed in sixteen
+  // with one seed in sixteen, a segment of random length hits this case
   mayFail: ['SHARD-077'],
   definition: brokenReader(MEMORY, (reader) => ({
     offsets: () => {

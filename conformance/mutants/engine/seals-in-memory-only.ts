@@ -15,9 +15,9 @@ export const mutant: Mutant = {
     'YugabyteDB #3490: a log went on in a new segment before the end of the old one was synced: after a crash there was a gap between the two',
   stage: 'engine',
   caughtBy: 'SHARD-022',
-  // each of these reads what was sealed after a restart
+  // each of these reads a sealed segment after a restart
   alsoFails: ['SHARD-210', 'SHARD-215'],
-  // the search of these has a time, and finds it unless the machine is too slow
+  // these searches are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297'],
   definition: oneFile(Broken),
 };

@@ -5,7 +5,7 @@ export const mutant: Mutant = {
   incident: 'Pulsar #18723: two readers of one offloaded ledger moved a position that they had in common',
   stage: 'engine',
   caughtBy: 'SHARD-074',
-  // reads while other appends settle
+  // these read while other appends settle
   alsoFails: ['SHARD-033', 'SHARD-291'],
   definition: brokenWriter(MEMORY, (writer) => {
     let cursor = 0;

@@ -1,7 +1,7 @@
 import type { SegmentReader, SegmentState } from '@robustmq/core';
 import { broken, MEMORY, type Mutant, override } from '../mutant.ts';
 
-/** Of all instances: by the id alone. */
+/** Shared by all instances and keyed only by segment id. */
 const states = new Map<string, SegmentState>();
 
 function knowing(reader: SegmentReader, id: string): Partial<SegmentReader> {

@@ -24,7 +24,7 @@ export const mutant: Mutant = {
     'KAFKA-14704: a former leader took over the new high watermark before it cut its log, and showed records that were never committed',
   stage: 'engine',
   caughtBy: 'SHARD-031',
-  // looks at committed while the step is held
+  // checks `committed` while the I/O is stalled
   alsoFails: ['SHARD-216'],
   definition: oneFile(Broken),
 };

@@ -5,7 +5,7 @@ export const mutant: Mutant = {
   incident: 'Tansu looked for a batch that begins at the offset asked for: a consumer inside of one waited for ever',
   stage: 'engine',
   caughtBy: 'SHARD-070',
-  // asks for every offset of batches of several records
+  // reads from every offset of multi-record batches
   alsoFails: ['SHARD-077'],
   definition: brokenWriter(MEMORY, (writer) => ({
     read: async (from, options) => {

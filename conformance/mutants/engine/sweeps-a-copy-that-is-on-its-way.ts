@@ -14,7 +14,7 @@ export const mutant: Mutant = {
       ingest: async (id, options, batches) => {
         arriving.add(id);
         const result = await engine.ingest(id, options, batches).finally(() => arriving.delete(id));
-        // its pointer leads nowhere
+        // the published pointer now refers to deleted data
         if (swept.delete(id)) await engine.delete(id);
         return result;
       },

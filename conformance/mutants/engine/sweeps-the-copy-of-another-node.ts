@@ -2,7 +2,7 @@ import type { StorageEngine } from '@robustmq/core';
 import { objectProbe } from '../../test/probes/object-probe.ts';
 import { broken, type Mutant } from '../mutant.ts';
 
-/** What lies in a store and is not published yet. */
+/** Uploads that are in a store but not yet published. */
 const uploads = new Set<{ readonly by: StorageEngine; isSwept: boolean }>();
 
 export const mutant: Mutant = {
@@ -17,7 +17,7 @@ export const mutant: Mutant = {
       const upload = { by: engine, isSwept: false };
       uploads.add(upload);
       const result = await engine.ingest(id, options, batches).finally(() => uploads.delete(upload));
-      // its pointer leads nowhere
+      // the published pointer now refers to deleted data
       if (upload.isSwept) await engine.delete(id);
       return result;
     },

@@ -15,9 +15,9 @@ export const mutant: Mutant = {
     'LizardFS #577: the chunks were safe, and what they were was known to memory alone: a restart of the master lost 40 days',
   stage: 'engine',
   caughtBy: 'SHARD-066',
-  // each looks after a restart for what was taken in
+  // each of these looks for an ingested segment after a restart
   alsoFails: ['SHARD-103', 'SHARD-210', 'SHARD-222', 'SHARD-277', 'SHARD-306'],
-  // the search of these has a time, and finds it unless the machine is too slow
+  // these searches are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297'],
   definition: oneFile(Broken),
 };

@@ -7,7 +7,7 @@ export const mutant: Mutant = {
     'Limits that are only nearly enforced (Tansu and max.message.bytes): the topic was accepted, the message is not',
   stage: 'engine',
   caughtBy: 'SHARD-120',
-  // two of the largest
+  // appends two batches of the maximum size
   alsoFails: ['SHARD-121'],
   definition: brokenWriter(MEMORY, (writer) => ({
     append: async (batches, options) => {

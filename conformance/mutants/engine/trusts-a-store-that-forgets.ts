@@ -4,7 +4,7 @@ import type { Mutant } from '../mutant.ts';
 import { oneFile } from '../one-file/one-file.ts';
 
 const sound = oneFile();
-/** What the store has, in its memory alone. */
+/** Directories whose data the simulated store keeps only in memory. */
 const held = new Set<string>();
 
 export const mutant: Mutant = {

@@ -6,7 +6,7 @@ export const mutant: Mutant = {
     'vscode-languageserver-node #1282: a request whose token had been cancelled before the call was sent all the same',
   stage: 'engine',
   caughtBy: 'SHARD-123',
-  // one of its refused appends is aborted
+  // one of its rejected appends is an aborted one
   alsoFails: ['SHARD-012'],
   definition: MEMORY,
   wrapper: (engine) =>

@@ -18,12 +18,12 @@ export const mutant: Mutant = {
       return newest;
     },
   },
-  // core's guard refuses: whoever stands before it has asked the engine itself
+  // core's guard would reject the call, so the wrapper calls the engine directly
   wrapper: (engine) => {
     const behind = newest ?? engine;
     return {
       create: async (id, options) => {
-        await engine.list({ prefix: '', limit: 1 }); // closed is closed
+        await engine.list({ prefix: '', limit: 1 }); // still fail if the engine is closed
         return await behind.create(id, options);
       },
     };

@@ -6,7 +6,7 @@ export const mutant: Mutant = {
     'pulsar-client-go #335: a producer that counts on acknowledgements in their order stood still at the first that was out of it',
   stage: 'engine',
   caughtBy: 'SHARD-002',
-  // a flush is over before what was held back
+  // a flush finishes before the delayed append
   alsoFails: ['SHARD-094'],
   definition: MEMORY,
   wrapper: (engine) =>

@@ -7,7 +7,7 @@ export const mutant: Mutant = {
     'KAFKA-15213: Raft may put records at another offset than the controller counted on, until an append that named its offset failed instead',
   stage: 'engine',
   caughtBy: 'SHARD-004',
-  // the bytes that are sent again bear the offset that it gave them
+  // the resent bytes carry the offset that the mutant patched in
   alsoFails: ['SHARD-290'],
   definition: MEMORY,
   wrapper: (engine) =>

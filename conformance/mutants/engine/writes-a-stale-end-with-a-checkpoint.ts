@@ -20,7 +20,7 @@ export const mutant: Mutant = {
           checkpoint: async (checkpoint) => {
             const { committed } = writer.offsets();
             await writer.checkpoint?.(checkpoint);
-            // the round trip between reading the row and writing it
+            // simulates the round trip between reading the row and writing it
             await new Promise((resolve) => setImmediate(resolve));
             staleEnds.set(id, committed);
           },

@@ -15,7 +15,10 @@ import type { Frame, OneFileLog, Step } from './one-file-log.ts';
 import { OneFileReader } from './one-file-reader.ts';
 import { OneFileWriter } from './one-file-writer.ts';
 
-/** One batch: offsets, the place in the file, the largest timestamp. As numbers in a row, since it goes into frames. */
+/**
+ * One batch's offsets, file position, size and largest timestamp. It is a tuple of numbers because it is stored in
+ * frames.
+ */
 export type Entry = readonly [base: number, next: number, position: number, bytes: number, maxTimestamp: number];
 
 export interface Segment {
@@ -31,9 +34,8 @@ export interface Segment {
 }
 
 /**
- * The smallest engine that keeps every promise it makes, as the sound thing to break: everything lies in one
- * append-only file, what is where is in memory, and the same steps that run when a frame is on the disk run again when
- * the file is read. Space is never given back.
+ * A minimal correct engine, used as the base for mutants. All data is in one append-only file and the index is in
+ * memory. The same code applies a frame after it is written and when the file is replayed. Space is never reclaimed.
  */
 export class OneFileEngine implements StorageEngine {
   incarnation = '';
@@ -42,7 +44,7 @@ export class OneFileEngine implements StorageEngine {
   readonly #ctx: EngineContext;
   readonly #lock: { release(): Promise<void> };
   readonly #writers = new Map<string, OneFileWriter>();
-  /** Ids that are on their way into the file. */
+  /** Ids whose creation is being written. */
   readonly #making = new Set<string>();
 
   constructor(log: OneFileLog, ctx: EngineContext, lock: { release(): Promise<void> }) {
@@ -62,8 +64,7 @@ export class OneFileEngine implements StorageEngine {
   }
 
   /**
-   * Whoever wrote before may have been killed: what is found is in the kernel, and not on the disk for certain, name
-   * and all.
+   * The previous process may have been killed, so the file and its directory entry may exist only in the page cache.
    */
   protected async syncFile(isNew: boolean): Promise<void> {
     if (!isNew) await this.log.syncFound();
@@ -75,7 +76,7 @@ export class OneFileEngine implements StorageEngine {
     this.#making.add(id);
     await this.write({ does: 'create', id, base, epoch }, state.slice()).finally(() => this.#making.delete(id));
     const segment = this.find(id);
-    // a copy was faster
+    // a concurrent ingest won
     if (segment.taken !== undefined) throw exists(id);
     const writer = this.writerOf(segment);
     this.#writers.set(id, writer);
@@ -88,7 +89,7 @@ export class OneFileEngine implements StorageEngine {
       this.fence(id, `Epoch ${epoch} took the segment over`);
       await this.write({ does: 'recover', id, epoch });
     }
-    // another one may have been faster
+    // a concurrent recovery may have won
     if (epoch < segment.epoch) throw fenced(`Epoch ${segment.epoch} has the segment`, id);
     return { end: this.find(id).end };
   }
@@ -139,14 +140,14 @@ export class OneFileEngine implements StorageEngine {
     await this.#lock.release();
   }
 
-  /** Resolves when the step is on the disk and has been done. */
+  /** Resolves when the step is durable and applied. */
   async write(step: Step, ...payload: readonly Uint8Array[]): Promise<number> {
     const position = await this.log.write(step, ...payload);
     this.apply({ step, payload: payload[0] ?? new Uint8Array(0), position }, payload);
     return position;
   }
 
-  /** What a frame does when the file is read at the start. */
+  /** Applies a frame during replay at startup. */
   protected replay(frame: Frame): void {
     this.apply(frame, [frame.payload]);
   }
@@ -174,7 +175,7 @@ export class OneFileEngine implements StorageEngine {
     if (this.segments.has(id) || this.#making.has(id)) throw exists(id);
   }
 
-  /** The only place that changes what is known. A step that has no place any more does nothing. */
+  /** The only method that changes the in-memory state. A step that no longer applies is ignored. */
   protected apply({ step, payload, position }: Frame, parts: readonly Uint8Array[]): void {
     const id = String(step.id);
     const segment = this.segments.get(id);
@@ -222,7 +223,7 @@ function entriesOf(bytes: Uint8Array, position: number): Entry[] {
 }
 
 function rows(flat: readonly number[]): Entry[] {
-  // five a row
+  // five numbers per entry
   return Array.from({ length: flat.length / 5 }, (_, i) => flat.slice(i * 5, i * 5 + 5) as unknown as Entry);
 }
 

@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib';
 import type { EngineContext, FileHandle } from '@robustmq/core';
 import { isDiskFull, StorageError } from '@robustmq/core';
 
-/** What one frame does: plain data, with the bytes it is about behind it. */
+/** The operation in a frame, as plain data. Its payload follows it. */
 export interface Step {
   readonly does: string;
   readonly [detail: string]: string | number | readonly number[];
@@ -11,14 +11,14 @@ export interface Step {
 export interface Frame {
   readonly step: Step;
   readonly payload: Uint8Array;
-  /** Of the payload in the file. */
+  /** The payload's position in the file. */
   readonly position: number;
 }
 
 export interface FoundFrame extends Frame {
   readonly proven: number;
   readonly end: number;
-  /** Of what was found, and what was written beside it. */
+  /** The computed CRC. `stored` is the one in the frame. */
   readonly crc: number;
   readonly stored: number;
 }
@@ -30,25 +30,28 @@ interface Waiting {
   failed(error: StorageError): void;
 }
 
-/** How long the last group stays unproven when nothing comes behind it. */
+/** Idle time after which a mark is written to prove that the last group was synced. */
 const IDLE_MS = 20;
 const GROUP_STEPS = 16;
 
 /**
- * One append-only file of frames, written in groups: one write and one sync for whatever came while the group before
- * was written. A frame names the end of what was synced before its group, so that damage below that is told from the
- * torn tail of a crash.
+ * An append-only file of frames with group commit: one write and one sync for everything that arrived during the
+ * previous group. Each frame records how far the file was synced before its group, which distinguishes damage below
+ * that point from a crash's torn tail.
  *
- *     0 magic uint32 4 proven uint64, as float64 (the file below was synced before this group was written)
- *    12 position float64 20 step, payload: bytes of each, uint32 28 crc32 of all but itself, uint32 32 step (JSON),
- *    payload
+ *      0  magic, uint32
+ *      4  proven, uint64 as float64: the file was synced up to here before this group
+ *     12  position, float64
+ *     20  step length and payload length, uint32 each
+ *     28  crc32 of everything else, uint32
+ *     32  step (JSON), then payload
  *
- * Each of its steps is a method, so that a mutant can do exactly one of them wrong.
+ * Each operation is a separate method, so that a mutant can break exactly one of them.
  */
 export class OneFileLog {
   protected readonly file: FileHandle;
   protected end = 0;
-  /** A write or a sync has failed: what lies behind `end` is cut off before anything else is written. */
+  /** Set after a failed write or sync: the file must be truncated to `end` before the next write. */
   protected ragged = false;
   readonly #ctx: EngineContext;
   readonly #queue: Waiting[] = [];
@@ -61,7 +64,7 @@ export class OneFileLog {
     this.#ctx = ctx;
   }
 
-  /** Reads what is there, cuts a torn tail. @throws CORRUPT */
+  /** Replays the file and truncates a torn tail. @throws CORRUPT */
   async start(replay: (frame: Frame) => void): Promise<void> {
     const bytes = Buffer.alloc(await this.file.size());
     await this.file.read(bytes, 0, bytes.length, 0);
@@ -75,10 +78,7 @@ export class OneFileLog {
     await this.cut();
   }
 
-  /**
-   * Resolves with the place of the payload in the file, once it is on the disk. Steps take effect in the order of the
-   * calls.
-   */
+  /** Resolves with the payload's file position once it is durable. Steps take effect in call order. */
   write(step: Step, ...payload: readonly Uint8Array[]): Promise<number> {
     if (this.#closed) return Promise.reject(new StorageError('CLOSED', 'The engine is closed'));
     return new Promise((done, failed) => {
@@ -101,7 +101,7 @@ export class OneFileLog {
     await this.file.close();
   }
 
-  /** Of a start that has failed: nothing is written any more. */
+  /** Prevents further writes after a failed start. */
   stop(): void {
     this.#closed = true;
     this.#idle?.cancel();
@@ -121,7 +121,7 @@ export class OneFileLog {
     return this.file.datasync();
   }
 
-  /** Whether any frame behind the damage was written when the damaged bytes were on the disk already. */
+  /** Whether a frame after the damage proves that the damaged bytes had been synced. */
   protected isProven(bytes: Buffer): boolean {
     for (let at = bytes.indexOf(MAGIC, this.end + 1); at !== -1; at = bytes.indexOf(MAGIC, at + 1))
       if ((this.frameAt(bytes, at)?.proven ?? 0) > this.end) return true;
@@ -140,7 +140,7 @@ export class OneFileLog {
   }
 
   async #writeAll(): Promise<void> {
-    await null; // whatever is called in this turn goes together
+    await null; // group all writes made in this tick
     while (this.#queue.length > 0) {
       const group = this.#queue.splice(0, GROUP_STEPS);
       try {
@@ -175,7 +175,10 @@ export class OneFileLog {
       this.#idle = this.#ctx.clock.timer(IDLE_MS, () => void this.write({ does: 'mark' }).catch(() => {}));
   }
 
-  /** A full disk is certainly not written to, once the part that was is off again; of anything else nobody knows. */
+  /**
+   * After a full disk, the write is certainly not applied once the partial data is truncated. Any other error has an
+   * unknown outcome.
+   */
   async #failure(error: unknown): Promise<StorageError> {
     const full =
       isDiskFull(error) &&
@@ -216,7 +219,7 @@ function frameAt(bytes: Buffer, at: number): FoundFrame | undefined {
   const crc = crc32(bytes.subarray(at + HEAD_BYTES, end), crc32(bytes.subarray(at, at + 28)));
   return {
     get step() {
-      return JSON.parse(bytes.toString('utf8', at + HEAD_BYTES, position)) as Step; // as it was written, says the CRC
+      return JSON.parse(bytes.toString('utf8', at + HEAD_BYTES, position)) as Step; // the CRC shows that it is intact
     },
     payload: bytes.subarray(position, end),
     position,

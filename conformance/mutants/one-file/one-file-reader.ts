@@ -55,7 +55,7 @@ export class OneFileReader implements SegmentReader {
   }
 }
 
-/** Of the first entry that ends behind `offset`. */
+/** Returns the index of the first entry that ends after `offset`. */
 function indexOf(entries: Segment['entries'], offset: number): number {
   let [low, high] = [0, entries.length];
   while (low < high) {

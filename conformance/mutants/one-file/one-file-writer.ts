@@ -8,7 +8,7 @@ const WINDOW_BYTES = 4 * MAX_BATCH_BYTES;
 
 export class OneFileWriter extends OneFileReader implements SegmentWriter {
   protected readonly engine: OneFileEngine;
-  /** One past the last offset that was sent on its way. */
+  /** One past the last dispatched offset. */
   protected dispatched: number;
   protected failure: StorageError | undefined;
   #sealing: Promise<{ readonly end: number }> | undefined;
@@ -27,7 +27,7 @@ export class OneFileWriter extends OneFileReader implements SegmentWriter {
     return { base, committed: end, end: sealed ? end : Math.max(end, this.dispatched), sealed };
   }
 
-  /** Nothing is taken from now on. */
+  /** Rejects all further appends. */
   fail(error: StorageError): void {
     this.failure ??= error;
     this.#wake();
@@ -79,7 +79,7 @@ export class OneFileWriter extends OneFileReader implements SegmentWriter {
     try {
       await this.engine.write({ does: 'append', id: this.segment.id, base }, ...batches);
     } catch (error) {
-      // nothing was taken of a full disk: the same append may come again
+      // nothing was written to the full disk, so the same append may be retried
       if (isStorageError(error, 'DISK_FULL')) this.dispatched = this.segment.end;
       else if (isStorageError(error)) this.failure ??= error;
       throw error;

@@ -3,7 +3,7 @@ import { OneFileEngine } from './one-file-engine.ts';
 import { OneFileLog } from './one-file-log.ts';
 import { MAX_BATCH_BYTES } from './one-file-writer.ts';
 
-/** The sound engine, or one with a part of it replaced. */
+/** Defines the correct engine, or a variant with its engine or log class replaced. */
 export function oneFile(
   Engine: typeof OneFileEngine = OneFileEngine,
   Log: typeof OneFileLog = OneFileLog,
@@ -39,7 +39,7 @@ async function openFile({ fs, dir }: EngineContext): ReturnType<EngineContext['f
   try {
     return await fs.open(path, 'r+');
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error; // as node's own errors are
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error; // the file system throws Node's errors
     return await fs.open(path, 'wx+');
   }
 }

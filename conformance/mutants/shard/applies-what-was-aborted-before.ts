@@ -6,7 +6,7 @@ export const mutant: Mutant = {
     'dotnet-activemq-artemis-client #277: a send whose token had expired while it waited went out all the same: with the next try there were two',
   stage: 'shard',
   caughtBy: 'SHARD-123',
-  // one of its refused appends is aborted
+  // one of its rejected appends is an aborted one
   alsoFails: ['SHARD-012'],
   definition: MEMORY,
   shard: (shard) => ({ append: (batches) => shard.append(batches) }),

@@ -6,7 +6,7 @@ export const mutant: Mutant = {
   incident:
     'Redpanda #18112: a query by time gave an offset from below a trim, and consumers that began there were stuck out of range',
   stage: 'shard',
-  // each call alone is right: only a look for a time behind a trim is not, and nothing but chance asks for both
+  // each call alone is correct; only a timestamp lookup after a trim fails, and only the random model combines the two
   caughtBy: 'SHARD-231',
   alsoFails: [],
   definition: oneFile(),

@@ -7,7 +7,7 @@ export const mutant: Mutant = {
   incident: 'nats-server #3272: an id that was known as a repeat, also after a purge, was stored again after a restart',
   stage: 'shard',
   caughtBy: 'SHARD-152',
-  // each sends again after a restart what was stored before it
+  // each of these resends, after a restart, a batch stored before it
   alsoFails: ['SHARD-170', 'SHARD-285'],
   definition: oneFile(),
   shard: (shard, life) => {

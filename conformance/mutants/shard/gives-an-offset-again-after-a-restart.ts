@@ -6,7 +6,7 @@ export const mutant: Mutant = {
     'nats-server #1721: once all its messages were deleted, a stream forgot over a restart which sequence came next',
   stage: 'shard',
   caughtBy: 'SHARD-160',
-  // also of a log that was trimmed empty
+  // also checks a log that was trimmed until empty
   alsoFails: ['SHARD-163'],
   definition: MEMORY,
   shard: (shard, life) => {

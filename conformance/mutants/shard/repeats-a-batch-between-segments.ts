@@ -6,7 +6,7 @@ export const mutant: Mutant = {
   incident: 'Redpanda #14911: segments that were merged meanwhile were uploaded as [0, 25) and [20, 30)',
   stage: 'shard',
   caughtBy: 'SHARD-164',
-  // each of them reads across segments
+  // each of these reads across segments
   alsoFails: ['SHARD-001', 'SHARD-074'],
   definition: oneFile(),
   shard: (shard) => ({

@@ -7,7 +7,7 @@ export const mutant: Mutant = {
     'nats-server #6970: a get right after an acknowledgement may be answered by a replica that does not have the message yet',
   stage: 'shard',
   caughtBy: 'SHARD-030',
-  // each reads at once what it has appended
+  // reads immediately after appending
   alsoFails: ['SHARD-071'],
   definition: oneFile(),
   shard: (shard) => {

@@ -6,7 +6,7 @@ export const mutant: Mutant = {
     'KAFKA-14334: a long poll at a follower was not looked at when the records had come, and slept through what it waited for',
   stage: 'shard',
   caughtBy: 'SHARD-162',
-  // a reader that waits long is given nothing, too
+  // a long-polling reader also gets nothing
   alsoFails: ['SHARD-273'],
   definition: MEMORY,
   shard: (shard) => {

@@ -7,14 +7,14 @@ import { changed, emptyFolder } from './engines.ts';
 import { BIN, node } from './process.ts';
 
 const MEMORY = '@robustmq/engine-memory';
-/** One that loses the order of a list: SHARD-102 is about that. */
+/** An engine that lists ids in the wrong order, which SHARD-102 checks. */
 const UNORDERED = changed(
   '',
   'const list = engine.list.bind(engine); engine.list = async (o) => (await list(o)).reverse();',
 );
 
 describe('robust-conformance', { timeout: 120_000 }, () => {
-  it('proves a package, prints the whole card, and ends by itself with 0', async () => {
+  it('tests a package, prints the full scorecard, and exits with 0', async () => {
     const { code, stdout, stderr } = await node([BIN, MEMORY, '--quick']);
     expect(code, stderr).toBe(0);
     expect(stdout).toMatch(/skipped +\d+ \(SHARD-/);
@@ -28,12 +28,12 @@ describe('robust-conformance', { timeout: 120_000 }, () => {
     expect(stdout).toMatch(/versions +engine \S+, contract \S+, suite \S+/);
     expect(stdout).toMatch(/seed +1\n/);
     expect(stdout).toMatch(/All MUST of this run passed\. This was a partial run: \d+ checks were left out/);
-    // not a terminal: a line for each check
+    // output is not a terminal, so each check gets its own line
     expect(stderr).toMatch(/^\[ *\d+\/\d+\] engine SHARD-001 passed$/m);
     expect(stderr).not.toContain('keeps the process alive');
   });
 
-  it('says of a failure the promise, why it exists, what was seen, and how to run just this; and ends with 1', async () => {
+  it("prints a failure's promise, reason, observed result and rerun command, and exits with 1", async () => {
     await using place = await emptyFolder();
     await place.write('engine.mjs', UNORDERED);
     const words = [BIN, './engine.mjs', '--only', 'SHARD-001,102', '--seed', '7'];
@@ -54,7 +54,7 @@ describe('robust-conformance', { timeout: 120_000 }, () => {
     expect(stdout).toMatch(/ {2}seen {2}IO_ERROR: .*It said: oh .*\n {2}at {4}.*engine\.mjs:8:\d+\)/);
   });
 
-  it('gives the card as JSON, and as a badge and a table, with nothing else on standard output', async () => {
+  it('prints the scorecard as JSON, or as a badge and a table, with nothing else on standard output', async () => {
     await using place = await emptyFolder();
     await place.write('engine.mjs', UNORDERED);
     const json = await node([BIN, './engine.mjs', '--only', '1', '--only', '102', '--json'], { cwd: place.dir });
@@ -74,20 +74,17 @@ describe('robust-conformance', { timeout: 120_000 }, () => {
     );
   });
 
-  it.each([['--quick'], ['--only', '1']])(
-    'says in its badge that a run with %s is a part of the suite',
-    async (...less) => {
-      const { code, stdout } = await node([BIN, MEMORY, ...less, '--markdown']);
-      expect(code).toBe(0);
-      expect(stdout).toMatch(
-        /^!\[.*: partial, (\d+) passed, (\d+) left out\]\(.*-partial%2C%20\1%20passed%2C%20\2%20left%20out-lightgrey\)/,
-      );
-      expect(stdout).toMatch(/\| left out \| \d+: this was a partial run/);
-      expect(stdout).not.toContain('green');
-    },
-  );
+  it.each([['--quick'], ['--only', '1']])('marks a run with %s as partial in the badge', async (...less) => {
+    const { code, stdout } = await node([BIN, MEMORY, ...less, '--markdown']);
+    expect(code).toBe(0);
+    expect(stdout).toMatch(
+      /^!\[.*: partial, (\d+) passed, (\d+) left out\]\(.*-partial%2C%20\1%20passed%2C%20\2%20left%20out-lightgrey\)/,
+    );
+    expect(stdout).toMatch(/\| left out \| \d+: this was a partial run/);
+    expect(stdout).not.toContain('green');
+  });
 
-  it('ends with 2, and says that nothing ran, where the engine claims none of the checks asked for', async () => {
+  it('exits with 2 and reports that nothing ran if the engine claims none of the requested checks', async () => {
     const words = [BIN, MEMORY, '--only', 'SHARD-200'];
     const [card, badge, json] = await Promise.all([
       node(words),
@@ -101,14 +98,14 @@ describe('robust-conformance', { timeout: 120_000 }, () => {
     expect(JSON.parse(json.stdout)).toMatchObject({ passed: [], notClaimed: ['SHARD-200'], allMustPassed: false });
   });
 
-  it('takes settings from a file, with units, and fills in the rest', async () => {
+  it('reads settings with units from a file, and applies defaults', async () => {
     await using place = await emptyFolder();
     await place.write('settings.yaml', 'use: memory\nlimitBytes: 64MiB\n');
     const words = [BIN, MEMORY, '--config', 'settings.yaml', '--only', '1'];
     expect(await node(words, { cwd: place.dir })).toMatchObject({ code: 0 });
   });
 
-  it('proves an engine that talks to a service, which is told where by placeholders in its settings', async () => {
+  it('tests an engine that uses a service, whose address fills placeholders in its settings', async () => {
     await using place = await emptyFolder();
     const service = await fileServer();
     try {
@@ -156,7 +153,7 @@ describe('robust-conformance', { timeout: 120_000 }, () => {
       [MEMORY, '--config', 'small.yaml'],
       'CONFIG_VALUE: small.yaml:1:13: limitBytes: is 1MiB',
     ],
-  ])('ends with 2 and one plain message for %s', async (_, words, message) => {
+  ])('exits with 2 and one plain message for %s', async (_, words, message) => {
     await using place = await emptyFolder();
     await place.write('throws.mjs', 'throw new Error("broken")');
     await place.write('empty.mjs', 'export const engine = 1');
@@ -176,7 +173,7 @@ describe('robust-conformance', { timeout: 120_000 }, () => {
     expect(told.join('')).not.toMatch(/^ {4}at /m);
   });
 
-  it('stops at Ctrl-C, with 130, and leaves nothing behind', async () => {
+  it('exits with 130 on Ctrl-C and leaves no files behind', async () => {
     await using place = await emptyFolder();
     const scratch = join(place.dir, 'tmp');
     mkdirSync(scratch);
@@ -193,7 +190,7 @@ describe('robust-conformance', { timeout: 120_000 }, () => {
     ['while it is opened', changed('', 'process.exit(0);')],
     ['in a timer', changed('', 'setTimeout(() => process.exit(0), 1);')],
     ['by what nobody catches', changed('', 'setTimeout(() => { throw new Error("oh"); }, 1);')],
-  ])('ends with 2, says so and leaves nothing behind when the engine ends the process %s', async (_, text) => {
+  ])('exits with 2, explains why and leaves no files behind when the engine ends the process %s', async (_, text) => {
     await using place = await emptyFolder();
     await place.write('engine.mjs', text);
     const scratch = join(place.dir, 'tmp');
@@ -207,7 +204,7 @@ describe('robust-conformance', { timeout: 120_000 }, () => {
     expect(readdirSync(scratch).filter((name) => name.startsWith('robust'))).toEqual([]);
   });
 
-  it('keeps what an engine prints out of the card', async () => {
+  it("keeps an engine's output out of the scorecard", async () => {
     await using place = await emptyFolder();
     await place.write('engine.mjs', changed('', 'console.log("noise");'));
     const { stdout, stderr } = await node([BIN, './engine.mjs', '--only', '1', '--json'], { cwd: place.dir });
@@ -215,14 +212,14 @@ describe('robust-conformance', { timeout: 120_000 }, () => {
     expect(stderr).toContain('noise');
   });
 
-  it('ends with 2 and one plain message where nothing can be written', async () => {
+  it('exits with 2 and one plain message if the temporary folder is not writable', async () => {
     const { code, stderr } = await node([BIN, MEMORY], { env: { TMPDIR: '/no/such/folder' } });
     expect(code).toBe(2);
     expect(stderr).toContain('cannot write to /no/such/folder');
     expect(stderr).not.toMatch(/^ {4}at /m);
   });
 
-  it('names what an engine leaves behind, and ends all the same', async () => {
+  it('reports handles that an engine leaks, and still exits', async () => {
     await using place = await emptyFolder();
     await place.write(
       'engine.mjs',
@@ -233,7 +230,7 @@ describe('robust-conformance', { timeout: 120_000 }, () => {
     expect(code).toBe(0);
   });
 
-  it('says the same of an engine whether one process or several run the checks', async () => {
+  it('gives the same results with one process or several', async () => {
     await using place = await emptyFolder();
     await place.write(
       'engine.mjs',

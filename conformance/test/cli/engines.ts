@@ -9,7 +9,10 @@ export interface Place extends AsyncDisposable {
 
 const MODULES = new URL('../../../node_modules', import.meta.url).pathname;
 
-/** A folder outside of the repository that has the packages installed; `installed`: with room for more of them. */
+/**
+ * Creates a folder outside the repository with the packages installed. With `installed`, more packages can be added to
+ * it.
+ */
 export async function emptyFolder(installed?: 'installed'): Promise<Place> {
   const dir = await mkdtemp(join(tmpdir(), 'robust-cli-'));
   const modules = join(dir, 'node_modules');
@@ -25,7 +28,7 @@ export async function emptyFolder(installed?: 'installed'): Promise<Place> {
   };
 }
 
-/** An engine that is the memory engine but for what `changes` says, as the text of a module. */
+/** Returns the source of a module that exports the memory engine with `changes` applied. */
 export function changed(changes: string, open = ''): string {
   return `
 import memory from '@robustmq/engine-memory';

@@ -9,7 +9,7 @@ import { BIN, node } from './process.ts';
 const ROOT = join(import.meta.dirname, '../../..');
 const THROWS = changed('', '\nengine.list = async () => { throw new TypeError("oh"); };');
 
-describe('the lines that a failure leads to', { timeout: 60_000 }, () => {
+describe("a failure's stack frames", { timeout: 60_000 }, () => {
   it.each([
     ['an engine that is installed, by its name', 'node_modules/robust-engine-mine/dist/index.js', 'robust-engine-mine'],
     ['an engine in a core/src of its own', 'core/src/index.mjs', './core/src/index.mjs'],
@@ -30,7 +30,7 @@ describe('the lines that a failure leads to', { timeout: 60_000 }, () => {
     expect(failure.at.join('\n')).not.toMatch(/conformance\/|@robustmq\/core/);
   });
 
-  it("are the engine's own before those of a package that it uses, those of the package else", () => {
+  it("are the engine's own if there are any, and otherwise those of its dependencies", () => {
     const engine = pathToFileURL(join(ROOT, 'engines/memory/src/index.ts')).href;
     const own = `    at open (${engine}:3:1)`;
     const used = `    at used (${ROOT}/engines/memory/node_modules/some-library/index.js:9:1)`;
@@ -39,7 +39,7 @@ describe('the lines that a failure leads to', { timeout: 60_000 }, () => {
       Object.assign(new Error('oh'), { stack: ['Error: oh', ...lines].join('\n') });
     expect(linesOf(errorOf(used, ours, own), engine)).toEqual([`open (${ROOT}/engines/memory/src/index.ts:3:1)`]);
     expect(linesOf(errorOf(ours, used), engine)).toEqual([used.slice(7)]);
-    // none of theirs: what the suite asked, in whichever of its folders
+    // with no frame from the engine, show the suite's call, from any of its folders
     expect(linesOf(errorOf(ours), engine)).toEqual([`check (${ROOT}/conformance/src/faults-io/every-step.ts:50:1)`]);
   });
 });

@@ -10,7 +10,7 @@ export interface Ended {
 
 export const BIN: string = new URL('../../bin/robust-conformance.js', import.meta.url).pathname;
 
-/** Runs this Node with `words` until it ends by itself. */
+/** Runs this Node binary with the arguments `words` until it exits. */
 export async function node(
   words: readonly string[],
   options: {
@@ -22,7 +22,7 @@ export async function node(
   const { NODE_TEST_CONTEXT: _, VITEST: __, ...env } = process.env;
   const child = spawn(process.execPath, ['--disable-warning=ExperimentalWarning', ...words], {
     cwd: options.cwd,
-    // few model commands: what is tested here is the way there
+    // run few model commands, because only the command line is under test
     env: { ...env, ROBUST_CONFORMANCE_EFFORT: '0.05', ...options.env },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
@@ -38,5 +38,5 @@ export async function node(
       });
     }),
   ]);
-  return { code: code as number | null, stdout, stderr }; // what `exit` gives
+  return { code: code as number | null, stdout, stderr }; // the type of the `exit` event's first argument
 }

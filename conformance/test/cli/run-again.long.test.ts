@@ -6,8 +6,8 @@ import { commandFor, runAgain } from '../../src/run-again.ts';
 import { changed, emptyFolder } from './engines.ts';
 import { BIN, node } from './process.ts';
 
-describe('the line that runs it again', { timeout: 120_000 }, () => {
-  it('is by the name of the package, and each word of it is one word to a shell', () => {
+describe('the rerun command', { timeout: 120_000 }, () => {
+  it('uses the package name and quotes each argument for the shell', () => {
     const command = commandFor({
       module: "./it's mine/$HOME.ts",
       config: 'my settings.yaml',
@@ -24,14 +24,14 @@ describe('the line that runs it again', { timeout: 120_000 }, () => {
     ]);
   });
 
-  it('names the module of a test as a path, and an effort without which less is looked at', () => {
+  it("gives a test's module as a path, and includes a raised effort", () => {
     const command = commandFor({ module: new URL('./engines.ts', import.meta.url).href });
     expect(runAgain(command, { id: 'SHARD-222', seed: 1, effort: 20 })).toMatch(
       /^ROBUST_CONFORMANCE_EFFORT=20 npx @robustmq\/conformance \.\/\S*test\/cli\/engines\.ts --only SHARD-222 --seed 1$/,
     );
   });
 
-  it('shows a failure of the model again, the same calls, at once', async () => {
+  it('reproduces a model failure immediately, with the same calls', async () => {
     await using place = await emptyFolder();
     mkdirSync(join(place.dir, 'an engine'));
     await place.write('an engine/index.mjs', CUTS_AT_TIMES);
@@ -50,7 +50,7 @@ describe('the line that runs it again', { timeout: 120_000 }, () => {
   });
 });
 
-/** Rare enough that it is not the first sequence, made from the seed of the run, that meets it. */
+/** A bug rare enough that the first sequence, generated from the run's seed, does not hit it. */
 const CUTS_AT_TIMES = changed(
   '',
   `

@@ -11,7 +11,7 @@ const SCHEMA = `configSchema: { type: 'object', additionalProperties: false, pro
   } },
 } },`;
 
-it('names the package, a digest that goes by its content alone, and the settings without a secret', async () => {
+it('reports the package, a digest of its content alone, and its settings without secrets', async () => {
   await using one = await emptyFolder();
   await using two = await emptyFolder();
   const digests: (string | undefined)[] = [];

@@ -35,8 +35,8 @@ function proofOf(facts: Facts, passed: readonly string[]): Proof {
   };
 }
 
-describe('the card', () => {
-  it('shows the beginning of a long failure, and how to see it again', () => {
+describe('the scorecard', () => {
+  it('truncates a long failure and shows how to reproduce it', () => {
     const seen = Array.from({ length: 5000 }, (_, i) => `- ${i}`).join('\n');
     const failure = { id: 'SHARD-001', stage: 'engine', level: 'MUST', promise: 'p', why: 'w', at: [], run: 'npx x' };
     const lines = formatFailure({ ...failure, seen }).split('\n');
@@ -53,7 +53,7 @@ describe('the card', () => {
     expect(formatMarkdown(part, judge(part))).toContain('1%20left%20out-lightgrey)');
   });
 
-  it('says how to try the places that there was no time for', () => {
+  it('explains how to run the cases that there was no time for', () => {
     const card = cardWith({
       tornTails: { tried: 300, of: 1136 },
       bitFlips: { tried: 7, of: 7 },
@@ -66,7 +66,7 @@ describe('the card', () => {
     expect(card).toMatch(/bit flips open +6 of 7 \(.* --only SHARD-223\)/);
   });
 
-  it('says it when an engine changes files that nobody could fail', () => {
+  it('reports when an engine changes files outside ctx.fs, where no fault can be injected', () => {
     const card = cardWith({ faultSteps: { tried: 4, of: 4 }, faultsPastCtxFs: 'not tried: there are some' });
     expect(card).toMatch(/fault steps +4 of 4$/m);
     expect(card).toMatch(/faults past ctx fs +not tried: there are some$/m);

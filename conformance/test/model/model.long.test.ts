@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { ShardModel } from '../../src/model/shard-model.ts';
 import { unfencedEngine } from './unfenced-engine.ts';
 
-const sound = memory as EngineDefinition; // opened with the configuration that it asks for
+const sound = memory as EngineDefinition; // opened with a config that matches its schema
 const config = { limitBytes: 256 * 1024 * 1024 };
 /** The search stops at its first failure. With the usual time limit, a busy machine may stop it before that. */
 const UNTIL_FOUND = 30;
@@ -59,7 +59,7 @@ test.each([
       }),
     /append \d+ failed: IO_ERROR/,
   ],
-] as const)('the model sees an engine that %s, and its seed shows the same again', async (_, breaks, message) => {
+] as const)('the model detects an engine that %s, and its seed reproduces the failure', async (_, breaks, message) => {
   const definition: EngineDefinition = {
     ...sound,
     open: async (ctx) => {
@@ -77,7 +77,7 @@ test.each([
   expect(sequenceOf(first).length).toBeLessThan(10);
 });
 
-test('the model of a shard sees an engine under which a former owner goes on', async () => {
+test('the shard model detects an engine that lets a former owner keep writing', async () => {
   const definition = unfencedEngine();
   const stage = { kind: 'shard', open: () => openShardWorld(definition, { config: {} }) } as const;
   await expect(runCheck(checkOf('shard'), definition, stage, { seed: 3, effort: UNTIL_FOUND })).rejects.toThrow(
@@ -85,10 +85,10 @@ test('the model of a shard sees an engine under which a former owner goes on', a
   );
 });
 
-test('the model of a shard rolls it by size, and the next owner of a sound one goes on', async () => {
+test('the shard model rolls by size, and the next owner continues on a correct engine', async () => {
   const harness = await openShardWorld(sound, { config });
   const trial = { definition: sound, harness, random: new SeededRandom(1), seed: 1, effort: 1, note: () => {} };
-  // as just added
+  // `defineProperty` adds `shard`
   const shardTrial = Object.defineProperty(trial, 'shard', { get: () => harness.shard }) as typeof trial & ShardHarness;
   const model = new ShardModel(shardTrial, 't');
   const before = harness.shard;
@@ -107,7 +107,7 @@ test('the model of a shard rolls it by size, and the next owner of a sound one g
   await harness.dispose();
 });
 
-test('commands are counted, of an engine and of a shard', async () => {
+test('model commands are counted for engines and shards', async () => {
   for (const kind of ['engine', 'shard'] as const) {
     const facts: { modelCommands?: number }[] = [];
     const stage =

@@ -4,14 +4,17 @@ import { bodyOf } from '../../src/batches.ts';
 import type { Call, Part } from '../../src/model/call.ts';
 import { Oracle } from '../../src/model/oracle.ts';
 
-/** Two appends, at 0 (two batches of one record, acknowledged) and at 2 (in flight, as `open`). */
+/**
+ * Sets up two appends: an acknowledged one at offset 0 with two single-record batches, and an in-flight one at offset
+ * 2, returned as `open`.
+ */
 function begin(): { oracle: Oracle; open: Call } {
   const oracle = new Oracle(0);
   oracle.acknowledged(oracle.called([part('a'), part('b')], 0), 0, 2);
   return { oracle, open: oracle.called([part('c')], 2) };
 }
 
-test('what was acknowledged can be read, what is in flight may be', () => {
+test('acknowledged appends must be readable, and in-flight ones may be', () => {
   const { oracle } = begin();
   oracle.checkRead(0, 1000, read(0, 'a', 'b'), [2, 2]);
   oracle.checkRead(1, 1, read(1, 'b'), [2, 2]);
@@ -47,11 +50,11 @@ test.each([
       look(oracle, 2, 'c');
     },
   ],
-] as const)('%s is not let through', (_, message, wrong) => {
+] as const)('%s is rejected', (_, message, wrong) => {
   expect(() => wrong(begin().oracle)).toThrow(message);
 });
 
-test('an append that failed with outcome none is not there, nor what was called behind it', () => {
+test('an append that failed with outcome none must be absent, and so must later ones', () => {
   const { oracle, open } = begin();
   const behind = oracle.called([part('d')], 3);
   oracle.failed(open, 'none', true);
@@ -60,7 +63,7 @@ test('an append that failed with outcome none is not there, nor what was called 
   expect(() => look(oracle, 2, 'c')).toThrow(/known not to be applied/);
 });
 
-test('an append of unknown outcome may be there, and is decided by the recovery', () => {
+test('an append with an unknown outcome may be present, and recovery decides', () => {
   for (const [end, message] of [
     [3, /failed with outcome none but was stored/],
     [2, undefined],

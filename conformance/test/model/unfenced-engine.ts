@@ -3,7 +3,7 @@ import { oneFile } from '../../mutants/one-file/one-file.ts';
 import { OneFileEngine, type Segment } from '../../mutants/one-file/one-file-engine.ts';
 import { OneFileWriter } from '../../mutants/one-file/one-file-writer.ts';
 
-/** A recovery gives an end, and whoever wrote the segment goes on behind it. */
+/** An engine whose recovery returns an end offset but lets the former writer keep appending after it. */
 export function unfencedEngine(): EngineDefinition {
   return oneFile(Unfenced);
 }

@@ -1,4 +1,5 @@
-// Run by node:test, in a process of its own, by ../runners.long.test.ts: its name keeps vitest away from it.
+// ../runners.long.test.ts runs this file with node:test in a separate process. It is named so that vitest does not pick
+// it up.
 import { describe, it } from 'node:test';
 import { conformance } from '@robustmq/conformance';
 import memory from '@robustmq/engine-memory';

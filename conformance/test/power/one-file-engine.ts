@@ -20,7 +20,7 @@ import {
 } from '@robustmq/core';
 import { crc32cSmall } from '@robustmq/core/crc32c';
 
-/** What an engine of one file a segment can get wrong about power cuts and damage, and about nothing else. */
+/** The bugs that this engine can be given. All concern power cuts or damaged files. */
 export type Fault =
   | 'acknowledges before it syncs'
   | 'never syncs its directory'
@@ -33,7 +33,7 @@ export type Fault =
   | 'believes lengths without a checksum'
   | 'writes beside the file system it was given';
 
-/** One append-only file a segment: simple, slow, and right unless `fault` is given. */
+/** An engine with one append-only file per segment. It is simple, slow, and correct unless `fault` is given. */
 export function oneFileEngine(fault?: Fault): EngineDefinition {
   return defineEngine<unknown>({
     name: 'one-file',
@@ -45,7 +45,7 @@ export function oneFileEngine(fault?: Fault): EngineDefinition {
   });
 }
 
-/** Frames: crc, length, kind, then that many bytes. The crc covers all the rest. */
+/** A frame is a CRC, a length, a kind and the body. The CRC covers everything after it. */
 const KIND = { head: 1, append: 2, fence: 3, seal: 4, mark: 5 } as const;
 const FRAME_BYTES = 12;
 
@@ -236,7 +236,7 @@ interface Content {
 interface Found extends Content {
   readonly fenced: number;
   readonly sealed: boolean;
-  /** Of whole frames. */
+  /** Total size of the complete frames. */
   readonly bytes: number;
   readonly ingested: Head['ingested'];
 }
@@ -259,7 +259,7 @@ function parse(id: SegmentId, bytes: Buffer, fault: Fault | undefined): Found | 
     const body = bytes.subarray(at + FRAME_BYTES, at + FRAME_BYTES + bytes.readUInt32LE(at + 4));
     const kind = bytes.readUInt32LE(at + 8);
     if (kind === KIND.head) {
-      // of a frame whose checksum holds, or that this engine does not check
+      // the frame's checksum is valid, or this engine does not check it
       head = JSON.parse(body.toString()) as Head;
       content.base = head.base;
       content.end = head.base;
@@ -287,7 +287,7 @@ function parse(id: SegmentId, bytes: Buffer, fault: Fault | undefined): Found | 
   return { ...content, fenced, sealed, bytes: at, ingested: head.ingested };
 }
 
-/** The mark proves the seal in front of it. */
+/** The trailing mark proves that the seal before it was written completely. */
 function sealFrames(end: number): Buffer {
   return Buffer.concat([frame('seal', { end }), frame('mark')]);
 }

@@ -1,6 +1,6 @@
 import { StorageError } from '@robustmq/core';
 
-/** The window of one writer. */
+/** One writer's flow control window. */
 export class Credit {
   readonly #window: number;
   #used = 0;

@@ -1,6 +1,6 @@
 import type { EngineContext } from '@robustmq/core';
 
-/** What the service behind an instance is called: Meta knows it, so that every node finds the same one. */
+/** Returns the name of the service behind an instance. It is stored in Meta so that all nodes use the same service. */
 export async function mediumName({ meta, random }: Pick<EngineContext, 'meta' | 'random'>): Promise<string> {
   for (;;) {
     const found = await meta.get('medium');

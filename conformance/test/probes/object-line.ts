@@ -2,10 +2,15 @@ import { type Meta, type MetaCommitResult, type MetaMutation, StorageError } fro
 import type { ObjectStore } from './object-store.ts';
 
 const TRIES = 20;
-/** Of one round trip to Meta: the port limits a mutation, and says nothing of how many go together. */
+/**
+ * Mutations per round trip to Meta. The interface limits the size of a mutation, but not how many are sent together.
+ */
 const TOGETHER = 50;
 
-/** One process's way to the store and to Meta: asks again until it knows, and is cut when the process crashes. */
+/**
+ * One process's connection to the store and Meta. It retries until the outcome is known, and is cut when the process
+ * crashes.
+ */
 export class Line {
   readonly #store: ObjectStore;
   readonly #meta: Meta;
@@ -20,7 +25,7 @@ export class Line {
     this.#cut = true;
   }
 
-  /** The key is nobody else's, so whatever lies there after a lost reply is what was put. */
+  /** Keys are unique to the writer, so an object found after a lost reply is the one that this call wrote. */
   async put(key: string, bytes: Uint8Array): Promise<void> {
     await this.#again(`put ${key}`, () => this.#store.putNew(key, bytes));
   }
@@ -53,7 +58,7 @@ export class Line {
     }
   }
 
-  /** The same id each time: a lost reply is asked for again and never taken for a refusal. */
+  /** Retries with the same id, so a lost reply is never mistaken for a rejection. */
   commit(mutation: MetaMutation): Promise<MetaCommitResult> {
     return this.#again('commit', () => this.#store.weather.pass(() => this.#live(() => this.#meta.commit(mutation))));
   }

@@ -1,9 +1,9 @@
 /**
- * A probe of the contract: many segments in objects of a store that is slow, reorders and loses replies. Appends of all
- * segments share one object; several are uploaded at once and arrive in any order. Data first, pointer second: what an
- * object holds of each segment is a row in Meta, guarded by the segment's head row, all rows of an object in one
- * `commitEach`, objects in order. Whoever rewrites the head (recovery, seal, deletion) makes every later pointer of the
- * former writer fail.
+ * A test engine that exercises the contract: many segments share objects in a store that is slow, reorders requests and
+ * loses replies. Appends of all segments go into one object, and several objects upload concurrently and finish in any
+ * order. Data is written before pointers. Each segment's part of an object is a row in Meta, guarded by the segment's
+ * head row. An object's rows are committed in one `commitEach`, in object order. Rewriting the head (by recovery, seal
+ * or deletion) makes all later pointer commits of the former writer fail.
  */
 import {
   type CreateOptions,
@@ -31,14 +31,14 @@ const MAX_BATCH_BYTES = 1024 * 1024;
 const OBJECT_BYTES = 4 * MAX_BATCH_BYTES;
 const UPLOADS = 4;
 
-/** By name: what survives a process. */
+/** The state that survives a process, by medium name. */
 export const objectMedia: Map<string, Medium> = new Map();
 
 interface Medium {
   readonly store: ObjectStore;
-  /** By directory, one a node. */
+  /** One per node, keyed by directory. */
   readonly lines: Map<string, Line>;
-  /** The newest life of each node. */
+  /** The number of each node's most recent start. */
   readonly newest: Map<number, number>;
   lives: number;
 }
@@ -58,7 +58,7 @@ export const objectProbe: EngineDefinition = defineEngine({
       lives: 0,
     };
     objectMedia.set(incarnation, medium);
-    // whoever was on this node before has crashed, or has closed
+    // the node's previous process has crashed or closed
     medium.lines.get(ctx.dir)?.cut();
     const line = new Line(medium.store, ctx.meta);
     medium.lines.set(ctx.dir, line);
@@ -67,7 +67,7 @@ export const objectProbe: EngineDefinition = defineEngine({
   },
 });
 
-/** A share of an append that waits for its object, and for its pointer. */
+/** An append that is waiting for its object to be uploaded and its pointer committed. */
 interface Waiting {
   readonly writer: ObjectWriter;
   readonly run: Uint8Array;
@@ -113,7 +113,7 @@ class ObjectEngine implements StorageEngine {
       const { head, revision } = await this.#head(id);
       if (epoch < head.epoch)
         throw new StorageError('FENCED', `Epoch ${head.epoch} has the segment`, { where: id, outcome: 'none' });
-      // from this commit on no pointer of the former writer gets through
+      // after this commit, the former writer can commit no more pointers
       const fence = await this.#line.commit(this.#headPut(id, { ...head, epoch }, revision));
       if (!fence.ok) continue;
       this.#writers.get(id)?.fail(new StorageError('FENCED', `Epoch ${epoch} took the segment over`, { where: id }));
@@ -160,7 +160,7 @@ class ObjectEngine implements StorageEngine {
       ingest: { attempt, bytes, crc },
     };
     const result = await this.#line.commit(this.#headPut(id, head, 0));
-    // what another attempt was faster than is swept
+    // if another attempt won, this attempt's objects are swept later
     return result.ok ? { bytes, crc } : ((await this.#ingested(id, attempt)) ?? { bytes, crc });
   }
 
@@ -190,7 +190,7 @@ class ObjectEngine implements StorageEngine {
     return rows.slice(0, limit).map(({ key }) => key.slice(2));
   }
 
-  /** Sweeps objects of former lives that no pointer leads to. */
+  /** Sweeps unreferenced objects written by earlier processes. */
   async maintain({
     requestBudget,
     signal,
@@ -199,7 +199,7 @@ class ObjectEngine implements StorageEngine {
     readonly signal: AbortSignal;
   }): Promise<void> {
     if (requestBudget < 2) return;
-    // an older life of another node may still be running, and about to publish
+    // another node's older process may still be running and about to publish
     const running = new Set(this.#medium.newest.values());
     const heads = (await this.#line.rows('s/')).map(({ value }) => headOf(value));
     const pointers = (await Promise.all(heads.map((head) => this.#pointers(head)))).flat();
@@ -232,7 +232,7 @@ class ObjectEngine implements StorageEngine {
   #schedule(): void {
     if (this.#scheduled || this.#uploads >= UPLOADS || this.#waiting.length === 0) return;
     this.#scheduled = true;
-    // what is appended in this turn goes together
+    // group all appends made in this tick
     this.#ctx.clock.timer(0, () => {
       this.#scheduled = false;
       this.#upload();
@@ -240,7 +240,7 @@ class ObjectEngine implements StorageEngine {
     });
   }
 
-  /** One object of what waits, grouped by segment. */
+  /** Uploads one object of waiting appends, grouped by segment. */
   #upload(): void {
     const shares = new Map<ObjectWriter, Waiting[]>();
     for (let bytes = 0, next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
@@ -261,7 +261,7 @@ class ObjectEngine implements StorageEngine {
     this.#committing = this.#committing.then(() => this.#point(key, shares, stored));
   }
 
-  /** Data is there, and so are the pointers of every object before: now those of this one. */
+  /** Commits an object's pointers once its data is stored and the pointers of all earlier objects are committed. */
   async #point(
     key: string,
     shares: ReadonlyMap<ObjectWriter, readonly Waiting[]>,
@@ -321,7 +321,8 @@ class ObjectEngine implements StorageEngine {
   }
 
   async #pointers({ uid }: Head): Promise<Pointer[]> {
-    return (await this.#line.rows(`p/${uid}/`)).map(({ value }) => JSON.parse(text(value)) as Pointer); // as put below
+    // written by `pointerPut`
+    return (await this.#line.rows(`p/${uid}/`)).map(({ value }) => JSON.parse(text(value)) as Pointer);
   }
 
   async #putState(state: Uint8Array): Promise<Head['state']> {
@@ -335,7 +336,7 @@ class ObjectEngine implements StorageEngine {
     return { id: this.#uuid(), guards: [{ key, revision }], puts: [{ key, value: Buffer.from(JSON.stringify(head)) }] };
   }
 
-  /** Nobody else's, in this life or another. */
+  /** Returns a key that no other process, past or present, uses. */
   #key(name: string): string {
     return `${this.#life}/${name}`;
   }
@@ -354,7 +355,7 @@ function pointerPut(
 }
 
 function headOf(value: Uint8Array): Head {
-  return JSON.parse(text(value)) as Head; // as put above
+  return JSON.parse(text(value)) as Head; // written by `#headPut`
 }
 
 function text(value: Uint8Array): string {

@@ -10,7 +10,7 @@ import { Credit } from './credit.ts';
 import type { Line } from './object-line.ts';
 import { offsetForTime, readFrom, spanOf } from './stored-batches.ts';
 
-/** What Meta holds of a segment: whoever writes this row fences all who knew it as it was. */
+/** A segment's row in Meta. Writing it fences everyone who holds the previous revision. */
 export interface Head {
   readonly uid: string;
   readonly base: number;
@@ -21,7 +21,7 @@ export interface Head {
   readonly ingest?: { readonly attempt: string; readonly bytes: number; readonly crc: number };
 }
 
-/** Where a run of a segment's batches lies. */
+/** The location of a run of a segment's batches. */
 export interface Pointer {
   readonly key: string;
   readonly at: number;
@@ -35,7 +35,7 @@ export class ObjectReader implements SegmentReader {
   readonly head: Head;
   protected readonly pointers: Pointer[];
   readonly #line: Line;
-  /** Objects never change, so what was read last may be read again. */
+  /** Caches the last read, which is safe because objects are immutable. */
   #last: { readonly pointer: Pointer; readonly run: Uint8Array } | undefined;
 
   constructor(head: Head, pointers: Pointer[], line: Line) {
@@ -82,9 +82,9 @@ interface Engine {
 
 export class ObjectWriter extends ObjectReader implements SegmentWriter {
   readonly id: string;
-  /** Of the head row: each pointer is committed under this guard. */
+  /** The head row's revision, which guards every pointer commit. */
   readonly revision: number;
-  /** One past what was dispatched. */
+  /** One past the last dispatched offset. */
   end: number;
   failure: StorageError | undefined;
   readonly #engine: Engine;
@@ -103,7 +103,7 @@ export class ObjectWriter extends ObjectReader implements SegmentWriter {
   override offsets(): SegmentOffsets {
     const { base } = this.head;
     const committed = this.pointers.at(-1)?.next ?? base;
-    // what was dispatched before it failed may be there or not: recovery knows
+    // appends dispatched before the failure may or may not be stored; recovery decides
     return { base, committed, end: this.failure === undefined ? this.end : committed, sealed: this.#sealed };
   }
 
@@ -144,7 +144,7 @@ export class ObjectWriter extends ObjectReader implements SegmentWriter {
     return { end: this.end };
   }
 
-  /** A pointer is in Meta. */
+  /** Called when a pointer has been committed to Meta. */
   committed(pointer: Pointer): void {
     this.pointers.push(pointer);
   }

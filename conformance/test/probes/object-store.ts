@@ -2,7 +2,8 @@ import { type Place, Shelf } from './shelf.ts';
 import { Weather } from './weather.ts';
 
 /**
- * A fake object store: conditional puts, ranged reads, lists; calls overtake each other, requests and replies get lost.
+ * A fake object store with conditional puts, ranged reads and listing. Calls are reordered, and requests and replies
+ * get lost.
  */
 export class ObjectStore {
   readonly objects: Map<string, Place> = new Map();
@@ -14,9 +15,9 @@ export class ObjectStore {
     this.weather = new Weather(seed, 0.03);
   }
 
-  /** @returns false when there is an object of that name */
+  /** @returns false if the key already exists */
   putNew(key: string, bytes: Uint8Array): Promise<boolean> {
-    // what the caller does with its bytes after the call is its own affair
+    // copy, because the caller may reuse its buffer after the call
     const body = Uint8Array.from(bytes);
     return this.weather.pass(() => {
       if (this.objects.has(key)) return false;

@@ -2,22 +2,19 @@ import { type Caller, Replica } from './replica.ts';
 import { Shelf } from './shelf.ts';
 import { Weather } from './weather.ts';
 
-/**
- * `calm`: all are there. `slow`: one lags far behind. `lossy`: one after the other goes away for a while and comes
- * back.
- */
+/** `calm`: all replicas are up. `slow`: one lags far behind. `lossy`: one replica at a time goes down for a while. */
 export type Climate = 'calm' | 'slow' | 'lossy';
 
 const TRIES = 4;
 
-/** Three replicas, of which one at most is away at a time. */
+/** Three replicas, at most one of which is down at a time. */
 export class QuorumMedium {
   readonly replicas: readonly Replica[];
   readonly incarnation: string;
-  /** The bytes of all runs: one file stands for three disks. */
+  /** The bytes of all runs. One file stands in for three disks. */
   readonly shelf: Shelf;
   climate: Climate = 'calm';
-  /** How often one has gone away. */
+  /** Number of replica outages so far. */
   outages = 0;
   readonly #callers = new Map<string, Caller>();
   readonly #weather: Weather;
@@ -31,7 +28,7 @@ export class QuorumMedium {
     this.replicas = [1, 2, 3].map((i) => new Replica(new Weather(seed + i, 0.005)));
   }
 
-  /** Whoever was on this node before has crashed, or has closed. */
+  /** Registers a node's new process. Its previous process has crashed or closed. */
   callerOn(dir: string): Caller {
     const before = this.#callers.get(dir);
     if (before !== undefined) before.alive = false;
@@ -40,7 +37,7 @@ export class QuorumMedium {
     return caller;
   }
 
-  /** All that are asked answer, or are told to be away. */
+  /** Calls each replica and returns the answers of those that respond. */
   async all<T>(
     caller: Caller,
     call: (replica: Replica) => T,

@@ -1,9 +1,9 @@
 /**
- * A probe of the contract: three replicas in one process, two of which must hold an append before it is acknowledged. A
- * replica may be slow, go away, come back without what it missed, or without its disk. When one has missed something
- * the writer asks for a new segment. Recovery makes two replicas promise to take nothing of former writers, takes the
- * longest copy among them (or the end that one of them had accepted), makes two replicas hold it, and only then says
- * so: any two of three share one.
+ * A test engine that exercises the contract: three replicas in one process, two of which must store an append before it
+ * is acknowledged. A replica may be slow or go down, and may return with missed writes or an empty disk. When a replica
+ * has missed a write, the writer requests a new segment. Recovery makes two replicas promise to reject former writers,
+ * chooses the longest copy among them (or an end that one of them had accepted), and stores it on two replicas before
+ * returning. This is safe because any two majorities share a replica.
  */
 import {
   type CreateOptions,
@@ -29,7 +29,7 @@ import { spanOf } from './stored-batches.ts';
 const MAX_BATCH_BYTES = 1024 * 1024;
 const MAJORITY = 2;
 
-/** By name: what survives a process. */
+/** The state that survives a process, by medium name. */
 export const quorumMedia: Map<string, QuorumMedium> = new Map();
 
 export const quorumProbe: EngineDefinition = defineEngine<{ readonly climate: Climate }>({
@@ -49,7 +49,7 @@ export const quorumProbe: EngineDefinition = defineEngine<{ readonly climate: Cl
     medium.climate = ctx.config.climate;
     return new QuorumEngine(ctx, medium, medium.callerOn(ctx.dir));
   },
-}) as EngineDefinition; // the suite hands it the settings of its own schema
+}) as EngineDefinition; // the suite passes a config that matches its schema
 
 class QuorumEngine implements StorageEngine {
   readonly incarnation: string;
@@ -57,7 +57,7 @@ class QuorumEngine implements StorageEngine {
   readonly #medium: QuorumMedium;
   readonly #caller: Caller;
   readonly #writers = new Map<string, QuorumWriter>();
-  /** Of one segment, one at a time: two nodes never share an epoch, two calls of one node may. */
+  /** Serializes operations per segment: two nodes never share an epoch, but two calls on one node may. */
   readonly #turns = new Map<string, Promise<unknown>>();
 
   constructor(ctx: EngineContext<{ readonly climate: Climate }>, medium: QuorumMedium, caller: Caller) {
@@ -175,18 +175,18 @@ class QuorumEngine implements StorageEngine {
     await Promise.allSettled(this.#turns.values());
   }
 
-  /** Puts a first copy on all that answer. @returns those that have it */
+  /** Stores the initial copy on every replica that answers. @returns those replicas */
   async #publish(id: string, copy: Copy, attempt?: string): Promise<QuorumMedium['replicas']> {
     const answers = await this.#medium.all(this.#caller, (one) => one.create(id, copy));
     for (const { replica, value } of answers) {
       if (value.exists === undefined) continue;
       const { uid, ingest } = value.exists;
       if (await this.#isBuried(uid)) {
-        // it was away when that one was deleted
+        // this replica was down when the segment was deleted
         await this.#medium.one(this.#caller, replica, (one) => one.bury(id, uid));
         return await this.#publish(id, copy, attempt);
       }
-      // of the copies that were put just now none may stay
+      // remove the copies that were just created
       await this.#medium.all(this.#caller, (one) => one.bury(id, copy.uid));
       if (attempt !== undefined && ingest?.attempt === attempt) return [];
       throw new StorageError('SEGMENT_EXISTS', 'There is such a segment', { where: id });
@@ -195,7 +195,7 @@ class QuorumEngine implements StorageEngine {
     return answers.map(({ replica }) => replica);
   }
 
-  /** Copies of the segment, when enough replicas know whether there is one. */
+  /** Returns the segment's copies, provided that enough replicas know whether it exists. */
   async #living(
     id: string,
     answers: readonly { readonly copy: Copy | undefined; readonly wiped: boolean }[],
@@ -231,8 +231,8 @@ class QuorumEngine implements StorageEngine {
 }
 
 /**
- * Decided is final; accepted may have been decided, by the highest ballot; else everything that may have been
- * acknowledged.
+ * A decided end is final. Otherwise the accepted end with the highest ballot may have been decided. Otherwise the
+ * longest copy covers everything that may have been acknowledged.
  */
 function chooseEnd(copies: readonly Copy[]): number {
   const decided = copies.find((copy) => copy.decided !== undefined)?.decided;

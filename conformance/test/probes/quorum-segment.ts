@@ -13,7 +13,7 @@ import { offsetForTime, readFrom, spanOf } from './stored-batches.ts';
 
 const TRIES = 500;
 
-/** Asks the replicas one after the other until one has what is wanted. */
+/** Tries the replicas in turn until one has the requested data. */
 export class QuorumReader implements SegmentReader {
   readonly id: string;
   readonly copy: Copy;
@@ -63,7 +63,7 @@ export class QuorumReader implements SegmentReader {
         if (copy?.uid !== uid) gone++;
         else if (endOf(copy) >= committed) return copy.runs.find(wanted);
       } catch {
-        // the next one may have it
+        // try the next replica
       }
     }
     const code = gone > 1 ? 'SEGMENT_UNKNOWN' : 'IO_ERROR';
@@ -77,7 +77,7 @@ interface Flight {
   settle(error?: StorageError): void;
 }
 
-/** What one replica has been sent, one request at a time with all that has come together meanwhile. */
+/** The send state for one replica: one request at a time, carrying all runs queued since the last. */
 class Lane {
   readonly replica: Replica;
   pending: Run[] = [];
@@ -90,11 +90,11 @@ class Lane {
   }
 }
 
-/** Writes to all replicas that took part in its creation, and acknowledges what two of them hold. */
+/** Writes to all replicas that took part in creating the segment, and acknowledges once two of them have the data. */
 export class QuorumWriter extends QuorumReader implements SegmentWriter {
   readonly ballot: number;
   failure: StorageError | undefined;
-  /** A replica of the ensemble is behind: the next segment can do better. */
+  /** Set when a replica in the ensemble has fallen behind, which a new segment can fix. */
   #mustRoll = false;
   #end: number;
   #committed: number;
@@ -127,7 +127,7 @@ export class QuorumWriter extends QuorumReader implements SegmentWriter {
   append(batches: readonly Uint8Array[], { base }: { readonly base: number }): Promise<{ readonly next: number }> {
     if (this.failure !== undefined) throw this.failure;
     if (base !== this.#end) throw new StorageError('OFFSET_MISMATCH', `${this.#end} is next`, { where: this.id });
-    // an empty one takes anything, or core would roll for ever
+    // an empty segment must accept the append, or core would roll for ever
     if (this.#mustRoll && this.#end > this.copy.base)
       throw new StorageError('SEGMENT_MUST_ROLL', 'A replica is missing', { where: this.id });
     const bytes = Buffer.concat(batches);
@@ -159,7 +159,7 @@ export class QuorumWriter extends QuorumReader implements SegmentWriter {
     for (const lane of this.#lanes) await this.#send(lane);
     const { id, ballot, copy } = this;
     const answers = await this.medium.all(this.caller, (one) => {
-      // it may have been away: what it lacks it is given
+      // the replica may have been down, so send it the runs that it lacks
       const behind = this.#lanes.find(({ replica }) => replica === one)?.pending ?? [];
       return one.accept(id, { ...copy, runs: behind }, ballot, end);
     });
@@ -199,7 +199,7 @@ export class QuorumWriter extends QuorumReader implements SegmentWriter {
       }
       this.#mustRoll = true;
       if (answer === 'fenced') this.fail(new StorageError('FENCED', 'A replica takes no more', { where: this.id }));
-      // two are enough, so it is left alone until it is needed
+      // two replicas are enough, so skip this one until it is needed
       if (answer === 'gap' || this.#flights.length === 0) break;
       if (++tries > TRIES) this.fail(new StorageError('IO_ERROR', 'Two replicas did not take it', { where: this.id }));
       for (let turn = 0; turn < 10; turn++) await new Promise((resolve) => setImmediate(resolve));
@@ -224,7 +224,7 @@ export class QuorumWriter extends QuorumReader implements SegmentWriter {
   }
 }
 
-/** Two replicas have taken the end: from here on one of them is enough to know it. */
+/** Marks the end as decided after two replicas have accepted it. From then on, one replica is enough to learn it. */
 export async function decide(
   medium: QuorumMedium,
   caller: Caller,

@@ -10,35 +10,35 @@ export interface Run {
 }
 
 /**
- * One segment as one replica holds it. Ballots order writers and recoveries: a recovery's is above that of a writer of
- * the same epoch.
+ * One replica's copy of a segment. Ballots order writers and recoveries: a recovery's ballot is higher than that of a
+ * writer with the same epoch.
  */
 export interface Copy {
   readonly uid: string;
   readonly base: number;
   readonly state: Uint8Array;
   readonly ingest?: { readonly attempt: string; readonly end: number; readonly bytes: number; readonly crc: number };
-  /** Nothing of a lower ballot is taken any more. */
+  /** Requests with a lower ballot are rejected. */
   promised: number;
   runs: Run[];
-  /** An end that was proposed to it, and by which ballot. */
+  /** The proposed end and the ballot that proposed it. */
   accepted?: { readonly ballot: number; readonly end: number };
-  /** The end, once two replicas had accepted it. */
+  /** The end, once two replicas have accepted it. */
   decided?: number;
 }
 
 export type Answer = 'ok' | 'fenced' | 'gap';
 
-/** Whom a replica answers, and that it may be unable to. */
+/** A process that calls replicas. A dead one gets no answers. */
 export interface Caller {
   alive: boolean;
 }
 
-/** One of three. What it holds survives its callers; it may be away for a while, slow, or come back with nothing. */
+/** One of three replicas. Its data survives its callers. It may be down for a while, be slow, or return empty. */
 export class Replica {
   readonly weather: Weather;
   down = false;
-  /** Its disk was replaced: what it does not hold it may have held. */
+  /** Set when its disk was replaced, so a missing segment may have existed. */
   wiped = false;
   #copies = new Map<string, Copy>();
   #buried = new Set<string>();
@@ -68,7 +68,7 @@ export class Replica {
     return { exists: undefined };
   }
 
-  /** Runs in order; those that it has it takes again without a word, since replies get lost. */
+  /** Appends runs in order. Duplicates are silently accepted, because replies can be lost. */
   write(id: string, uid: string, ballot: number, runs: readonly Run[]): Answer {
     const copy = this.#copies.get(id);
     if (copy?.uid !== uid || ballot < copy.promised) return 'fenced';
@@ -80,7 +80,7 @@ export class Replica {
     return 'ok';
   }
 
-  /** Promises to take nothing of a lower ballot. */
+  /** Promises to reject lower ballots. */
   promise(id: string, ballot: number): { readonly copy: Copy | undefined; readonly fenced: boolean } {
     const copy = this.#copies.get(id);
     if (copy !== undefined && ballot < copy.promised) return { copy, fenced: true };
@@ -88,7 +88,7 @@ export class Replica {
     return { copy: this.look(id), fenced: false };
   }
 
-  /** Takes what it lacks from a recovery that has looked at others, and the end that it proposes. */
+  /** Accepts the missing runs and the proposed end from a recovery that has read other replicas. */
   accept(id: string, from: Copy, ballot: number, end: number): Answer {
     const copy = this.#copies.get(id) ?? { ...from, runs: [], promised: ballot };
     if (this.#buried.has(from.uid) || copy.uid !== from.uid || ballot < copy.promised) return 'fenced';

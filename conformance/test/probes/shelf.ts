@@ -1,15 +1,15 @@
 import { appendFileSync, closeSync, openSync, readSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** Where bytes lie on a shelf. */
+/** The location of bytes in a `Shelf`. */
 export interface Place {
   readonly at: number;
   readonly bytes: number;
 }
 
 /**
- * What a medium holds lies in a file, so that the memory of the process is the engine's alone. Always answers at once:
- * the weather is elsewhere.
+ * Stores a medium's data in a file, so that it does not count as the engine's memory. Always answers immediately;
+ * `Weather` injects the faults.
  */
 export class Shelf {
   readonly #path: string;

@@ -1,6 +1,6 @@
 import { forEachBatch, nextOffset, type SegmentRead } from '@robustmq/core';
 
-/** Of a run of batches as a probe holds it: those from the one that holds `from`, or the next one. */
+/** Reads from a stored run of batches, starting at the batch that contains `from`, or else the next one. */
 export function readFrom(run: Uint8Array, from: number, maxBytes: number): SegmentRead {
   let start = -1;
   let end = 0;
@@ -12,7 +12,7 @@ export function readFrom(run: Uint8Array, from: number, maxBytes: number): Segme
     end = at + header.bytes;
     next = nextOffset(header);
   });
-  // the caller's for ever, so a copy of its own
+  // copy, because the caller owns the result
   return { bytes: start === -1 ? new Uint8Array(0) : Uint8Array.prototype.slice.call(run, start, end), next };
 }
 

@@ -1,9 +1,6 @@
 import { SeededRandom } from '@robustmq/core/testing';
 
-/**
- * What goes wrong between a probe and its medium: how long a call takes, and whether it or its reply is lost. Replayed
- * from a seed.
- */
+/** Injects latency and lost requests or replies between a probe and its medium. Reproducible from a seed. */
 export class Weather {
   readonly #random: SeededRandom;
   readonly #lossy: number;
@@ -13,7 +10,7 @@ export class Weather {
     this.#lossy = lossy;
   }
 
-  /** Calls overtake each other: most take a turn or two of the event loop, some take many. */
+  /** Reorders calls: most take one or two event loop iterations, and some take many. */
   async pass<T>(call: () => T | Promise<T>): Promise<T> {
     const fate = this.#random.next();
     await this.#turns();

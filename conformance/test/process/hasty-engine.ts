@@ -1,7 +1,7 @@
 import type { EngineDefinition, SegmentWriter } from '@robustmq/core';
 import localFile from '@robustmq/engine-local-file';
 
-const sound = localFile as unknown as EngineDefinition; // opened with the configuration of its own schema
+const sound = localFile as unknown as EngineDefinition; // opened with a config that matches its schema
 
 /** Acknowledges first, and writes a moment later. */
 const engine: EngineDefinition = {

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { type Fingerprint, History } from '../../src/process/history.ts';
 
 /**
- * Three appends of one segment: at 10 (acknowledged, two batches), at 13 (acknowledged), at 14 (no answer, two
+ * Three appends to one segment: at 10 (acknowledged, two batches), at 13 (acknowledged), and at 14 (no response, two
  * batches).
  */
 function history(): History {
@@ -20,7 +20,7 @@ function history(): History {
 const SOUND = [at(10, 1, 1), at(11, 2, 2), at(13, 3, 1)];
 const DOUBTED = [at(14, 4, 1), at(15, 5, 1)];
 
-test('what was acknowledged is there, what is in doubt may be', () => {
+test('acknowledged appends must be present, and those with an unknown outcome may be', () => {
   for (const [found, end] of [
     [SOUND, 14],
     [[...SOUND, ...DOUBTED], 16],
@@ -41,26 +41,26 @@ test.each([
   ['changed', [at(10, 1, 1), at(11, 2, 1), at(13, 3, 1)], 14],
   ['renumbered', [at(10, 1, 1), at(11, 2, 2), at(14, 3, 1)], 15],
   ['torn', [...SOUND, at(14, 4, 1)], 15],
-] as const)('%s is seen', (anomaly, found, end) => {
+] as const)('the anomaly %s is detected', (anomaly, found, end) => {
   const told = history();
   told.read('a', found, end);
   expect(told.violations.map((violation) => violation.anomaly)).toContain(anomaly);
 });
 
-test('phantom is also what had failed with outcome none', () => {
+test('a stored append that failed with outcome none is reported as phantom', () => {
   const told = history();
   told.tell({ tell: 'failed', id: 'a', base: 14, outcome: 'none', code: 'DISK_FULL' });
   told.read('a', [...SOUND, ...DOUBTED], 16);
   expect(told.violations.map(({ anomaly }) => anomaly)).toEqual(['phantom', 'phantom']);
 });
 
-test('lost is also a segment that had been created', () => {
+test('a created segment that disappears is reported as lost', () => {
   const told = history();
   told.tell({ tell: 'gone', id: 'a' });
   expect(told.violations.map(({ anomaly }) => anomaly)).toEqual(['lost']);
 });
 
-test('a segment whose creation had no answer may be unknown', () => {
+test('a segment whose creation got no response may be missing', () => {
   const told = new History();
   told.tell({ tell: 'create', id: 'b' });
   expect(told.open).toEqual(['b']);
@@ -69,21 +69,21 @@ test('a segment whose creation had no answer may be unknown', () => {
   expect(told.open).toEqual([]);
 });
 
-test('lost is an acknowledgement past an end that was settled', () => {
+test('an acknowledgement past a settled end is reported as lost', () => {
   const told = history();
   told.tell({ tell: 'ended', id: 'a', end: 14 });
   told.tell({ tell: 'acknowledged', id: 'a', base: 14, next: 16 });
   expect(told.violations.map(({ anomaly }) => anomaly)).toEqual(['lost']);
 });
 
-test('moved is an end that was another one before', () => {
+test('an end that changes is reported as moved', () => {
   const told = history();
   told.tell({ tell: 'ended', id: 'a', end: 14 });
   told.read('a', [...SOUND, ...DOUBTED], 16);
   expect(told.violations.map(({ anomaly }) => anomaly)).toContain('moved');
 });
 
-test('renumbered is an acknowledgement that covers other offsets than were called', () => {
+test('an acknowledgement for different offsets than were appended is reported as renumbered', () => {
   const told = history();
   told.tell({ tell: 'acknowledged', id: 'a', base: 14, next: 15 });
   expect(told.violations.map(({ anomaly }) => anomaly)).toEqual(['renumbered']);

@@ -19,7 +19,7 @@ import {
 } from '@robustmq/core';
 
 /**
- * The smallest cold tier that can be read by itself: a file for each segment, in a directory for each cluster.
+ * A minimal archive engine that can be read without Meta: one file per segment, one directory per cluster.
  *
  *     <path>/<cluster>/seg/<segment>        a line of JSON, the state, the batches
  *     <path>/<cluster>/manifest/<number>

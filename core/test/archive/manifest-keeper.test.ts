@@ -8,7 +8,7 @@ import { DEFAULTS } from '../storage/harness.ts';
 const random = new SeededRandom(1);
 const topic: Topic = { name: 'big', id: 'b-1', shards: 3, internal: false, settings: DEFAULTS, origins: {} };
 
-/** A cluster whose shards have so many archived segments each. */
+/** Creates a Meta with `counts[i]` archived segments in shard `i`. */
 async function metaWith(counts: readonly number[]): Promise<MemoryMeta> {
   const meta = new MemoryMeta();
   for (const [shard, count] of counts.entries()) {
@@ -38,7 +38,7 @@ async function metaWith(counts: readonly number[]): Promise<MemoryMeta> {
   return meta;
 }
 
-/** A store in memory, as far as manifests need one. */
+/** An in-memory store with only the operations that manifests need. */
 class Store {
   readonly documents = new Map<number, Uint8Array>();
   readonly shelf = {
@@ -51,7 +51,7 @@ class Store {
     manifests: async ({ after = 0, limit }: { after?: number; limit: number }) =>
       [...this.documents.keys()].filter((number) => number > after).slice(0, limit),
     readManifest: async (number: number) => this.documents.get(number) ?? new Uint8Array(0),
-  } as unknown as ArchiveReader; // what reading manifests asks for
+  } as unknown as ArchiveReader; // only the members needed to read manifests
 }
 
 function keeperOf(meta: MemoryMeta, store: Store): ManifestKeeper {
@@ -70,8 +70,8 @@ function keeperOf(meta: MemoryMeta, store: Store): ManifestKeeper {
   });
 }
 
-describe('A keeper of manifests', () => {
-  it('writes a large one in pages that are read as one, and deletes the pages with it', async () => {
+describe('The manifest keeper', () => {
+  it('splits a large manifest into pages, reads them as one, and deletes them with the manifest', async () => {
     const meta = await metaWith([300, 10, 200]);
     const store = new Store();
     const keeper = keeperOf(meta, store);
@@ -86,7 +86,7 @@ describe('A keeper of manifests', () => {
 
     await expect(readManifest(store.reader, 1)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
 
-    // of the next one only a page arrives: it says nothing
+    // Only one page of the next manifest is written, so readers ignore it.
     const next = store.documents.size + 1;
     const { putManifest } = store.shelf;
     store.shelf.putManifest = (number, bytes) =>
@@ -98,7 +98,7 @@ describe('A keeper of manifests', () => {
     expect(store.documents.has(next)).toBe(true);
     expect((await readManifest(store.reader)).number).toBe(manifest.number);
 
-    // and the one that comes of trying again does
+    // The retry writes a complete manifest, which readers use.
     store.shelf.putManifest = putManifest;
     await keeper.round();
     const newest = await readManifest(store.reader);
@@ -113,7 +113,7 @@ describe('A keeper of manifests', () => {
     expect(store.documents.size).toBe(10 * (manifest.pages + 1));
   });
 
-  it('knows nothing about what may be deleted until it has looked', async () => {
+  it('allows no deletion before its first round', async () => {
     const keeper = keeperOf(await metaWith([2]), new Store());
     expect(keeper.mayDelete(segmentId(topic.id, 0, 1))).toBe(false);
     expect(keeper.mayDelete('another')).toBe(false);
@@ -121,7 +121,7 @@ describe('A keeper of manifests', () => {
     expect(keeper.mayDelete('another')).toBe(true);
   });
 
-  it('that cannot write says why, and tries again', async () => {
+  it('reports a failed write and retries', async () => {
     const store = new Store();
     const keeper = keeperOf(await metaWith([2]), store);
     const { putManifest } = store.shelf;

@@ -9,7 +9,7 @@ import {
 } from '../../src/archive/manifest.ts';
 import { DEFAULTS } from '../storage/harness.ts';
 
-/** Topics with so many shards, each with so many segments. */
+/** Builds topics in which `shape[topic][shard]` is the number of segments. */
 function topicsOf(shape: readonly (readonly number[])[]): ArchivedTopic[] {
   return shape.map((shards, t) => ({
     name: `topic-${t}`,
@@ -42,7 +42,7 @@ function topicsOf(shape: readonly (readonly number[])[]): ArchivedTopic[] {
 const rest = { pages: 0, writtenAt: 5, cluster: 'c', instance: 'cold' };
 
 describe('A manifest', () => {
-  it('says the same in many documents as in one, and none is much larger than a page', () => {
+  it('keeps its content when paginated, and no page is much larger than the page size', () => {
     fc.assert(
       fc.property(
         fc.array(fc.array(fc.nat(60), { maxLength: 5 }), { maxLength: 6 }),
@@ -61,7 +61,7 @@ describe('A manifest', () => {
     );
   });
 
-  it('with one byte changed is refused, wherever that is', () => {
+  it('is rejected if any byte is changed', () => {
     const bytes = encodeDocument({ ...rest, kind: 'manifest', number: 9, topics: topicsOf([[3]]) });
     expect(decodeDocument(bytes, 9)).toMatchObject({ kind: 'manifest', number: 9, cluster: 'c' });
     for (let at = 0; at < bytes.length - 1; at++) {
@@ -77,7 +77,7 @@ describe('A manifest', () => {
     expect(() => decodeDocument(bytes, 8)).toThrow(expect.objectContaining({ code: 'CORRUPT' }));
   });
 
-  it('of a newer version is refused by that name', () => {
+  it('is rejected with FORMAT_TOO_NEW if its version is newer', () => {
     const [line = ''] = Buffer.from(encodeDocument({ ...rest, kind: 'manifest', number: 1, topics: [] }))
       .toString()
       .split('\n');

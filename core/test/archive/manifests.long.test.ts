@@ -19,7 +19,7 @@ const covers = async (from: number, to: number): Promise<void> =>
   );
 
 describe('Manifests', () => {
-  it('name what lies in the archive, and the store alone gives every record back', async () => {
+  it('list the archived segments, so every record can be read from the store alone', async () => {
     world = await ShelfWorld.open();
     await world.fill(0, 5);
     await covers(0, 5);
@@ -74,7 +74,7 @@ describe('Manifests', () => {
     expect((await world.manifest()).topics[0]?.shards[0]?.logStart).toBe(2);
   });
 
-  it('stay few', async () => {
+  it('are pruned to a small number', async () => {
     world = await ShelfWorld.open();
     for (let i = 0; i < 14; i++) {
       await world.fill(i, 1);
@@ -83,11 +83,11 @@ describe('Manifests', () => {
     const { number } = await world.manifest();
     expect(number).toBeGreaterThanOrEqual(14);
     const [cluster = ''] = await readdir(world.path);
-    // one more may be there, from before the older ones went
+    // there may be one extra until the older ones are deleted
     expect((await readdir(join(world.path, cluster, 'manifest'))).length).toBeLessThanOrEqual(11);
   });
 
-  it('forget a topic before its segments go', async () => {
+  it('drop a deleted topic before its segments are deleted', async () => {
     const gone: string[][] = [];
     world = await ShelfWorld.open((opened) => {
       opened.wrapCold = watchDeletes(async (id) => void gone.push([id, ...(await listedIds(opened))]));
@@ -101,11 +101,11 @@ describe('Manifests', () => {
 });
 
 /**
- * A manifest that any reader may take for the newest never names what has been deleted, and no number ever stands for
- * two contents.
+ * Any manifest that a reader may consider the newest lists no deleted segment, and a manifest number is never reused
+ * for different content.
  */
 it.each([1, 2, 3, 4, 5, 6])(
-  'seed %i: no manifest names what is gone, whatever fails',
+  'seed %i: no manifest lists a deleted segment, despite random failures',
   { timeout: 60_000 },
   async (seed) => {
     const random = new SeededRandom(seed);
@@ -132,7 +132,7 @@ it.each([1, 2, 3, 4, 5, 6])(
       } else if (chance < 0.8) {
         await world.stop();
         await world.start();
-        await (await world.shard()).offsets(); // else nobody looks after it for minutes
+        await (await world.shard()).offsets(); // otherwise the shard gets no maintenance for minutes
       } else {
         if (trimmed < next) await covers(trimmed, next);
       }
@@ -151,7 +151,7 @@ async function listedIds(from: ShelfWorld): Promise<string[]> {
     const { topics } = await from.manifest();
     return topics.flatMap(({ shards }) => shards.flatMap(({ segments }) => segments.map(({ id }) => id)));
   } catch {
-    return []; // there is none yet
+    return []; // no manifest yet
   }
 }
 
@@ -166,7 +166,7 @@ function watchDeletes(told: (id: string) => Promise<void>): (instance: EngineIns
   };
 }
 
-/** Puts of manifests fail, before or after they took effect. */
+/** Makes manifest writes fail at random, before or after they take effect. */
 function flaky(
   instance: EngineInstance,
   random: SeededRandom,

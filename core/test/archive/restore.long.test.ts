@@ -21,7 +21,7 @@ import { ShelfWorld } from './shelf-world.ts';
 let world: ShelfWorld;
 afterEach(async () => await world.remove());
 
-/** A world whose archive holds 0 to 6 of `t` and whose newest manifest says so. */
+/** Creates a world in which offsets 0 to 6 of `t` are archived and listed in the newest manifest. */
 async function archived(): Promise<ShelfWorld> {
   world = await ShelfWorld.open();
   await world.fill(0, 6);
@@ -43,7 +43,7 @@ const values = (from: number, to: number): string[] =>
   Array.from({ length: to - from }, (_, i) => `${from + i}:v${from + i}`);
 
 describe('A restore', () => {
-  it('serves all that is in the archive, and goes on above every offset that may have been given out', async () => {
+  it('serves all archived records and continues above any offset that may have been assigned', async () => {
     await archived();
     const before = await (await world.shard()).offsets();
     await world.loseAllButArchive();
@@ -59,7 +59,7 @@ describe('A restore', () => {
     expect(await world.read()).toEqual([...values(0, 6), `${base}:after`]);
   });
 
-  it('keeps the settings that were in force, whatever the new rules say', async () => {
+  it('keeps the archived topic settings regardless of the new rules', async () => {
     await archived();
     await world.node?.storage.alterTopic('t', { retention: { ms: 1_000_000_000 } });
     await world.node?.storage.drain();
@@ -71,7 +71,7 @@ describe('A restore', () => {
     expect(topic?.origins).toMatchObject({ 'retention.ms': 'topic', 'archive.to': 'topic' });
   });
 
-  it('never gives a segment a name that an earlier one has, and the archive goes on', async () => {
+  it('never reuses a segment id, and archiving continues', async () => {
     await archived();
     await world.loseAllButArchive();
     const { number, topics } = await world.manifest();
@@ -91,7 +91,7 @@ describe('A restore', () => {
     );
   });
 
-  it('can be interrupted at any step and done again; meanwhile no node starts', async () => {
+  it('can be interrupted at any step and repeated; no node starts until it finishes', async () => {
     await archived();
     await world.loseAllButArchive();
     let isDone = false;
@@ -106,7 +106,7 @@ describe('A restore', () => {
         expect(isDone).toBe(true);
         break;
       }
-      // the last step takes the note away: then it is done
+      // the last step removes the restore marker, which completes the restore
       if (await isHalfRestored(meta)) await restore(meta);
       else isDone = true;
       await refuseHalfRestored(meta);
@@ -116,12 +116,12 @@ describe('A restore', () => {
     }
   });
 
-  it('is refused where the topic is known', async () => {
+  it('is rejected if the topic already exists', async () => {
     await archived();
     await expect(restore(world.meta)).rejects.toMatchObject({ code: 'TOPIC_EXISTS' });
   });
 
-  it('restores what the manifest lists, and tells of all else, marked where it may be later', async () => {
+  it('restores what the manifest lists and reports other objects, flagging those that may be newer', async () => {
     await archived();
     await world.stop();
     const manifest = await world.manifest();
@@ -133,7 +133,7 @@ describe('A restore', () => {
       await utimes(join(files, name), at, at);
     };
     await put('after', 1);
-    // the store's clock is not the node's
+    // the store's clock may differ from the node's
     await put('just-before', -14);
     await put('long-before', -16);
     await world.loseAllButArchive();
@@ -152,7 +152,7 @@ describe('A restore', () => {
 describe('A restore from a store whose listing lags', () => {
   const nothing = { objects: async function* () {} };
 
-  it('serves what the listing does not show yet', async () => {
+  it('serves segments that are not listed yet', async () => {
     await archived();
     await world.loseAllButArchive();
     const report = await restore(world.meta, nothing);
@@ -161,7 +161,7 @@ describe('A restore from a store whose listing lags', () => {
     expect(await world.read()).toEqual(values(0, 6));
   });
 
-  it('goes without what cannot be opened either', async () => {
+  it('skips an unlisted segment that cannot be opened', async () => {
     await archived();
     await world.stop();
     const segments = (await world.manifest()).topics[0]?.shards[0]?.segments ?? [];
@@ -173,7 +173,7 @@ describe('A restore from a store whose listing lags', () => {
     expect(shard?.logStart).toBeGreaterThanOrEqual(first?.end ?? 0);
   });
 
-  it('changes nothing when it cannot tell', async () => {
+  it('changes nothing if the store is unavailable', async () => {
     await archived();
     await world.loseAllButArchive();
     const trouble = new StorageError('STORE_UNAVAILABLE', 'no answer');
@@ -184,7 +184,7 @@ describe('A restore from a store whose listing lags', () => {
 });
 
 describe('Verifying an archive', () => {
-  it('finds nothing wrong with one that is whole', async () => {
+  it('finds no errors in an intact archive', async () => {
     await archived();
     await world.stop();
     const findings = await findAll();
@@ -206,14 +206,14 @@ describe('Verifying an archive', () => {
     expect(damaged).toMatchObject([{ segment: { id: name }, error: { code: 'CORRUPT' } }]);
   });
 
-  it('ends when the store does not let it look: that says nothing about the segments', async () => {
+  it('aborts if the store is unavailable, without reporting segments as damaged', async () => {
     await archived();
     const trouble = new StorageError('STORE_UNAVAILABLE', 'no answer');
     const reader = { ...(await world.archive()), openReader: () => Promise.reject(trouble) };
     await expect(verifyArchive(reader, await world.manifest()).next()).rejects.toBe(trouble);
   });
 
-  it('finds one that is gone, and names what no manifest lists', async () => {
+  it('reports a missing segment and objects that no manifest lists', async () => {
     await archived();
     await world.stop();
     const files = await segmentFiles();
@@ -249,7 +249,7 @@ async function segmentFiles(): Promise<string> {
   return join(world.path, cluster, 'seg');
 }
 
-/** Takes so many commits; of the next one nobody hears whether it was applied, and it was. */
+/** Accepts `steps` commits. The next one is applied, but the caller gets an error. */
 function dyingAfter(meta: Meta, steps: number): Meta {
   let left = steps;
   return {

@@ -31,13 +31,13 @@ const directory = directoryEngine as EngineDefinition;
 
 const SETTINGS: Partial<TopicSettings> = { engine: 'hot', archive: { to: 'cold', after: 1, keepLocal: 0 } };
 
-/** A node whose loops run all the time, with a cold tier that can be read by itself. */
+/** A node whose background loops run continuously, with an archive that can be read without Meta. */
 export class ShelfWorld {
   readonly path: string;
   meta: Meta;
   node: Node | undefined;
   #hot: EngineInstance | undefined;
-  /** Put around the cold engine before a start. */
+  /** Wraps the cold engine. Set it before starting the node. */
   wrapCold: (instance: EngineInstance) => EngineInstance = (instance) => instance;
   wrapMeta: (meta: Meta) => Meta = (meta) => meta;
 
@@ -59,7 +59,7 @@ export class ShelfWorld {
       instance: 'cold',
       dir: this.path,
       config: { path: this.path },
-      fs: undefined as never, // it uses Node's
+      fs: undefined as never, // the engine uses `node:fs` directly
       clock: systemClock,
       random: systemRandom,
       logger: silentLogger,
@@ -79,13 +79,13 @@ export class ShelfWorld {
     });
   }
 
-  /** Without a word to anybody, as a crash does. */
+  /** Stops without draining, like a crash. */
   async stop(): Promise<void> {
     await this.node?.close();
     this.node = undefined;
   }
 
-  /** The disks of the node are gone, what is in the archive is all there is. */
+  /** Simulates losing the node's disks: only the archive remains. */
   async loseAllButArchive(meta: Meta = new MemoryMeta()): Promise<void> {
     await this.stop();
     this.meta = meta;
@@ -94,10 +94,10 @@ export class ShelfWorld {
 
   async shard(topic = 't'): Promise<LogShard> {
     if (this.node === undefined) throw new Error('it is not open');
-    return (await shardOf(this.node.storage, topic)) as LogShard; // this adapter made it
+    return (await shardOf(this.node.storage, topic)) as LogShard; // created by this adapter
   }
 
-  /** Appends one record a segment. */
+  /** Appends one record per segment. */
   async fill(from: number, count: number, topic = 't'): Promise<void> {
     const shard = await this.shard(topic);
     for (let i = from; i < from + count; i++) {
@@ -124,7 +124,7 @@ export class ShelfWorld {
     return readManifest(await this.archive());
   }
 
-  /** `0-3`, as the newest manifest has them. */
+  /** The offset ranges in the newest manifest, such as `0-3`. */
   async listed(topic = 't'): Promise<string[]> {
     const { topics } = await this.manifest();
     const found = topics.find(({ name }) => name === topic)?.shards ?? [];

@@ -25,7 +25,7 @@ async function end(producerId: number, outcome: 'commit' | 'abort'): Promise<voi
   await (await world.shard()).endTransaction({ producerId, producerEpoch: 0, outcome, transaction: 1 });
 }
 
-it('an archive that ends before the markers shows the committed records alone, and holds nobody up', async () => {
+it('an archive that ends before the transaction markers exposes only committed records and blocks no reader', async () => {
   world = await ShelfWorld.open();
   await send(1, 'committed');
   await send(2, 'aborted');
@@ -41,7 +41,7 @@ it('an archive that ends before the markers shows the committed records alone, a
   const options = { clock: systemClock, random: systemRandom, engines: new Set(['hot', 'cold']), defaultEngine: 'hot' };
   await restoreArchive({ ...options, meta: world.meta, reader: await world.archive(), manifest, instance: 'cold' });
   await world.start();
-  // the new cluster gives out the same ids
+  // the new cluster reuses the same producer ids
   await send(2, 'after');
   await end(2, 'commit');
   const shard = await world.shard();

@@ -19,14 +19,14 @@ describe('checkBatch', () => {
     ['a max timestamp beyond the safe integers', (batch: Buffer) => batch.writeBigInt64BE(2n ** 63n - 1n, 35)],
     ['a timestamp below the safe integers', (batch: Buffer) => batch.writeBigInt64BE(-(2n ** 63n), 27)],
     ['a producer id beyond the safe integers', (batch: Buffer) => batch.writeBigInt64BE(2n ** 54n, 43)],
-  ])('refuses %s, though the CRC is right', (_name, damage) => {
+  ])('rejects %s despite a valid CRC', (_name, damage) => {
     const batch = Buffer.from(BATCH);
     damage(batch);
     writeCrc(batch);
     expect(() => checkBatch(batch)).toThrow(expect.objectContaining({ code: 'BATCH_INVALID', outcome: 'none' }));
   });
 
-  it('refuses any flipped bit under the CRC', () => {
+  it('rejects a flipped bit in any byte covered by the CRC', () => {
     for (let at = 17; at < BATCH.length; at++) {
       const batch = Buffer.from(BATCH);
       batch[at] = (batch[at] ?? 0) ^ 0x04;
@@ -34,14 +34,14 @@ describe('checkBatch', () => {
     }
   });
 
-  it('refuses what is cut off, at every length', () => {
+  it('rejects a batch truncated to any length', () => {
     for (let length = 0; length < BATCH.length; length++)
       expect(() => checkBatch(BATCH.subarray(0, length))).toThrow(expect.objectContaining({ code: 'BATCH_INVALID' }));
   });
 });
 
 describe('patchOffsetAndEpoch', () => {
-  it('writes any offset and epoch, which readHeader gives back, and leaves the CRC right', () => {
+  it('writes any offset and epoch so that readHeader returns them and the CRC stays valid', () => {
     fc.assert(
       fc.property(fc.nat(MAX_OFFSET), fc.integer({ min: -1, max: 2 ** 31 - 1 }), fc.nat(3), (offset, epoch, shift) => {
         const bytes = Buffer.concat([Buffer.alloc(shift), BATCH]);

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { crc32cSmall } from '../../src/crc32c.ts';
 import { SeededRandom } from '../../src/testing.ts';
 
-test('the CRC of a few bytes is the CRC of the native module', () => {
+test('crc32cSmall matches the native module', () => {
   const random = new SeededRandom(7);
   const bytes = Buffer.from(Array.from({ length: 256 }, () => Math.floor(random.next() * 256)));
   for (let from = 0; from < 8; from++)

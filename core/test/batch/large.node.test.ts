@@ -11,7 +11,7 @@ const withHeaders = (count) => ({
   headers: Array.from({ length: count }, (_, at) => ({ key: `${at}`, value: null })),
 });
 
-test('a stored record with more than 11,000 headers is read with its first 10,000, and so are those behind it', () => {
+test('a stored record with more than 11,000 headers is truncated to 10,000, and later records are still read', () => {
   const records = decodeRecords(encodeBatch([11_000, 11_001, 1].map(withHeaders)));
   expect(records.map(({ headers }) => headers.at(-1).key)).toEqual(['10999', '9999', '0']);
   expect(records.map(({ value }) => `${value}`)).toEqual(['v', 'v', 'v']);
@@ -25,19 +25,19 @@ test.each([
   ['lz4', 'lz4', () => compress('lz4', plain)],
   ['framed snappy', 'snappy', () => compress('snappy', plain)],
   ['raw snappy', 'snappy', () => compressSync(plain)],
-])('large %s is decompressed up to its limit while the event loop turns', async (name, codec, make) => {
+])('large %s input is decompressed up to the limit without blocking the event loop', async (name, codec, make) => {
   const compressed = make();
   let hasTurned = false;
   setImmediate(() => {
     hasTurned = true;
   });
   expect(plain.equals(await decompressAsync(codec, compressed, plain.length))).toBe(true);
-  // a thread of the pool may be done before the loop has come to its immediates
+  // a pool thread may finish before the event loop runs its immediates
   if (codec === 'lz4' || name === 'framed snappy') expect(hasTurned).toBe(true);
   await expect(decompressAsync(codec, compressed, plain.length - 1)).rejects.toMatchObject({ code: 'BATCH_INVALID' });
 });
 
-test('a batch that is encoded in pieces has the same bytes', async () => {
+test('encoding a batch incrementally produces the same bytes', async () => {
   const records = Array.from({ length: 3000 }, (_, at) => withHeaders(at % 5));
   let now = 0;
   const paced = await encodeBatchPaced(records, new Pace({ monotonic: () => (now += 10) }));

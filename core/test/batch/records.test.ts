@@ -32,7 +32,7 @@ const record: fc.Arbitrary<RecordToWrite> = fc.record({
 const records = fc.array(record, { minLength: 1, maxLength: 30 });
 
 describe('encodeBatch and decodeRecords', () => {
-  it.each(CODECS)('%s: every record comes back as it was, null told from empty', (codec) => {
+  it.each(CODECS)('%s: every record round-trips, and null stays distinct from empty', (codec) => {
     fc.assert(
       fc.property(records, fc.nat(2 ** 40), (written, baseOffset) => {
         const batch = encodeBatch(written, { codec, baseOffset });
@@ -57,12 +57,12 @@ describe('encodeBatch and decodeRecords', () => {
     expect(checkBatch(encodeBatch(two))).toMatchObject({ producerId: -1, producerEpoch: -1, baseSequence: -1 });
   });
 
-  it('a batch that carries the time of its append gives that to every record', () => {
+  it('a batch with LogAppendTime gives every record that timestamp', () => {
     const batch = encodeBatch([plain('a', 500), plain('b', 400)], { logAppendTime: 9000 });
     expect(decodeRecords(batch).map((one) => one.timestamp)).toEqual([9000, 9000]);
   });
 
-  it('reads the batch at a place in a chunk, with the offsets it was given at admission', () => {
+  it('reads a batch at a position in a chunk, with the offsets assigned at admission', () => {
     const one = encodeBatch([plain('a', 1)]);
     const two = encodeBatch([plain('b', 2), plain('c', 3)]);
     patchOffsetAndEpoch(two, 2 ** 33 + 5, 3);
@@ -70,7 +70,7 @@ describe('encodeBatch and decodeRecords', () => {
     expect(decodeRecords(chunk, {}, one.length).map((r) => r.offset)).toEqual([2 ** 33 + 5, 2 ** 33 + 6]);
   });
 
-  it('refuses to write what is none', () => {
+  it('rejects an empty batch and a fractional timestamp', () => {
     expect(() => encodeBatch([])).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }));
     expect(() => encodeBatch([plain('a', 0.5)])).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }));
   });
@@ -136,7 +136,10 @@ describe('against batches of real clients', () => {
   });
 });
 
-/** What that library can write: no empty bytes told from null in values it sends, small deltas. */
+/**
+ * Limited to what that library can write: non-empty values, because it does not distinguish empty from null, and small
+ * timestamp deltas.
+ */
 const filled = fc.uint8Array({ minLength: 1, maxLength: 60 }).map((array) => Buffer.from(array));
 const foreignRecord = fc.record({
   timestamp: fc.integer({ min: 1_700_000_000_000, max: 1_700_000_100_000 }),
@@ -149,7 +152,7 @@ const foreignRecord = fc.record({
 });
 
 describe('firstRecordAtOrAfter', () => {
-  it('is the first in offset order, also where timestamps are out of order', () => {
+  it('returns the first match in offset order, even if timestamps are out of order', () => {
     const batch = encodeBatch([plain('a', 100), plain('b', 300), plain('c', 200), plain('d', 300)], { baseOffset: 10 });
     expect(firstRecordAtOrAfter(batch, 0)).toEqual({ offset: 10, timestamp: 100 });
     expect(firstRecordAtOrAfter(batch, 150)).toEqual({ offset: 11, timestamp: 300 });
@@ -159,7 +162,7 @@ describe('firstRecordAtOrAfter', () => {
 });
 
 describe('a sparse batch', () => {
-  it('keeps its offsets; without records at all it is valid, whatever codec its header names', () => {
+  it('keeps its offsets, and is valid with no records under any codec', () => {
     const { bytes: plainRecords, header } = new RecordCursor(
       encodeBatch([plain('a', 1), plain('b', 2), plain('c', 3)]),
     );
@@ -177,7 +180,7 @@ describe('a sparse batch', () => {
   });
 });
 
-describe('bytes that are not what they claim', () => {
+describe('malformed batches', () => {
   const good = encodeBatch([plain('key', 1), plain('another', 2)]);
   const { bytes: body, header } = new RecordCursor(good);
 
@@ -207,12 +210,12 @@ describe('bytes that are not what they claim', () => {
     expectInvalid(packBatch(Uint8Array.from(record), { ...header, recordCount: 1, lastOffsetDelta: 0 }));
   });
 
-  it('two records with one offset', () => {
+  it('two records with the same offset', () => {
     const twice = Uint8Array.from([0x0c, 0, 0, 0, 1, 1, 0, 0x0c, 0, 0, 0, 1, 1, 0]);
     expectInvalid(packBatch(twice, header));
   });
 
-  it('records that would decompress to more than asked for', () => {
+  it('records that decompress to more than the limit', () => {
     const large = { timestamp: 1, key: null, value: Buffer.alloc(100_000) };
     for (const codec of CODECS.filter((one) => one !== 'none')) {
       const batch = encodeBatch([large], { codec });
@@ -222,7 +225,7 @@ describe('bytes that are not what they claim', () => {
     }
   });
 
-  it.each(CODECS)('%s: any change to a batch gives records or BATCH_INVALID, nothing else', (codec: Codec) => {
+  it.each(CODECS)('%s: a corrupted batch either decodes or throws BATCH_INVALID', (codec: Codec) => {
     const changes = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 5 });
     fc.assert(
       fc.property(records, changes, fc.nat(200), (written, edits, cut) => {

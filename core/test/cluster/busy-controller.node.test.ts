@@ -3,7 +3,7 @@ import { Cluster } from '../../src/cluster/cluster.ts';
 import { Controller } from '../../src/cluster/controller.ts';
 import { Nodes } from './nodes.ts';
 
-test('a controller that takes long to name owners goes on beating', async () => {
+test('a controller keeps sending heartbeats while assigning owners is slow', async () => {
   const nodes = new Nodes();
   const { storage } = await nodes.start(1);
   const [reached, gate] = [Promise.withResolvers(), Promise.withResolvers()];
@@ -28,7 +28,7 @@ test('a controller that takes long to name owners goes on beating', async () => 
   await creating;
 });
 
-test('new topics are spread evenly without a count of all shards for each', async () => {
+test('new topics are spread evenly without recounting all shards for each one', async () => {
   const nodes = new Nodes();
   onTestFinished(() => nodes.close());
   const { storage } = await nodes.start(1);
@@ -40,7 +40,7 @@ test('new topics are spread evenly without a count of all shards for each', asyn
   const owners = [];
   for (let i = 0; i < 20; i++) owners.push(storage.ownerOf(await storage.createTopic(`t${i}`), 0).node);
   expect(owners.filter((node) => node === 1)).toHaveLength(10);
-  // whole rounds come by the clock alone, and each counts for placing and for balancing
+  // full rounds run only on a timer, and each counts shards once for placement and once for balancing
   expect(rounds.mock.calls.length).toBeLessThanOrEqual(2 * (1 + (performance.now() - started) / 500));
   expect(counts.mock.calls.length).toBeLessThanOrEqual(2 * (rounds.mock.calls.length + 1));
 });

@@ -3,14 +3,14 @@ import { expect, it } from 'vitest';
 import { ClusterClock } from '../../src/cluster/cluster-clock.ts';
 import { DeletionClock, datedTime } from '../../src/deletion-clock.ts';
 
-it('a node that starts years behind and has heard of no other dates new records by when its data was in use last', () => {
+it("a node whose clock is years behind and that has no peers timestamps new records with its data's last-seen time", () => {
   const lastSeen = Date.UTC(2026, 0, 1);
   const behind = Object.assign(new VirtualClock(), { wall: () => 0 });
   const clock = new ClusterClock(new DeletionClock(behind, { lastSeen, maxStepMs: 1000 }));
   expect(datedTime(clock)).toBe(lastSeen);
 });
 
-it('a node whose clock is off says so, and the others do not', () => {
+it('only the node with the skewed clock reports skew', () => {
   const HOUR = 3_600_000;
   const times = [0, 1000, 2 * HOUR];
   const offs = times.map((own, node) => {
@@ -24,7 +24,7 @@ it('a node whose clock is off says so, and the others do not', () => {
   expect(offs).toEqual([undefined, undefined, 2 * HOUR - 1000]);
 });
 
-it('what a node said before it went away says nothing of clocks', () => {
+it('a stale timestamp from a departed node is not treated as clock skew', () => {
   const clock = new ClusterClock(new VirtualClock());
   clock.recordTime('2', clock.wall() - 3_600_000);
   expect(clock.offMs()).toBeUndefined();

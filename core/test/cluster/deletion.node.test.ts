@@ -21,14 +21,14 @@ it('a node that joins with a shorter retention deletes nothing, even of shards t
   const kept = await shardOf(storage, 'kept');
   await expect.poll(() => readAll(kept), SOON).toEqual(['0:a', '1:b']);
 
-  // once a younger record has expired, retention has had its turn
+  // once a newer record has expired, retention must have run
   const brief = storage.shard(await storage.createTopic('brief', { overrides: { retention } }), 0);
   await brief.append([batch(['c'])]);
   await expect.poll(async () => (await brief.offsets()).logStart, SOON).toBe(1);
   expect(await readAll(kept)).toEqual(['0:a', '1:b']);
 });
 
-it('a topic that is deleted at one node frees the disk of another', async () => {
+it('deleting a topic on one node frees disk space on another', async () => {
   await foundCluster(nodes.meta, { id: 'test', founder: 1, random: systemRandom });
   const diskOf = (node) => openEngine({ ...lastingMemory(), name: 'hot' }, nodes.meta, { node });
   const disk = await diskOf(1);

@@ -3,7 +3,7 @@ import { Load } from '../sim/cluster/load.ts';
 import { SimCluster } from '../sim/cluster/sim-cluster.ts';
 import { batch, readAll } from '../storage/harness.ts';
 
-/** Runs `test` on simulated nodes that have written to `orders` for a while, and still do. */
+/** Runs `test` on simulated nodes that have been writing to `orders` for a while and continue to. */
 async function withNodes(size, test, overrides = {}) {
   const cluster = new SimCluster(1);
   const load = new Load(cluster);
@@ -49,7 +49,7 @@ it('five nodes shrink to three, also with five replicas', () =>
     { engineSettings: { replicas: 5 } },
   ));
 
-it('the node with the last copies is not removed, and what a forced removal loses shows at once', () =>
+it('removing the node with the last copies is rejected, and a forced removal reports the loss immediately', () =>
   withNodes(
     3,
     async ({ cluster, load, at, metric }) => {
@@ -85,7 +85,7 @@ it('the node with the last copies is not removed, and what a forced removal lose
   ));
 
 it.each(['lost with its node', 'missing from a restored disk'])(
-  'a segment that is %s leaves no warning once it is given up',
+  'a segment that is %s leaves no warning once its loss is accepted',
   (how) =>
     withNodes(4, async ({ cluster, load, at }) => {
       const { disk } = cluster.machines.get(4);
@@ -118,7 +118,7 @@ it.each(['lost with its node', 'missing from a restored disk'])(
     }),
 );
 
-it("an open segment's quorum is not given up while another of its nodes is down", () =>
+it("a node in an open segment's quorum cannot be removed while another of its nodes is down", () =>
   withNodes(5, async ({ cluster, load, at }) => {
     await load.add('wide', { shards: 20 });
     await cluster.pause(1000);
@@ -154,7 +154,7 @@ it('a node is not drained while stopping it would break a quorum', () =>
     await expect(at(1).cluster.drain(3)).rejects.toMatchObject(refusal('topic ledger needs 3 of the journal nodes'));
   }));
 
-it.each(['stop', 'kill'])('a decommission outlasts a %s of the node, and a drain does not', (end) =>
+it.each(['stop', 'kill'])('a decommission survives a %s of the node, but a drain does not', (end) =>
   withNodes(5, async ({ cluster, at }) => {
     await at(1).cluster.drain(4);
     await at(1).cluster.drain(5, { decommission: true });
@@ -168,7 +168,7 @@ it.each(['stop', 'kill'])('a decommission outlasts a %s of the node, and a drain
   }),
 );
 
-it('a decommission waits for a topic that is leaving the disk of the node', () =>
+it("a decommission waits for a topic that is migrating off the node's disk", () =>
   withNodes(
     4,
     async ({ cluster, load, at }) => {
@@ -211,7 +211,7 @@ it('a dead node shows in the warnings and metrics of the others', () =>
     expect(codesOf(at(2))).toEqual([]);
   }));
 
-it('an impaired node keeps the shards on its own disk, and says why it is not ready', () =>
+it('an impaired node keeps the shards on its own disk and reports why it is not ready', () =>
   withNodes(3, async ({ cluster, load, at, metric }) => {
     await load.add('local', { shards: 3, engine: 'disk' });
     await cluster.pause(2000);

@@ -6,7 +6,7 @@ import { sweepCopies } from '../../src/shard/rewrite.ts';
 import { shardOf } from '../storage/harness.ts';
 import { Nodes } from './nodes.ts';
 
-test('a former owner that looks for leftovers leaves the copy alone that the next owner is making', async () => {
+test("a former owner's orphan sweep does not delete a copy that the next owner is making", async () => {
   const nodes = new Nodes();
   onTestFinished(() => nodes.close());
   const shard = await shardOf((await nodes.start(1, { tuning: { maintenanceIntervalMs: 3_600_000 } })).storage, 't');

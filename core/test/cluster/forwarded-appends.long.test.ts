@@ -10,17 +10,17 @@ beforeEach(() => {
 });
 afterEach(() => nodes.close());
 
-/** However busy the machine is. */
+/** Long enough for a busy machine. */
 const tuning = { recoverTimeoutMs: 600_000 };
 const turn = () => new Promise((resolve) => setImmediate(resolve));
 const soon = (ask) => expect.poll(ask, { timeout: 20_000 });
 const valuesIn = async (shard) => (await readAll(shard)).map((record) => record.split(':')[1]);
 
-/** The way to other nodes as a bad network makes it: requests are lost, or their answers, or they come much later. */
+/** Simulates an unreliable network between nodes: requests or responses are lost, or requests arrive much later. */
 function badWay(random, opened) {
   const late = [];
   const append = async (shard, batches) => {
-    // each side has bytes of its own
+    // copy, so that sender and receiver share no buffers
     const sent = batches.map((bytes) => Uint8Array.from(bytes));
     const dice = random.next();
     if (dice < 0.05) throw new StorageError('NODE_DOWN', 'connection refused');
@@ -54,43 +54,40 @@ function badWay(random, opened) {
   return { peers, late };
 }
 
-describe('What is appended by way of another node', () => {
-  it.each([1, 2, 3])(
-    'is stored once and in order, whatever is lost and whoever owns the shard (seed %i)',
-    async (seed) => {
-      const random = new SeededRandom(seed);
-      const opened = new Map();
-      const { peers, late } = badWay(random, opened);
-      for (const id of [1, 2]) opened.set(id, await nodes.start(id, { peers, tuning }));
-      const topic = await opened.get(1).storage.createTopic('t', { overrides: { shards: 1 } });
-      opened.set(3, await nodes.start(3, { peers, tuning }));
-      const { storage } = opened.get(3);
-      await soon(() => storage.topic('t')).toBeDefined();
-      const shard = storage.shard(topic, 0);
-      const pending = [];
-      for (let i = 0; i < 80; i++) {
-        for (let room = shard.ready(100); room !== undefined; room = shard.ready(100)) await room;
-        pending.push(shard.append([batch([`${i}`])]));
-        if (random.next() < 0.2) await pending.at(-1);
-        if (random.next() < 0.2)
-          late
-            .shift()?.()
-            .catch(() => {});
-        if (i % 25 === 15) {
-          const to = 1 + Math.floor(random.next() * 2);
-          await storage.moveShard(topic, 0, to);
-          if (random.next() < 0.5) await soon(() => storage.ownerOf(topic, 0).node).toBe(to);
-        }
+describe('A forwarded append', () => {
+  it.each([1, 2, 3])('is stored once and in order despite lost messages and owner changes (seed %i)', async (seed) => {
+    const random = new SeededRandom(seed);
+    const opened = new Map();
+    const { peers, late } = badWay(random, opened);
+    for (const id of [1, 2]) opened.set(id, await nodes.start(id, { peers, tuning }));
+    const topic = await opened.get(1).storage.createTopic('t', { overrides: { shards: 1 } });
+    opened.set(3, await nodes.start(3, { peers, tuning }));
+    const { storage } = opened.get(3);
+    await soon(() => storage.topic('t')).toBeDefined();
+    const shard = storage.shard(topic, 0);
+    const pending = [];
+    for (let i = 0; i < 80; i++) {
+      for (let room = shard.ready(100); room !== undefined; room = shard.ready(100)) await room;
+      pending.push(shard.append([batch([`${i}`])]));
+      if (random.next() < 0.2) await pending.at(-1);
+      if (random.next() < 0.2)
+        late
+          .shift()?.()
+          .catch(() => {});
+      if (i % 25 === 15) {
+        const to = 1 + Math.floor(random.next() * 2);
+        await storage.moveShard(topic, 0, to);
+        if (random.next() < 0.5) await soon(() => storage.ownerOf(topic, 0).node).toBe(to);
       }
-      const results = await Promise.all(pending);
-      for (const run of late) await run().catch(() => {});
-      const all = Array.from({ length: 80 }, (_, i) => `${i}`);
-      expect(await valuesIn(shard)).toEqual(all);
-      expect(results.map(({ base }) => base)).toEqual(all.map(Number));
-    },
-  );
+    }
+    const results = await Promise.all(pending);
+    for (const run of late) await run().catch(() => {});
+    const all = Array.from({ length: 80 }, (_, i) => `${i}`);
+    expect(await valuesIn(shard)).toEqual(all);
+    expect(results.map(({ base }) => base)).toEqual(all.map(Number));
+  });
 
-  it('goes on behind what the owner refuses', async () => {
+  it('succeeds after the owner rejects an earlier one', async () => {
     const [one, two] = [await nodes.start(1), await nodes.start(2)];
     const topic = await one.storage.createTopic('t', { overrides: { shards: 1, maxMessageBytes: 1000 } });
     await soon(() => two.storage.topic('t')).toBeDefined();
@@ -111,7 +108,7 @@ describe('What is appended by way of another node', () => {
     expect(await valuesIn(shard)).toEqual(['a', 'b', 'c', 'd', 'e', 'f']);
   });
 
-  it('is not taken for something on a node that stops when the other one does', async () => {
+  it('reports NODE_DOWN when the owner stops, not a local shutdown', async () => {
     const [one, two] = [await nodes.start(1), await nodes.start(2)];
     const topic = await one.storage.createTopic('t', { overrides: { shards: 1, engine: 'disk' } });
     await soon(() => two.storage.topic('t')).toBeDefined();
@@ -123,7 +120,7 @@ describe('What is appended by way of another node', () => {
     expect(await reading).toBe('NODE_DOWN');
   });
 
-  it('stays as it was for its caller, who may append it again', async () => {
+  it("leaves the caller's bytes unchanged, so they can be appended again", async () => {
     const [one, two] = [await nodes.start(1), await nodes.start(2)];
     const topic = await one.storage.createTopic('t', { overrides: { shards: 1 } });
     await soon(() => two.storage.topic('t')).toBeDefined();
@@ -132,7 +129,7 @@ describe('What is appended by way of another node', () => {
     expect(await valuesIn(one.storage.shard(topic, 0))).toEqual(Array(6).fill('a'));
   });
 
-  it('is refused by who is wrong about the owner only until Meta has told everybody', async () => {
+  it('is rejected by a node with a stale view of the owner only until Meta updates it', async () => {
     const [one, two] = [await nodes.start(1), await nodes.start(2)];
     const topic = await one.storage.createTopic('t', { overrides: { shards: 1 } });
     await soon(() => two.storage.topic('t')).toBeDefined();

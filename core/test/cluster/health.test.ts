@@ -5,7 +5,7 @@ import { cutOffNodes } from '../../src/cluster/health/cut-off.ts';
 import { DiskWatch } from '../../src/cluster/health/disk-watch.ts';
 import { FailureTimeout } from '../../src/cluster/health/failure-timeout.ts';
 
-describe('The nodes that are cut off', () => {
+describe('The cut-off nodes', () => {
   const nodes = (...unreachable) =>
     unreachable.map((list, at) => ({ node: at + 1, unreachable: list, isBroker: true, isImpaired: false }));
 
@@ -22,7 +22,7 @@ describe('The nodes that are cut off', () => {
     expect(cutOffNodes(given)).toEqual(expected);
   });
 
-  it('of the two ends of a link, include the one that is impaired already or serves no clients', () => {
+  it('include the end of a broken link that is already impaired or serves no clients', () => {
     const [first, ...rest] = nodes([2], [1], []);
     expect(cutOffNodes([{ ...first, isImpaired: true }, ...rest])).toEqual([1]);
     expect(cutOffNodes([{ ...first, isBroker: false }, ...rest])).toEqual([1]);

@@ -1,6 +1,6 @@
 import { StorageError } from '@robustmq/core';
 
-/** Meta whose watch of one prefix can be made to tell nothing for a while, and to break. */
+/** Wraps Meta so that its watch on one prefix can be stalled and then failed. */
 export function heldWatch(meta, prefix) {
   let held: Promise<void> | undefined;
   let release = () => {};

@@ -11,7 +11,7 @@ beforeEach(() => {
 afterEach(() => nodes.close());
 
 it.each(['stop', 'kill'])(
-  'after a %s shards go on where no commit can have been: what is there stays, and nothing is given out twice',
+  'after a %s, shards skip past any lost commit, keeping their records and reusing no offset',
   async (end) => {
     const before = await nodes.start(1);
     const topic = await before.storage.createTopic('t', { overrides: { shards: 2 } });

@@ -3,7 +3,7 @@ import { OWNERS, ownerCodec, shardName } from '../../src/cluster/rows.ts';
 import { batch, readAll, shardOf } from '../storage/harness.ts';
 import { Nodes } from './nodes.ts';
 
-test('a shard that a node loses while it takes it over is served again when it comes back', async () => {
+test('a shard lost during takeover is served again when it is reassigned to the node', async () => {
   const nodes = new Nodes();
   onTestFinished(() => nodes.close());
   const { meta } = nodes;
@@ -15,7 +15,7 @@ test('a shard that a node loses while it takes it over is served again when it c
     await commit({ id: `name-${epoch}`, puts: [{ key, value: ownerCodec.encode({ node, epoch }) }] });
     await expect.poll(() => [shard.owner, there.owner], { timeout: 20_000 }).toEqual([node, node]);
   };
-  // Meta takes the new epoch of node 1, and its answer comes behind the news of the next owner
+  // Meta commits node 1's new epoch, but the response arrives after the update that names the next owner.
   meta.commit = async (mutation) => {
     const result = await commit(mutation);
     if (!mutation.puts?.some((put) => put.key === key)) return result;

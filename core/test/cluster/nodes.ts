@@ -20,17 +20,17 @@ export function openEngine(definition, meta, options = {}) {
   });
 }
 
-/** Stands for a bucket: every node reaches it, and what it holds outlives them. */
+/** Simulates a bucket: all nodes share it, and its data outlives them. */
 const bucket = { ...lastingMemory({ durability: 'object-store', placement: 'cluster' }), name: 'bucket' };
-/** Stands for a node's own disk. */
+/** Simulates a node's local disk. */
 const disk = { ...lastingMemory(), name: 'disk' };
 
-/** Nodes over one Meta. Each has a memory and a disk of its own; the bucket is everybody's. */
+/** Nodes that share one Meta and one bucket. Each has its own memory and disk engines. */
 export class Nodes {
   readonly meta = new MemoryMeta();
   readonly #open = new Map();
   #bucket;
-  /** By node; they outlive its process. */
+  /** Keyed by node id. Disks survive a restart. */
   readonly #disks = new Map();
 
   async start(nodeId, options = {}) {
@@ -61,7 +61,7 @@ export class Nodes {
     await node.close();
   }
 
-  /** It hands nothing over. */
+  /** Stops the node without handing over its shards. */
   async kill(nodeId) {
     const node = this.#open.get(nodeId);
     this.#open.delete(nodeId);

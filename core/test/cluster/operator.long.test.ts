@@ -10,7 +10,7 @@ beforeEach(() => {
 });
 afterEach(() => nodes.close());
 
-/** On a busy machine, too. */
+/** Polls long enough for a busy machine. */
 function soon(ask) {
   return expect.poll(ask, { timeout: 20_000 });
 }
@@ -25,7 +25,7 @@ const owners = (storage, topic) =>
   Array.from({ length: topic.shards }, (_, index) => storage.ownerOf(topic, index).node).toSorted();
 
 describe('Operating a cluster', () => {
-  it('a drained node gives away all that can go, gets nothing new, and begins anew when it is started again', async () => {
+  it('a drained node gives up all movable shards, gets no new ones, and is no longer draining after a restart', async () => {
     const [one, other] = await two();
     const topic = await one.createTopic('t', { overrides: { shards: 8 } });
     await soon(() => owners(one, topic)).toEqual([1, 1, 1, 1, 2, 2, 2, 2]);
@@ -40,7 +40,7 @@ describe('Operating a cluster', () => {
     await soon(() => stateOf(2)).toBe('up');
   });
 
-  it('what a node kept for its brokers on its own disk goes to where all reach it, once there is such a place', async () => {
+  it('internal topics on a local disk move to a shared engine once one is available', async () => {
     const before = await nodes.start(1, { without: 'bucket', defaults: { engine: 'disk' } });
     const kept = encodeBatch([{ timestamp: 1, key: Buffer.from('k'), value: Buffer.from('kept') }]);
     await before.storage.shard(await before.storage.internalTopic('__sessions'), 3).append([kept]);
@@ -53,7 +53,7 @@ describe('Operating a cluster', () => {
     expect(await readAll(shard)).toEqual(['0:kept']);
   });
 
-  it('no topic is put on an engine before all nodes have it', async () => {
+  it('a topic cannot use an engine until all nodes have it', async () => {
     await nodes.start(2, { without: 'disk' });
     const { storage } = await nodes.start(1);
     await storage.createTopic('old');
@@ -67,7 +67,7 @@ describe('Operating a cluster', () => {
     await soon(() => storage.createTopic('t', { overrides: { engine: 'disk' } })).toMatchObject({ name: 't' });
   });
 
-  it('a node whose replica is full gives its shards away, and takes some again when there is room', async () => {
+  it('a node whose replica is full gives up its shards, and takes some back when it has space', async () => {
     const replicated = lastingMemory({ durability: 'quorum', placement: 'cluster' });
     let report = (_health) => {};
     const open = (ctx) => {
@@ -85,7 +85,7 @@ describe('Operating a cluster', () => {
     await soon(() => storage.cluster.balance()).toBe(10);
   });
 
-  it('shards are evened out when somebody asks for it', async () => {
+  it('shards are rebalanced on request', async () => {
     const one = await nodes.start(1);
     const topic = await one.storage.createTopic('t', { overrides: { shards: 20 } });
     await nodes.start(2);
@@ -95,7 +95,7 @@ describe('Operating a cluster', () => {
     expect(await one.storage.cluster.balance()).toBe(0);
   });
 
-  it('a node that has the only copy of something is drained by force alone; once it is removed the rest is served', async () => {
+  it('a node with the only copy of records can be drained only by force; after its removal the shards are served again', async () => {
     const [one, other] = await two();
     const topic = await one.createTopic('t', { overrides: { shards: 2, engine: 'disk' } });
     await soon(() => owners(one, topic)).toEqual([1, 2]);

@@ -11,8 +11,8 @@ beforeEach(() => {
 });
 afterEach(() => nodes.close());
 
-describe('Two nodes over one Meta', () => {
-  it('a stopping node does not spin on a request for an epoch that it will never hear of', async () => {
+describe('Two nodes that share a Meta', () => {
+  it('a stopping node does not spin on a request for an epoch that it will never see', async () => {
     let timers = 0;
     const timer = (ms, run) => {
       timers++;
@@ -27,7 +27,7 @@ describe('Two nodes over one Meta', () => {
     await expect(shard.append([batch(['a'])])).rejects.toMatchObject({ code: 'CLOSED' });
   });
 
-  it('a shard has one owner, the other node reads and appends by way of it and takes nothing', async () => {
+  it('a shard has one owner, and the other node forwards reads and appends without taking over', async () => {
     const one = await nodes.start(1);
     const topic = await one.storage.createTopic('t', { overrides: { shards: 4 } });
     const two = await nodes.start(2);
@@ -44,7 +44,7 @@ describe('Two nodes over one Meta', () => {
     }
   });
 
-  it('a shard that went away and came back while the watch was broken is served anew, with what the other node took', async () => {
+  it("a shard that moved away and back while the watch was broken is reopened with the other node's appends", async () => {
     const watch = heldWatch(nodes.meta, 'owner/');
     const one = await nodes.start(1, { meta: watch.meta });
     const topic = await one.storage.createTopic('t', { overrides: { shards: 1 } });
@@ -63,7 +63,7 @@ describe('Two nodes over one Meta', () => {
     await one.storage.ownShard(topic, 0).append([batch(['c'])]);
   });
 
-  it('a former owner that has not heard yet does not call an offset out of range', async () => {
+  it('a former owner with a stale view does not report an offset as out of range', async () => {
     const watch = heldWatch(nodes.meta, OWNERS);
     const { storage } = await nodes.start(1, { meta: watch.meta });
     const topic = await storage.createTopic('t', { overrides: { shards: 1 } });
@@ -79,7 +79,7 @@ describe('Two nodes over one Meta', () => {
     expect(refusal).toMatchObject({ code: 'NOT_OWNER' });
   });
 
-  it('what a dead node left open is sealed though nobody uses it, also by a node that was asked for it before', async () => {
+  it("a dead node's open segment is sealed even if idle, including by a node that forwarded requests for it earlier", async () => {
     const one = await nodes.start(1);
     const topic = await one.storage.createTopic('t', { overrides: { shards: 1 } });
     await one.storage.ownShard(topic, 0).append([batch(['a'])]);
@@ -92,7 +92,7 @@ describe('Two nodes over one Meta', () => {
     await expect.poll(row, { timeout: 25_000 }).toContain('SEALED');
   });
 
-  it('who follows a topic is told of new shards whose owner was known before they were', async () => {
+  it("a topic's follower is notified of new shards whose owner update arrived before the topic update", async () => {
     const one = await nodes.start(1);
     const topic = await one.storage.createTopic('t', { overrides: { shards: 1 } });
     const watch = heldWatch(nodes.meta, 'topic/');
@@ -110,7 +110,7 @@ describe('Two nodes over one Meta', () => {
     await soon(() => gained.toSorted()).toEqual(own);
   });
 
-  it('a segment that Meta may know as open stays when its node stops: the next owner finds it', async () => {
+  it('a segment that Meta may have recorded as open is kept on shutdown, so the next owner finds it', async () => {
     const one = await nodes.start(1, { meta: withoutAnswer(nodes.meta, '"state":"OPEN"') });
     const topic = await one.storage.createTopic('t', { overrides: { shards: 1 } });
     const append = one.storage.shard(topic, 0).append([batch(['a'])]);
@@ -125,14 +125,14 @@ describe('Two nodes over one Meta', () => {
     await two.storage.shard(topic, 0).append([batch(['b'])]);
   });
 
-  it('a node stops also when Meta does not answer that it leaves', async () => {
+  it('a node stops even if Meta does not acknowledge that it is leaving', async () => {
     const one = await nodes.start(1, {
       meta: withoutAnswer(nodes.meta, '"state":"down"', () => new Promise(() => {})),
     });
     await one.storage.close();
   }, 30_000);
 
-  it('no row is left of a deleted topic', async () => {
+  it('a deleted topic leaves no rows in Meta', async () => {
     const one = await nodes.start(1);
     const topic = await one.storage.createTopic('t', { overrides: { shards: 3 } });
     await one.storage.shard(topic, 0).append([batch(['a'])]);
@@ -143,12 +143,12 @@ describe('Two nodes over one Meta', () => {
   });
 });
 
-/** On a busy machine, too. */
+/** Polls long enough for a busy machine. */
 function soon(ask) {
   return expect.poll(ask, { timeout: 10_000 });
 }
 
-/** Meta whose answer to commits that say `what` is lost. */
+/** Wraps Meta to lose the response to any commit that contains `what`. */
 function withoutAnswer(meta, what, instead = unanswered) {
   const commit = async (mutation) => {
     const result = await meta.commit(mutation);

@@ -19,7 +19,7 @@ async function ownersOf(storage, name, shards) {
 }
 
 describe('Roles and zones', () => {
-  it('are known of every node, also of one that has stopped', async () => {
+  it('are listed for every node, including stopped ones', async () => {
     const { storage } = await nodes.start(1);
     await nodes.start(2, { traits: { roles: ['journal'], zone: 'b' } });
     await nodes.stop(2);
@@ -30,7 +30,7 @@ describe('Roles and zones', () => {
     ]);
   });
 
-  it('only brokers own shards, and a cluster without one says so', async () => {
+  it('only brokers own shards, and a cluster without a broker warns', async () => {
     const { storage } = await nodes.start(1, { traits: { roles: ['meta'] } });
     await expect.poll(() => storage.status().warnings, SOON).toMatchObject([{ code: 'ROLE_MISSING' }]);
     await nodes.start(2, { traits: { roles: ['broker'] } });
@@ -40,7 +40,7 @@ describe('Roles and zones', () => {
     await expect(storage.moveShard(storage.topic('t'), 0, 1)).rejects.toThrow(/as a broker/);
   });
 
-  it('a node stays a broker while records lie on its disk alone', async () => {
+  it('a node cannot drop the broker role while its disk has the only copy of records', async () => {
     const { storage } = await nodes.start(1, { defaults: { engine: 'disk' } });
     await ownersOf(storage, 'kept', 1);
     await storage.shard(storage.topic('kept'), 0).append([batch(['a'])]);

@@ -16,7 +16,7 @@ test.each([
   ['one is down', [node(1), node(2), node(3, { isUp: false })], 3, 2],
   ['one has a bad disk', [node(1), node(2), node(3, { impairment: 'disk' })], 3, 2],
   ['one is no journal node', [node(1), node(2), node(3, { roles: ['broker'] })], 2, 2],
-])('the copies of the journal follow its nodes: %s', (_, nodes, copies, healthyCopies) => {
+])("the journal's copy counts depend on its nodes: %s", (_, nodes, copies, healthyCopies) => {
   expect(topicReplication(topic, journal, nodes)).toEqual({
     brokers: nodes.map(({ id }) => id),
     copies,

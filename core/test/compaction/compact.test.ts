@@ -19,7 +19,7 @@ import {
 const NOW = 1_700_000_000_000;
 const RETENTION = 1000;
 
-describe('a pass against the plainest model', () => {
+describe('a compaction pass compared with a simple model', () => {
   it('keeps exactly what the model keeps, with the same bytes at the same offsets, pass after pass', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(batch, { minLength: 1, maxLength: 12 }), fc.array(pass, { maxLength: 5 }), run),
@@ -62,7 +62,7 @@ const pass: fc.Arbitrary<PassPlan> = fc.record({
   chunking: fc.array(fc.integer({ min: 1, max: 3 })),
 });
 
-/** The log as the model has it: one row a record, with the batch it came in and when its tombstone may go. */
+/** One record in the model's log, with the end of its batch and the time when its tombstone may be dropped. */
 interface Row extends Entry {
   readonly offset: number;
   readonly batchEnd: number;
@@ -108,7 +108,8 @@ function build(plans: readonly BatchPlan[]): { log: Uint8Array; rows: Row[] } {
 }
 
 /**
- * Where the map must end: at the first record whose key is one too many, else at the end of what is left of the log.
+ * The offset where the key map must end: the first record whose key exceeds `maxKeys`, or else the end of the remaining
+ * log.
  */
 function modelTo(rows: readonly Row[], from: number, maxKeys: number, end: number): number {
   const known = new Set<string>();
@@ -150,7 +151,7 @@ function read(log: Uint8Array): object[] {
   return read;
 }
 
-describe('what stays', () => {
+describe('compaction keeps', () => {
   it('the newest record of each key, at its offset, in a batch with the old header', async () => {
     const producer = { id: 5, epoch: 2, sequence: 40 };
     const one = encodeBatch([row('a', 'old', NOW + 9), row('b', 'kept', NOW + 5), row('a', 'older', NOW)], {
@@ -174,7 +175,7 @@ describe('what stays', () => {
     expect(decodeRecords(compacted ?? one).map((r) => r.offset)).toEqual([101]);
   });
 
-  it('a chunk in which nothing goes is handed on as it is, not copied', async () => {
+  it('an unchanged chunk, without copying it', async () => {
     const chunk = Buffer.concat([
       encodeBatch([row('a', '1', NOW)]),
       encodeBatch([row('b', '2', NOW)], { baseOffset: 1 }),
@@ -184,7 +185,7 @@ describe('what stays', () => {
     for await (const given of batches) expect(given).toBe(chunk);
   });
 
-  it('what lies at or above the end of the map, byte for byte', async () => {
+  it('batches at or above the end of the key map, byte for byte', async () => {
     const one = encodeBatch([row('a', '1', NOW)]);
     const above = encodeBatch([row('a', '2', NOW), row('b', null, NOW)], { baseOffset: 1 });
     const last = encodeBatch([row('b', null, NOW)], { baseOffset: 3 });
@@ -194,7 +195,7 @@ describe('what stays', () => {
     expect(await gather(batches)).toEqual(Buffer.concat([above, last]));
   });
 
-  it('control batches, those of transactions and those nobody can read, whole', async () => {
+  it('control, transactional and undecodable batches unchanged', async () => {
     const control = encodeBatch([row('a', 'marker', NOW)], { baseOffset: 0, control: true, transactional: true });
     const open = encodeBatch([row('a', 'maybe aborted', NOW)], { baseOffset: 1, transactional: true });
     const { header } = new RecordCursor(encodeBatch([row('a', 'x', NOW)], { baseOffset: 2 }));
@@ -204,7 +205,7 @@ describe('what stays', () => {
     expect(await pass1([control, open, poison, plain, newer])).toEqual([control, open, poison, plain, newer]);
   });
 
-  it('a batch that would grow past the bound, whole', async () => {
+  it('a batch unchanged if it would decompress past the limit', async () => {
     const large = encodeBatch([row('a', 'x'.repeat(100_000), NOW)], { codec: 'gzip' });
     const next = encodeBatch([row('a', 'y', NOW)], { baseOffset: 1 });
     expect(await pass1([large, next], { maxDecompressedBytes: 50_000 })).toEqual([large, next]);
@@ -214,7 +215,7 @@ describe('what stays', () => {
 describe('a tombstone', () => {
   const log = [encodeBatch([row('a', 'v', NOW)]), encodeBatch([row('a', null, NOW - 1e9)], { baseOffset: 1 })];
 
-  it('stays for deleteRetentionMs after the pass that left it alone, however old it says it is', async () => {
+  it('is kept for deleteRetentionMs after the first pass that keeps it, regardless of its timestamp', async () => {
     const first = await pass1(log);
     expect(first.flatMap((one) => decodeRecords(one))).toMatchObject([
       { offset: 1, value: null, timestamp: NOW - 1e9 },
@@ -234,7 +235,7 @@ describe('a tombstone', () => {
 });
 
 describe('KeyMap', () => {
-  it('knows the newest offset of each key, and ends where it is full', () => {
+  it('tracks the newest offset of each key and rejects new keys when full', () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 3 }), { maxLength: 3000 }), fc.nat(2000), (keys, maxKeys) => {
         const map = new KeyMap(0, maxKeys);
@@ -287,7 +288,7 @@ async function* only(...chunks: Uint8Array[]): AsyncGenerator<Uint8Array> {
   yield* chunks;
 }
 
-/** The batches of `log`, so many at a time, and one at a time after that. */
+/** Yields the batches of `log` in chunks of `counts` batches, then one at a time. */
 async function* chunked(log: Uint8Array, counts: readonly number[]): AsyncGenerator<Uint8Array> {
   const ends: number[] = [];
   forEachBatch(log, (header, at) => ends.push(at + header.bytes));

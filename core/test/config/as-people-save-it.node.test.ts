@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { type Given, load, refusal } from './fixture.ts';
 
-/** Every form below must say the same as this. */
+/** Every variant below must load to the same config as this one. */
 const CLEAN = `# the plant's node
 data: ./store # beside this file
 node: {id: 3, drainTimeoutMs: 15s}
@@ -55,12 +55,12 @@ test.each<readonly [string, string | Uint8Array]>([
   ['with choices as a list', saved(['compact,delete', '[delete, compact]'])],
   ['with other spellings of units', saved(['7d', '7 Days'], ['90m', '90 minutes'], ['10GB', '10G'], ['15s', '15_000'])],
   ['with a merge key', MERGED],
-])('a file %s says the same as the clean one', async (_, yaml) => {
+])('a file %s loads the same as the clean one', async (_, yaml) => {
   const [clean, other] = [await load({ yaml: CLEAN }), await load({ yaml })];
   expect(other.draft.root).toEqual(clean.draft.root);
 });
 
-test('what stands in a map wins over what is merged into it, and an earlier map over a later one', async () => {
+test("a map's own keys override merged keys, and an earlier merged map overrides a later one", async () => {
   const yaml = `
 x-long: &long {retention: {ms: 30d}, shards: 2}
 x-small: &small {segment: {bytes: 1MiB}, shards: 3}
@@ -73,17 +73,17 @@ topics: [{match: a, retention: {ms: 1d}, <<: [*long, *small]}]`;
   });
 });
 
-test('what is wrong in a merged map is told where it stands', async () => {
+test('an error in a merged map is reported where the map is defined', async () => {
   const yaml = 'x-long: &long\n  retention: {mss: 1}\ntopics:\n  - match: a\n    <<: *long\n';
   expect(await refusal({ yaml })).toContain('robust.yaml:2:15: topics[0].retention.mss: there is no such setting');
 });
 
-test('a file of variables with line ends of Windows sets what it says', async () => {
+test('environment variables with Windows line endings are parsed correctly', async () => {
   const { admin, draft } = await load({ env: { ROBUST_ADMIN__PORT: '19644\r', ROBUST_DATA: './x\r' } });
   expect([admin.port, draft.root.data]).toEqual([19_644, './x']);
 });
 
-test('--set takes the same texts as the file', async () => {
+test('--set accepts the same value formats as the file', async () => {
   const sets = ['defaults.retention.ms=90 minutes', 'defaults.cleanup=delete,compact', 'autoCreateTopics="false"'];
   const { policy } = await load({ sets });
   expect(policy.defaults).toMatchObject({ retention: { ms: 5_400_000 }, cleanup: 'compact,delete' });
@@ -124,7 +124,7 @@ test.each<readonly [string, Given, string]>([
   ['a needed key in another letter case', { yaml: 'engines: {a: {Use: memory}}' }, 'Is Use a typo for it?'],
   ['a value in place of a map', { yaml: 'defaults: {retention: 10GB}' }, 'Its settings are ms, bytes'],
   ['a number for a text', { yaml: 'admin: {host: 127}' }, '127 is not a text. Put it in quotes'],
-])('%s is refused with its place and what to do', async (_, given, message) => {
+])('%s is rejected with its position and a hint', async (_, given, message) => {
   expect(await refusal(given)).toContain(message);
 });
 
@@ -134,7 +134,7 @@ test.each([
   ['/srv/$(hostname)', 'has a variable'],
   ['%APPDATA%/robust', 'has a variable'],
   ['s3://bucket/robust', 'is a URL, not a path'],
-])('%s never becomes a folder of that name', async (path, message) => {
+])('%s is rejected instead of being used as a literal folder name', async (path, message) => {
   expect(await refusal({ yaml: `data: '${path}'` })).toContain(`robust.yaml:1:7: data: "${path}" ${message}`);
   expect(await refusal({ yaml: `engines: {local: {dir: "${path}"}}` })).toContain(
     `engines.local.dir: "${path}" ${message}`,
@@ -142,6 +142,6 @@ test.each([
   expect(await refusal({ data: path })).toContain(`--data ${path}: data: "${path}" ${message}`);
 });
 
-test('a folder that is really named ~ has a way to be said', async () => {
+test('a folder that is really named ~ can be written as ./~', async () => {
   expect((await load({ yaml: 'data: ./~/robust' })).draft.root.data).toBe('./~/robust');
 });

@@ -118,7 +118,7 @@ const wrong: Readonly<Record<string, readonly [Given, string]>> = {
   ],
 };
 
-describe('a config that is wrong is refused with place, path, reason and suggestion:', () => {
+describe('an invalid config is rejected with position, path, reason and suggestion:', () => {
   for (const [what, [given, message]] of Object.entries(wrong))
     test(what, async () => expect((await refusal(given)).startsWith(message), await refusal(given)).toBe(true));
 });
@@ -139,21 +139,21 @@ test.each([
     'engines: {a: {use: local-file, dir: /x}, b: {use: local-file, dir: /x/}}',
     'CONFIG_VALUE robust.yaml:1:68: engines.b.dir: /x/ is also the directory of engines.a.dir',
   ],
-])('what two parts cannot both have: %s', async (_, yaml, message) => {
+])('conflicting settings are rejected: %s', async (_, yaml, message) => {
   expect(await refusal({ yaml })).toContain(message);
 });
 
-test('port 0 is anybody, and so is one port on two addresses', async () => {
+test('port 0 may be used twice, and so may one port on different addresses', async () => {
   await load({ yaml: 'admin: {port: 0}\nbrokers: {mqtt: {port: 0}, kafka: {port: 0}}' });
   await load({ yaml: 'brokers: {mqtt: {port: 7, host: 127.0.0.2}, kafka: {port: 7}}' });
 });
 
-test('a file that nests without end says so in our words', async () => {
+test('a very deeply nested file is rejected with CONFIG_TOO_COMPLEX', async () => {
   for (const yaml of ['['.repeat(20_000), '{a: '.repeat(3000) + '}'.repeat(3000), `${'- '.repeat(20_000)}x`])
     expect(await refusal({ yaml })).toMatch(/^CONFIG_TOO_COMPLEX robust\.yaml:1:1: the file is nested too deeply$/);
 });
 
-test('a bomb of aliases ends at a limit instead of filling the memory', async () => {
+test('an alias bomb hits a limit instead of exhausting memory', async () => {
   const levels = Array.from({ length: 12 }, (_, i) => {
     const inner = i === 0 ? '"lol"' : `*l${i - 1}`;
     return `l${i}: &l${i} [${Array.from({ length: 10 }, () => inner).join(', ')}]`;
@@ -163,21 +163,21 @@ test('a bomb of aliases ends at a limit instead of filling the memory', async ()
   );
 });
 
-test('an alias that contains itself ends at a limit', async () => {
+test('a recursive alias hits a limit', async () => {
   expect(await refusal({ yaml: 'a: &a [*a]' })).toMatch(/^CONFIG_(TOO_COMPLEX|SYNTAX) /);
 });
 
-test('aliases within reason work', async () => {
+test('ordinary aliases work', async () => {
   const config = await load({ yaml: 'defaults: {retention: &keep {ms: 1h}}\ntopics: [{match: a, retention: *keep}]' });
   expect(config.policy.rules[0]?.overrides.retention).toEqual({ ms: 3_600_000 });
 });
 
-test('everything that is wrong is told at once', async () => {
+test('all errors are reported together', async () => {
   const found = await issues({ yaml: 'admin: {port: x}\nlog: {level: y}\nfoo: 1\n' });
   expect(found.map((issue) => issue.path).toSorted()).toEqual(['admin.port', 'foo', 'log.level']);
 });
 
-test('a file that is not there', async () => {
+test('a missing or unreadable file is rejected', async () => {
   const { loadConfig } = await import('@robustmq/core/config');
   const { brokerTable, engineTable } = await import('./fixture.ts');
   const gone = loadConfig({ file: 'gone.yaml', env: {}, cwd: '/', engines: engineTable, brokers: brokerTable });
@@ -188,7 +188,7 @@ test('a file that is not there', async () => {
   await expect(device).rejects.toThrow(/not a regular file/);
 });
 
-test('a secret that is wrong is not repeated', () => {
+test('an invalid secret is not echoed in the error', () => {
   const schema = { type: 'object', properties: { key: { type: 'string', secret: true } } };
   expect(validateData({ key: 4711 }, schema)).toEqual([
     { path: 'key', message: 'the value is not a text. Put it in quotes' },

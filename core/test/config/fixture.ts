@@ -71,11 +71,11 @@ export interface Given {
   readonly env?: Readonly<Record<string, string>>;
   readonly sets?: readonly string[];
   readonly data?: string;
-  /** More files of the folder, by name. */
+  /** Additional files to create in the folder, by name. */
   readonly files?: Readonly<Record<string, string>>;
 }
 
-/** Loads a config from a folder of its own, where the file is called robust.yaml. */
+/** Loads a config from robust.yaml in a temporary folder. */
 export async function load(given: Given): Promise<Config & { readonly folder: string }> {
   const folder = await mkdtemp(join(tmpdir(), 'robust-config-'));
   try {
@@ -96,7 +96,7 @@ export async function load(given: Given): Promise<Config & { readonly folder: st
   }
 }
 
-/** The issues that loading ends with. */
+/** Returns the issues that make loading fail. */
 export async function issues(given: Given): Promise<readonly ConfigIssue[]> {
   try {
     await load(given);
@@ -107,7 +107,7 @@ export async function issues(given: Given): Promise<readonly ConfigIssue[]> {
   throw new Error('expected the config to be refused');
 }
 
-/** The message of the one thing that is wrong. */
+/** Returns the code and message of the error that makes loading fail. */
 export async function refusal(given: Given): Promise<string> {
   try {
     await load(given);

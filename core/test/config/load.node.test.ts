@@ -36,7 +36,7 @@ test('a single node needs no file: two engines, two brokers, every topic setting
   });
 });
 
-test('durations and sizes are written as people write them, in core and in the settings of plug-ins', async () => {
+test('durations and sizes accept units, in core and plug-in settings', async () => {
   const config = await load({
     yaml: `
 engines: {hot: {use: memory, limitBytes: 128MiB}, local: {idleMarkMs: 1s}}
@@ -59,7 +59,7 @@ topics:
   ]);
 });
 
-test('flags win over the environment, the environment over the file, the file over defaults; each value tells its origin', async () => {
+test('precedence is flags, environment, file, defaults; each value reports its origin', async () => {
   const config = await load({
     yaml: 'admin:\n  port: 1\nnode: {id: 4}\nbrokers:\n  kafka:\n    port: 2\n    maxConnections: 5\n',
     env: {
@@ -97,7 +97,7 @@ test('printed settings show no password from a URL, or from a flag that sets a w
   expect(lines.map(({ value }) => value)).toContain('https://node:********@127.0.0.1:1/keys?********');
 });
 
-test('--set reaches into lists and takes whole maps and lists', async () => {
+test('--set can index into lists and accepts whole maps and lists', async () => {
   const config = await load({
     yaml: 'topics: [{match: a}]',
     sets: ['topics.0.engine=memory', 'topics[1]={match: b, shards: 3}', 'engines.x={use: memory, limitBytes: 1MiB}'],
@@ -109,7 +109,7 @@ test('--set reaches into lists and takes whole maps and lists', async () => {
   expect(config.engines.find(({ name }) => name === 'x')?.config).toEqual({ limitBytes: 1_048_576 });
 });
 
-test('an environment variable that is no setting is ignored with a warning', async () => {
+test('an environment variable that matches no setting is ignored with a warning', async () => {
   const config = await load({ env: { ROBUST_ADMIN__PROT: '1', ROBUST_BROKERS__KAFKA__PROT: '2' } });
   expect(config.warnings).toEqual([
     'ROBUST_ADMIN__PROT: admin.prot: there is no such setting. Did you mean ROBUST_ADMIN__PORT? (ignored)',
@@ -124,7 +124,7 @@ test('enabled: false switches a broker off', async () => {
   expect(config.brokers[0]?.config).not.toHaveProperty('enabled');
 });
 
-test('a relative data directory in the file counts from the folder of the file', async () => {
+test("a relative data directory in the file is resolved against the file's folder", async () => {
   const config = await load({ yaml: 'data: ./store' });
   expect(config.data).toBe(join(config.folder, 'store'));
 });
@@ -133,12 +133,12 @@ test('an empty file is a file without settings', async () => {
   expect((await load({ yaml: '# nothing\n' })).admin.port).toBe(9644);
 });
 
-test('a number named ...Ms or ...Bytes takes units even where the schema does not say so', async () => {
+test('a number named ...Ms or ...Bytes accepts units even if the schema declares none', async () => {
   const config = await load({ yaml: 'brokers: {kafka: {idleTimeoutMs: 10m}}' });
   expect(config.brokers.find(({ name }) => name === 'kafka')?.config.idleTimeoutMs).toBe(600_000);
 });
 
-test('a secret comes from a file that a variable names', async () => {
+test('a secret can be read from a file named by an environment variable', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'robust-secret-'));
   onTestFinished(() => rm(folder, { recursive: true }));
   const file = join(folder, 'password');

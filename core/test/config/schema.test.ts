@@ -10,16 +10,16 @@ const schema = composeSchema({
   ]),
   brokers: new Map(),
 });
-// strict: an editor's validator must understand all of it
+// strict mode, because an editor's validator must understand every keyword
 const validate = new Ajv({ strictTypes: false }).compile(schema);
 
-test('the composed schema is plain draft-07, without keywords of our own', () => {
+test('the composed schema is plain draft-07, without custom keywords', () => {
   expect(JSON.stringify(schema)).not.toContain('"unit"');
   expect(validate({ data: './x', defaults: { retention: { ms: '7d' }, segment: { bytes: 4096 } } })).toBe(true);
   expect(validate({ defaults: { retention: { ms: 'a week' } } })).toBe(false);
 });
 
-test('it knows the settings of each engine by its use', () => {
+test("it selects each engine's settings by the value of use", () => {
   expect(validate({ engines: { hot: { use: 'memory', limitBytes: '1MiB' }, local: { dir: '/x' } } })).toBe(true);
   expect(validate({ engines: { hot: { use: 'memory', dir: '/x' } } })).toBe(false);
   expect(validate({ engines: { local: { limitBytes: 1 } } })).toBe(false);

@@ -39,9 +39,9 @@ test.each([
   ['bytes', '10 parsecs'],
   ['bytes', 'MiB'],
   ['bytes', '1e9'],
-] as const)('%s: %j is none', (unit, text) => expect(parseUnit(unit, text)).toBeUndefined());
+] as const)('%s: %j is invalid', (unit, text) => expect(parseUnit(unit, text)).toBeUndefined());
 
-test('what is formatted parses to the same number', () => {
+test('a formatted value parses back to the same number', () => {
   fc.assert(
     fc.property(fc.constantFrom('ms' as const, 'bytes' as const), fc.nat({ max: 2 ** 45 }), (unit, value) => {
       expect(parseUnit(unit, formatUnit(unit, value))).toBe(value);
@@ -49,7 +49,7 @@ test('what is formatted parses to the same number', () => {
   );
 });
 
-test('an editor that goes by the schema takes the texts that the server takes', () => {
+test("the schema's patterns accept the same strings as the server", () => {
   const taken = { ms: ['10m', '7D', '90 minutes', '1h 30m', 'Never'], bytes: ['128MiB', '1G', '64 mb', '1_000'] };
   const refused = { ms: ['10M', 'soon', '1,5h'], bytes: ['MiB', '1e9', '10 parsecs'] };
   for (const unit of ['ms', 'bytes'] as const) {

@@ -6,8 +6,8 @@ function header(id: number, epoch: number, sequence: number) {
   return readHeader(encodeBatch([{ timestamp: 1, key: null, value: null }], { producer: { id, epoch, sequence } }), 0);
 }
 
-describe('The fold of producers', () => {
-  it('forgets the one that has been silent for longest, and a new epoch is no silence', () => {
+describe('Producer state', () => {
+  it('evicts the longest-idle producer, and a new epoch counts as activity', () => {
     const producers = new Producers();
     for (let id = 1; id <= MAX_PRODUCERS; id++) producers.apply(header(id, 0, 0), 1);
     producers.apply(header(1, 1, 0), 2);

@@ -17,11 +17,11 @@ beforeEach(async () => {
 });
 afterEach(() => rm(root, { recursive: true }));
 
-/** Without `close` this is a crash: the clock never advances, so nothing more is written. */
+/** Never calling `close` simulates a crash: the clock does not advance, so nothing more is written. */
 const open = (path: string, check: RestoreCheck = 'copies', clock = new VirtualClock()) =>
   openDirectoryMarker(path, { check, clock });
 
-/** A start and a clean stop. @returns whether the directory was taken for a copy */
+/** Starts and stops cleanly. @returns whether the directory was detected as a copy */
 async function run(path: string, check?: RestoreCheck): Promise<boolean> {
   const marker = await open(path, check);
   await marker.close();
@@ -38,7 +38,7 @@ it('detects a copy made with cp -a, and still trusts the original', async () => 
   expect([await run(other), await run(dir)]).toEqual([true, false]);
 });
 
-it('does not take a renamed directory for a copy', async () => {
+it('does not mistake a renamed directory for a copy', async () => {
   await run(dir);
   await rename(dir, other);
   expect(await run(other)).toBe(false);
@@ -73,7 +73,7 @@ it('remains a copy across restarts until it is trusted', async () => {
   expect([marker.isCopy, await run(other)]).toEqual([false, false]);
 });
 
-it.each(['', '{"inode":', 'null', '{}'])('takes the damaged marker %j for a copy', async (text) => {
+it.each(['', '{"inode":', 'null', '{}'])('treats a directory with the damaged marker %j as a copy', async (text) => {
   await writeFile(join(dir, 'MARKER'), text);
   expect(await run(dir)).toBe(true);
 });

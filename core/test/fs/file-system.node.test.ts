@@ -26,7 +26,7 @@ describe.each([
   ['the real one', nodeFileSystem],
   ['the faulty one without a fault', faultyFileSystem(nodeFileSystem, plan)],
 ])('a file system, %s', (_name, fs) => {
-  test('writes and reads at positions, and says what is there', async () => {
+  test('writes and reads at positions, and lists files', async () => {
     const dir = await directory();
     await fs.mkdir(join(dir, 'deep', 'er'));
     await fs.mkdir(join(dir, 'deep', 'er'));
@@ -52,7 +52,7 @@ describe.each([
     expect(await fs.freeBytes(dir)).toBeGreaterThan(0);
   });
 
-  test('has a half for workers that does the same, blocking', async () => {
+  test('has an equivalent synchronous API for workers', async () => {
     const dir = await directory();
     const sync = await syncHalf(fs);
     const path = join(dir, 'a');
@@ -73,7 +73,7 @@ describe.each([
   });
 });
 
-test('a planned fault hits the operation, the path and the count it was planned for, in both halves', async () => {
+test('a planned fault matches its operation, path and count, in both the async and sync APIs', async () => {
   const dir = await directory();
   const faults = new FaultPlan();
   const fs = faultyFileSystem(nodeFileSystem, faults);
@@ -95,7 +95,7 @@ test('a planned fault hits the operation, the path and the count it was planned 
   await other.close();
 });
 
-test('a stalled operation waits until it is released, and a budget is a disk of that size', async () => {
+test('a stalled operation waits until it is released, and a budget simulates a disk of that size', async () => {
   const dir = await directory();
   const faults = new FaultPlan();
   const fs = faultyFileSystem(nodeFileSystem, faults);
@@ -121,7 +121,7 @@ test('a stalled operation waits until it is released, and a budget is a disk of 
   await file.close();
 });
 
-test('a directory is locked for one at a time: in this process, for others, and until a kill -9 at the latest', async () => {
+test('a directory lock is exclusive within and across processes, and kill -9 releases it', async () => {
   const dir = await directory();
   const lock = await lockDirectory(dir);
   await expect(lockDirectory(dir)).rejects.toMatchObject({
@@ -142,7 +142,7 @@ test('a directory is locked for one at a time: in this process, for others, and 
   await (await lockDirectory(dir)).release();
 });
 
-test('a second try in this process, by whatever path, leaves the directory locked for others', async () => {
+test('a failed second lock attempt in this process, by any path, does not release the lock', async () => {
   const dir = await directory();
   const link = join(await directory(), 'link');
   await symlink(dir, link);

@@ -9,7 +9,7 @@ let path: string;
 let calls: string[];
 let syncError: Error | undefined;
 
-// The real calls, recorded.
+// Record the calls and pass them on to the real functions.
 beforeEach(() => {
   path = join(fs.mkdtempSync(join(tmpdir(), 'macos-sync-')), 'log');
   calls = [];

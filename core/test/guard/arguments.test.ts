@@ -23,59 +23,59 @@ const code = (run: () => unknown): unknown => {
   }
 };
 
-describe('what an engine is handed', () => {
-  it.each(['a', '0', 'a.b_c-9', '...', '-', '_', 'z'.repeat(128)])('has ids such as %s', (id) => {
+describe('validation of engine arguments', () => {
+  it.each(['a', '0', 'a.b_c-9', '...', '-', '_', 'z'.repeat(128)])('accepts the id %s', (id) => {
     expect(() => checkSegmentId(id)).not.toThrow();
   });
 
   it.each(['', 'A', 'a/b', '.', '..', 'a b', 'a\n', '\na', 'ä', 'z'.repeat(129), 7, undefined, null, ['a']])(
-    'has no id such as %j',
+    'rejects the id %j',
     (id) => {
       expect(() => checkSegmentId(id)).toThrow(invalid);
     },
   );
 
-  it('has prefixes that an id may begin with', () => {
+  it('accepts only prefixes that an id can start with', () => {
     for (const prefix of ['', 'a', '.', '..', 'z'.repeat(128)]) expect(() => checkPrefix(prefix)).not.toThrow();
     for (const prefix of ['A', 'a/', 'z'.repeat(129), 7, undefined, ['']])
       expect(() => checkPrefix(prefix)).toThrow(invalid);
   });
 
-  it('has offsets from 0 to the largest', () => {
+  it('accepts offsets from 0 to MAX_OFFSET', () => {
     for (const offset of [0, 1, MAX_OFFSET]) expect(() => checkOffset(offset, 'base')).not.toThrow();
     for (const offset of [-1, 0.5, MAX_OFFSET + 1, Number.NaN, Number.POSITIVE_INFINITY, '0', undefined, null, [0]])
       expect(() => checkOffset(offset, 'base')).toThrow(invalid);
   });
 
-  it('has epochs of 31 bits', () => {
+  it('accepts 31-bit epochs', () => {
     for (const epoch of [0, 1, 2 ** 31 - 1]) expect(() => checkEpoch(epoch)).not.toThrow();
     for (const epoch of [-1, 0.5, 2 ** 31, Number.NaN, '0', undefined, [0]])
       expect(() => checkEpoch(epoch)).toThrow(invalid);
   });
 
-  it('has states of at most a MiB', () => {
+  it('accepts states of at most 1 MiB', () => {
     for (const length of [0, 1, MAX_STATE_BYTES]) expect(() => checkState(new Uint8Array(length))).not.toThrow();
     expect(() => checkState(Buffer.from('x'))).not.toThrow();
     for (const state of [new Uint8Array(MAX_STATE_BYTES + 1), 'x', undefined, [1], new ArrayBuffer(1)])
       expect(() => checkState(state)).toThrow(invalid);
   });
 
-  it('has counts from 1 to what is allowed', () => {
+  it('accepts counts from 1 to the maximum', () => {
     for (const count of [1, MAX_LIST]) expect(() => checkCount(count, 'limit', MAX_LIST)).not.toThrow();
     for (const count of [0, -1, 1.5, MAX_LIST + 1, Number.NaN, '1', undefined])
       expect(() => checkCount(count, 'limit', MAX_LIST)).toThrow(invalid);
   });
 });
 
-describe('a batch that is appended', () => {
-  it('tells the offset behind it', () => {
+describe('an appended batch', () => {
+  it('yields the next offset', () => {
     expect(checkAppendedBatch(batch(0), 0, MIB)).toBe(1);
     expect(checkAppendedBatch(batch(7, 5), 7, MIB)).toBe(12);
     expect(checkAppendedBatch(batch(2 ** 40 + 1, 2), 2 ** 40 + 1, MIB)).toBe(2 ** 40 + 3);
     expect(checkAppendedBatch(batch(0, 1, 61), 0, MIB)).toBe(1);
   });
 
-  it('is at most as large as the engine takes', () => {
+  it("must not exceed the engine's size limit", () => {
     expect(checkAppendedBatch(batch(0, 1, 500), 0, 500)).toBe(1);
     expect(code(() => checkAppendedBatch(batch(0, 1, 501), 0, 500))).toBe('BATCH_TOO_LARGE');
   });
@@ -108,26 +108,26 @@ describe('a batch that is appended', () => {
     ['with fewer records than offsets', edit(23, 1)],
     ['at another offset', batch(1)],
     ['at the same offset of another 2^32', batch(2 ** 32)],
-    // what a read would call CORRUPT must not get in
+    // a batch that a read would report as CORRUPT must not be stored
     ['of a base time that no number holds', edit(27, 2 ** 21)],
     ['of a largest time that no number holds', edit(35, -(2 ** 21) - 1)],
     ['of a producer that no number holds', edit(43, 2 ** 21)],
-  ])('is not %s', (_what, bytes) => {
+  ])('must not be %s', (_what, bytes) => {
     expect(code(() => checkAppendedBatch(bytes, 0, MIB))).toBe('BATCH_INVALID');
   });
 
-  it('may be of codec 4, and carry flags', () => {
+  it('may use codec 4 and carry flags', () => {
     expect(checkAppendedBatch(edit(22, 0x34, 8), 0, MIB)).toBe(1);
   });
 
-  it('is bytes', () => {
+  it('must be a Uint8Array', () => {
     for (const bytes of ['a batch', undefined, Array.from(batch(0))])
       expect(code(() => checkAppendedBatch(bytes as never, 0, MIB))).toBe('INVALID_ARGUMENT');
   });
 });
 
 describe('big-endian fields', () => {
-  it('are read with their sign, and without', () => {
+  it('are read as signed or unsigned', () => {
     const bytes = new Uint8Array([9, 0xff, 0xfe, 0xfd, 0xfc, 0x01, 0x02, 0x03, 0x04]);
     expect(int32At(bytes, 1)).toBe(-66052);
     expect(uint32At(bytes, 1)).toBe(0xfffefdfc);

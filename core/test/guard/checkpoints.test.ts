@@ -3,7 +3,7 @@ import { batch, guarded, openWriter, outcome } from './scripted-engine.ts';
 
 const state = new Uint8Array([1, 2, 3]);
 
-/** A writer with offsets 0 to 5 committed, whose engine keeps what it is given. */
+/** Opens a writer with offsets 0 to 5 committed, on an engine that records the checkpoints it receives. */
 async function writerThatKeeps() {
   const given = [];
   const { inner, engine } = guarded();
@@ -15,7 +15,7 @@ async function writerThatKeeps() {
   return { given, inner, writer };
 }
 
-test('a writer takes checkpoints if that of the engine does', async () => {
+test("a guarded writer supports checkpoints only if the engine's writer does", async () => {
   const { engine } = guarded();
   expect((await openWriter(engine)).checkpoint).toBeUndefined();
   const { given, writer } = await writerThatKeeps();
@@ -28,13 +28,13 @@ test.each([
   ['at no offset', { at: 1.5, state }],
   ['without a state', { at: 5 }],
   ['with a state that is too large', { at: 5, state: new Uint8Array(1024 * 1024 + 1) }],
-])('a checkpoint %s never gets to the engine', async (_what, checkpoint) => {
+])('a checkpoint %s never reaches the engine', async (_what, checkpoint) => {
   const { given, writer } = await writerThatKeeps();
   expect(await outcome(writer.checkpoint(checkpoint))).toMatchObject({ code: 'INVALID_ARGUMENT' });
   expect(given).toEqual([]);
 });
 
-test('a writer goes on after a checkpoint that failed', async () => {
+test('a writer continues after a failed checkpoint', async () => {
   const { inner, writer } = await writerThatKeeps();
   inner.answers = { checkpoint: () => Promise.reject(new Error('no')) };
   expect(await outcome(writer.checkpoint({ at: 5, state }))).toMatchObject({ code: 'WRITER_FAILED' });
@@ -47,7 +47,7 @@ test.each([
   ['one above the end', { at: 8, state }],
   ['one at no offset', { at: -1, state }],
   ['one without bytes', { at: 3, state: 'x' }],
-])('recovery does without a checkpoint that can be none: %s', async (_what, checkpoint) => {
+])('recovery ignores an invalid checkpoint: %s', async (_what, checkpoint) => {
   const corrected = [];
   const { inner, engine } = guarded({ onCorrected: (what) => corrected.push(what) });
   inner.answers = { recover: async () => ({ end: 7, checkpoint }) };

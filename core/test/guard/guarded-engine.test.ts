@@ -9,7 +9,7 @@ const empty = new Uint8Array(0);
 const creation = { base: 0, epoch: 1, config: {}, state: empty };
 const ingestion: IngestOptions = { base: 0, end: 5, epoch: 1, state: empty, uid: 'u' };
 
-describe('a guarded engine that creates', () => {
+describe('create on a guarded engine', () => {
   it.each([
     ['an id', 'a/b', creation],
     ['a base', 's', { ...creation, base: -1 }],
@@ -17,13 +17,13 @@ describe('a guarded engine that creates', () => {
     ['a state', 's', { ...creation, state: 'x' }],
     ['settings', 's', { ...creation, config: null }],
     ['settings that are a number', 's', { ...creation, config: 7 }],
-  ])('never hands on what is not %s', async (_what, id, options) => {
+  ])('does not call the engine with an invalid value for %s', async (_what, id, options) => {
     const { inner, engine } = guarded();
     inner.answers = { create: () => Promise.reject(new Error('it was called')) };
     expect(await outcome(engine.create(id, options as never))).toMatchObject(invalid);
   });
 
-  it('is not asked to when its engine does not claim to append', async () => {
+  it('is rejected if the engine lacks the append capability', async () => {
     const inner = new ScriptedEngine();
     const capabilities = { durability: 'fsync', placement: 'node', append: false, maxBatchBytes: 1024 * 1024 } as const;
     const options = { instance: 'cold', clock: new VirtualClock(), metrics: unreadMetrics };
@@ -36,7 +36,7 @@ describe('a guarded engine that creates', () => {
     ['begins below', { base: 6, committed: 7, end: 7, sealed: false }],
     ['holds something', { base: 7, committed: 7, end: 8, sealed: false }],
     ['is sealed', { base: 7, committed: 7, end: 7, sealed: true }],
-  ])('gives out no writer of a new segment that %s, and closes it', async (_what, position) => {
+  ])('rejects and closes the writer of a new segment that %s', async (_what, position) => {
     const metrics = new TestMetrics();
     const { inner, engine } = guarded({ metrics });
     inner.answers = { offsets: () => position };
@@ -45,7 +45,7 @@ describe('a guarded engine that creates', () => {
     expect(metrics.openWriters).toBe(0);
   });
 
-  it('closes a writer that cannot say where it is, and says that, whatever the close says', async () => {
+  it('closes a writer whose offsets() throws, and reports that error even if close fails too', async () => {
     const metrics = new TestMetrics();
     const { inner, engine } = guarded({ metrics });
     const closes: string[] = [];
@@ -63,7 +63,7 @@ describe('a guarded engine that creates', () => {
     expect(metrics.openWriters).toBe(0);
   });
 
-  it('closes a writer that was made while the engine closed', async () => {
+  it('closes a writer that was created while the engine was closing', async () => {
     const metrics = new TestMetrics();
     const { inner, engine } = guarded({ metrics });
     const opening = outcome(openWriter(engine));
@@ -75,18 +75,18 @@ describe('a guarded engine that creates', () => {
   });
 });
 
-describe('a guarded engine that opens a reader', () => {
+describe('openReader on a guarded engine', () => {
   it('checks the id', async () => {
     expect(await outcome(guarded().engine.openReader('A'))).toMatchObject(invalid);
   });
 
-  it('gives none out of a segment that is not sealed, and closes it', async () => {
+  it('rejects and closes a reader of an unsealed segment', async () => {
     const { inner, engine } = guarded();
     expect(await outcome(engine.openReader('s'))).toMatchObject({ code: 'IO_ERROR' });
     expect(inner.calls).toEqual(['close']);
   });
 
-  it('closes one that cannot say where it is', async () => {
+  it('closes a reader that reports invalid offsets', async () => {
     const { inner, engine } = guarded();
     inner.position = { base: 3, committed: 2, end: 2, sealed: true };
     expect(await outcome(engine.openReader('s'))).toMatchObject({ code: 'CORRUPT' });
@@ -94,8 +94,8 @@ describe('a guarded engine that opens a reader', () => {
   });
 });
 
-describe('a guarded engine that recovers', () => {
-  it('gives the end, and hands on what it was given', async () => {
+describe('recover on a guarded engine', () => {
+  it('passes its arguments on and returns the end offset', async () => {
     const { inner, engine } = guarded();
     const given: unknown[] = [];
     inner.answers = {
@@ -114,13 +114,13 @@ describe('a guarded engine that recovers', () => {
     expect(await outcome(engine.recover('s', { epoch: -1 }))).toMatchObject(invalid);
   });
 
-  it.each([-1, 0.5, Number.NaN, '3', undefined])('trusts no end of %s', async (end) => {
+  it.each([-1, 0.5, Number.NaN, '3', undefined])('rejects an end offset of %s', async (end) => {
     const { inner, engine } = guarded();
     inner.answers = { recover: async () => ({ end }) };
     expect(await outcome(engine.recover('s', { epoch: 1 }))).toMatchObject({ code: 'IO_ERROR' });
   });
 
-  it('trusts no answer that is none, and takes the end 0', async () => {
+  it('rejects a missing result and accepts the end offset 0', async () => {
     const { inner, engine } = guarded();
     inner.answers = { recover: async () => undefined };
     expect(await outcome(engine.recover('s', { epoch: 1 }))).toMatchObject({ code: 'IO_ERROR' });
@@ -129,7 +129,7 @@ describe('a guarded engine that recovers', () => {
   });
 });
 
-describe('a guarded engine that takes a segment in', () => {
+describe('ingest on a guarded engine', () => {
   const headers = (...given: Uint8Array[]) =>
     given.reduce((crc, bytes) => crc32c(bytes.subarray(0, BATCH_HEADER_BYTES), crc), 0);
 
@@ -143,19 +143,19 @@ describe('a guarded engine that takes a segment in', () => {
     ['a uid', 's', { ...ingestion, uid: 7 }],
     ['a uid with a character', 's', { ...ingestion, uid: '' }],
     ['a uid of at most 128 characters', 's', { ...ingestion, uid: 'u'.repeat(129) }],
-  ])('never hands on what has not %s', async (_what, id, options) => {
+  ])('does not call the engine without %s', async (_what, id, options) => {
     const { inner, engine } = guarded();
     inner.answers = { ingest: () => Promise.reject(new Error('it was called')) };
     expect(await outcome(engine.ingest(id, options as never, chunks()))).toMatchObject(invalid);
   });
 
-  it('takes an empty segment, and the longest uid', async () => {
+  it('accepts an empty segment and the longest uid', async () => {
     const { engine } = guarded();
     const options = { ...ingestion, end: 0, uid: 'u'.repeat(128) };
     expect(await engine.ingest('s', options, chunks())).toEqual({ bytes: 0, crc: 0 });
   });
 
-  it('passes every batch on as it is, empty chunks left out, and takes the right digest only', async () => {
+  it('passes batches on unchanged, skips empty chunks, and accepts only the correct digest', async () => {
     const { inner, engine } = guarded();
     const passed: Uint8Array[] = [];
     const given = [batch(0), batch(2, 2)];
@@ -174,7 +174,7 @@ describe('a guarded engine that takes a segment in', () => {
     }
   });
 
-  it('takes several batches in one chunk, up to the largest and up to the end', async () => {
+  it('accepts several batches in one chunk, up to the size limit and the end offset', async () => {
     const { inner, engine } = guarded();
     const given = Buffer.concat([batch(0, 2), batch(3, 2, 1024 * 1024)]);
     const crc = headers(given.subarray(0, 100), given.subarray(100));
@@ -195,10 +195,10 @@ describe('a guarded engine that takes a segment in', () => {
     ['that is cut', [batch(0).subarray(0, 99)], ingestion, 'BATCH_INVALID'],
     ['with a flipped bit', [flip(batch(0), 80)], ingestion, 'BATCH_INVALID'],
     ['that is text', ['batch'], ingestion, 'INVALID_ARGUMENT'],
-  ])('refuses a batch %s by its own name, and lets the engine see none of it', async (_what, given, options, code) => {
+  ])('rejects a batch %s with the matching code before the engine sees it', async (_what, given, options, code) => {
     const { inner, engine } = guarded();
     const passed: Uint8Array[] = [];
-    // whatever the engine makes of the failure, the caller hears what was wrong
+    // the caller gets the original error, however the engine reports the failure
     inner.answers = {
       ingest: (_id: string, _options: unknown, source: AsyncIterable<Uint8Array>) =>
         takeAll(source, passed).catch(() => Promise.reject(new Error('hm'))),
@@ -223,20 +223,20 @@ describe('a guarded engine that takes a segment in', () => {
     });
   });
 
-  it('takes the word of an engine that knows the uid already and reads nothing', async () => {
+  it('trusts the result of an engine that already has the uid and reads nothing', async () => {
     const { inner, engine } = guarded();
     inner.answers = { ingest: async () => ({ bytes: 100, crc: 5 }) };
     expect(await engine.ingest('s', ingestion, chunks(batch(0)))).toEqual({ bytes: 100, crc: 5 });
   });
 
-  it('gives the failure of the engine when the source is fine', async () => {
+  it("returns the engine's error if the source is fine", async () => {
     const { inner, engine } = guarded();
     inner.answers = { ingest: () => Promise.reject(new StorageError('DISK_FULL', 'no room')) };
     expect(await outcome(engine.ingest('s', ingestion, chunks(batch(0))))).toMatchObject({ code: 'DISK_FULL' });
   });
 
   it.each([undefined, null, { bytes: -1, crc: 0 }, { bytes: 0.5, crc: 0 }, { bytes: 0, crc: -1 }, { bytes: 0 }])(
-    'trusts no answer of %j to an ingest that it knows already',
+    'rejects the result %j for a repeated ingest',
     async (said) => {
       const { inner, engine } = guarded();
       inner.answers = { ingest: async () => said };
@@ -245,12 +245,12 @@ describe('a guarded engine that takes a segment in', () => {
   );
 });
 
-describe('a guarded engine that says what exists', () => {
+describe('a guarded engine that implements existing()', () => {
   const held = { uid: 'u', bytes: 100, crc: 5 };
   const taken = { code: 'SEGMENT_EXISTS', outcome: 'none' };
   const never = () => Promise.reject(new Error('it was asked'));
 
-  it('is asked for free ids only, and for no copy twice', async () => {
+  it('is called only for unused ids, and never twice for the same copy', async () => {
     const { inner, engine } = guarded({}, { existing: async () => held, create: never, ingest: never });
     expect(await outcome(engine.create('s', creation))).toMatchObject(taken);
     expect(await engine.ingest('s', ingestion, chunks(batch(0)))).toEqual({ bytes: 100, crc: 5 });
@@ -259,7 +259,7 @@ describe('a guarded engine that says what exists', () => {
     expect(await outcome(engine.ingest('s', ingestion, chunks(batch(0))))).toMatchObject(taken);
   });
 
-  it('makes one segment of an id at a time, and is asked again when it finds that one exists', async () => {
+  it('creates segments with the same id one at a time, and rechecks after SEGMENT_EXISTS', async () => {
     const made = [];
     const steps = [];
     const { engine } = guarded(
@@ -279,7 +279,7 @@ describe('a guarded engine that says what exists', () => {
     expect(steps).toEqual(['u']);
   });
 
-  it('goes on after one that failed', async () => {
+  it('continues after a failed ingest', async () => {
     const { inner, engine } = guarded({}, { existing: async () => undefined, ingest: never });
     expect(await outcome(engine.ingest('s', ingestion, chunks()))).toMatchObject({ code: 'IO_ERROR' });
     inner.answers = { existing: async () => undefined };
@@ -287,8 +287,8 @@ describe('a guarded engine that says what exists', () => {
   });
 });
 
-describe('a guarded engine that lists', () => {
-  it('gives what lies behind the prefix and after the last page', async () => {
+describe('list on a guarded engine', () => {
+  it('returns the ids that match the prefix and follow the previous page', async () => {
     const { inner, engine } = guarded();
     inner.listed = ['a-2', 'a-3'];
     expect(await engine.list({ prefix: 'a-', after: 'a-1', limit: 2 })).toEqual(['a-2', 'a-3']);
@@ -307,7 +307,7 @@ describe('a guarded engine that lists', () => {
     expect(await outcome(guarded().engine.list(options as never))).toMatchObject(invalid);
   });
 
-  it.each([[['a-1']], [['a-0']], [[7]], [[null]]])('trusts no %j after a-1', async (listed) => {
+  it.each([[['a-1']], [['a-0']], [[7]], [[null]]])('rejects the result %j after a-1', async (listed) => {
     const { inner, engine } = guarded();
     inner.listed = listed;
     expect(await outcome(engine.list({ prefix: 'a-', after: 'a-1', limit: 3 }))).toMatchObject({ code: 'IO_ERROR' });
@@ -315,7 +315,7 @@ describe('a guarded engine that lists', () => {
 });
 
 describe('a guarded engine', () => {
-  it('passes a deletion on, by a right id only', async () => {
+  it('passes on a deletion with a valid id', async () => {
     const { inner, engine } = guarded();
     const deleted: unknown[] = [];
     inner.answers = { delete: async (...all: unknown[]) => void deleted.push(...all) };
@@ -323,7 +323,7 @@ describe('a guarded engine', () => {
     expect(deleted).toEqual(['s']);
   });
 
-  it('does its housekeeping within a budget, and needs none', async () => {
+  it('passes the budget to maintain, which is optional', async () => {
     const { inner, engine } = guarded();
     const { signal } = new AbortController();
     await engine.maintain?.({ requestBudget: 0, signal });
@@ -335,7 +335,7 @@ describe('a guarded engine', () => {
       expect(await outcome(engine.maintain?.({ requestBudget, signal } as never))).toMatchObject(invalid);
   });
 
-  it('says CLOSED to everything once it is, and closes once', async () => {
+  it('rejects every call with CLOSED after closing, and closes only once', async () => {
     const { inner, engine } = guarded();
     const { signal } = new AbortController();
     inner.position = { base: 0, committed: 5, end: 5, sealed: true };
@@ -359,7 +359,7 @@ describe('a guarded engine', () => {
       expect(await outcome(call())).toMatchObject({ code: 'CLOSED', outcome: 'none' });
   });
 
-  it('settles what its writers wait for even when the engine fails to close', async () => {
+  it('settles pending appends even if the engine fails to close', async () => {
     const metrics = new TestMetrics();
     const { inner, engine, clock } = guarded({ metrics });
     const writer = await openWriter(engine);
@@ -378,7 +378,7 @@ describe('a guarded engine', () => {
     expect(metrics.inFlightBytes).toBe(0);
   });
 
-  it('counts failures by code, those of its own finding too, and leaves a typed error what it is', async () => {
+  it('counts errors by code, including those the guard detects, and passes typed errors through', async () => {
     const metrics = new TestMetrics();
     const { inner, engine } = guarded({ metrics });
     const typed = new StorageError('SEGMENT_LOST', 'gone');

@@ -5,7 +5,7 @@ import { batch, guarded, openWriter, outcome, TestMetrics } from './scripted-eng
 const corrupt = { code: 'CORRUPT' };
 
 describe('a guarded reader', () => {
-  it('passes on what is whole, in order and committed', async () => {
+  it('returns batches that are intact, in order and committed', async () => {
     const { inner, engine } = guarded();
     inner.position = { base: 0, committed: 5, end: 5, sealed: true };
     const reader = await engine.openReader('s');
@@ -22,7 +22,7 @@ describe('a guarded reader', () => {
     ['a batch past committed', [batch(3), batch(4), batch(5)], 3],
     ['a batch that is not of this segment', [batch(7)], 3],
     ['nothing where something is committed', [], 3],
-  ])('says CORRUPT, with segment and position, for %s', async (_what, stored, from) => {
+  ])('reports CORRUPT with the segment and position for %s', async (_what, stored, from) => {
     const { inner, engine } = guarded();
     inner.position = { base: 0, committed: 5, end: 5, sealed: true };
     const reader = await engine.openReader('s-77');
@@ -32,7 +32,7 @@ describe('a guarded reader', () => {
     await expect(read).rejects.toMatchObject({ ...corrupt, where: expect.stringContaining('s-77') });
   });
 
-  it('knows that an appended segment has no holes, and that an ingested one may', async () => {
+  it('allows offset gaps in an ingested segment but not in an appended one', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     inner.position = { base: 0, committed: 9, end: 9, sealed: true };
@@ -45,7 +45,7 @@ describe('a guarded reader', () => {
     await expect(writer.read(6, { maxBytes: 1 })).rejects.toMatchObject(corrupt);
   });
 
-  it('never lets committed go back, nor a sealed segment change', async () => {
+  it('throws if committed decreases or a sealed segment is inconsistent', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     inner.position = { base: 0, committed: 5, end: 6, sealed: false };
@@ -56,7 +56,7 @@ describe('a guarded reader', () => {
     expect(() => writer.offsets()).toThrow(/sealed/);
   });
 
-  it('refuses offsets out of range with the range, and arguments that are none', async () => {
+  it('rejects out-of-range offsets with the valid range, and invalid arguments', async () => {
     const { inner, engine } = guarded();
     inner.position = { base: 10, committed: 15, end: 15, sealed: true };
     const reader = await engine.openReader('s');
@@ -77,7 +77,7 @@ describe('a guarded reader', () => {
   });
 });
 
-describe('what a guarded reader is told of itself', () => {
+describe('the result of offsets() on a guarded reader', () => {
   const sound = { base: 2, committed: 5, end: 7, sealed: false };
   const told = async (...positions: readonly unknown[]) => {
     const { inner, engine } = guarded();
@@ -90,7 +90,7 @@ describe('what a guarded reader is told of itself', () => {
     return said;
   };
 
-  it('is passed on when it is sound', async () => {
+  it('is passed on if it is valid', async () => {
     expect(await told(sound)).toBe(sound);
     const empty = { base: 2, committed: 2, end: 2, sealed: true };
     expect(await told(empty, empty)).toBe(empty);
@@ -135,7 +135,7 @@ describe('what a guarded reader is told of itself', () => {
   });
 });
 
-describe('a guarded reader that reads', () => {
+describe('read on a guarded reader', () => {
   const open = async (position = { base: 0, committed: 5, end: 5, sealed: true }) => {
     const metrics = new TestMetrics();
     const scripted = guarded({ metrics });
@@ -143,7 +143,7 @@ describe('a guarded reader that reads', () => {
     return { ...scripted, metrics, reader: await scripted.engine.openReader('s') };
   };
 
-  it('hands on what it was asked, and counts the bytes', async () => {
+  it('passes its arguments on and counts the bytes', async () => {
     const { inner, reader, metrics } = await open();
     const given: unknown[] = [];
     inner.answers = {
@@ -158,7 +158,7 @@ describe('a guarded reader that reads', () => {
     expect(metrics.counters.get('robust_engine_read_bytes_total')?.value).toBe(100);
   });
 
-  it('gives what lies before a wrong CRC, and says CORRUPT at the batch itself', async () => {
+  it('returns the batches before a bad CRC, and reports CORRUPT at the bad batch', async () => {
     const { inner, reader } = await open();
     inner.stored = { bytes: Buffer.concat([batch(0), batch(1, 2), flip(batch(3), 90), batch(4)]), next: 5 };
     expect(await reader.read(0, { maxBytes: 9999 })).toEqual({
@@ -181,19 +181,19 @@ describe('a guarded reader that reads', () => {
     ['an offset below all', { bytes: batch(-(2 ** 40)), next: 1 }],
     ['a batch across the end', { bytes: batch(4, 2), next: 6 }],
     ['a batch of format 1', { bytes: format1(batch(0)), next: 1 }],
-  ])('says CORRUPT for %s', async (_what, answer) => {
+  ])('reports CORRUPT for %s', async (_what, answer) => {
     const { inner, reader } = await open();
     inner.answers = { read: async () => answer };
     await expect(reader.read(0, { maxBytes: 9999 })).rejects.toMatchObject(corrupt);
   });
 
-  it('says CORRUPT for batches that overlap', async () => {
+  it('reports CORRUPT for overlapping batches', async () => {
     const { inner, reader } = await open();
     inner.stored = { bytes: Buffer.concat([batch(0, 3), batch(2)]), next: 3 };
     await expect(reader.read(0, { maxBytes: 9999 })).rejects.toMatchObject(corrupt);
   });
 
-  it('takes the whole batch that holds the offset, and no batch below the segment', async () => {
+  it("accepts the whole batch that contains the offset, but none below the segment's base", async () => {
     const { inner, reader } = await open({ base: 2, committed: 5, end: 5, sealed: true });
     inner.stored = { bytes: batch(2, 3), next: 5 };
     expect((await reader.read(4, { maxBytes: 1 })).next).toBe(5);
@@ -201,7 +201,7 @@ describe('a guarded reader that reads', () => {
     await expect(reader.read(4, { maxBytes: 1 })).rejects.toMatchObject(corrupt);
   });
 
-  it('gives nothing at the end, and stays there', async () => {
+  it('returns nothing at the end and does not advance', async () => {
     const { inner, reader } = await open();
     inner.stored = { bytes: new Uint8Array(0), next: 5 };
     expect((await reader.read(5, { maxBytes: 1 })).next).toBe(5);
@@ -209,7 +209,7 @@ describe('a guarded reader that reads', () => {
     await expect(reader.read(5, { maxBytes: 1 })).rejects.toMatchObject(corrupt);
   });
 
-  it('sees what was committed while it read', async () => {
+  it('accepts records committed during the read', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const answer = later<unknown>();
@@ -226,7 +226,7 @@ describe('a guarded reader that reads', () => {
     expect((await atEnd).next).toBe(1);
   });
 
-  it('does not call what was committed while it read damaged when it is closed before the answer', async () => {
+  it('accepts records committed during the read even if the reader is closed first', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const answer = later<unknown>();
@@ -238,7 +238,7 @@ describe('a guarded reader that reads', () => {
     expect((await read).next).toBe(1);
   });
 
-  it('sees nothing past what is committed in an open segment', async () => {
+  it('rejects uncommitted batches from an open segment', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     inner.position = { base: 0, committed: 1, end: 2, sealed: false };
@@ -246,7 +246,7 @@ describe('a guarded reader that reads', () => {
     await expect(writer.read(0, { maxBytes: 9999 })).rejects.toMatchObject(corrupt);
   });
 
-  it.each([true, false])('does not go round in circles (sealed: %s)', async (sealed) => {
+  it.each([true, false])('rejects a read that makes no progress (sealed: %s)', async (sealed) => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     inner.position = { base: 0, committed: 5, end: 5, sealed };
@@ -255,7 +255,7 @@ describe('a guarded reader that reads', () => {
     await expect(reader.read(3, { maxBytes: 9999 })).rejects.toMatchObject(corrupt);
   });
 
-  it('knows where a sealed segment begins when it is closed before the answer', async () => {
+  it("checks a sealed segment's base even if the reader is closed during the read", async () => {
     const { inner, reader } = await open({ base: 2, committed: 5, end: 5, sealed: true });
     inner.answers = { read: async () => ({ bytes: batch(1, 4), next: 5 }) };
     const read = outcome(reader.read(4, { maxBytes: 9999 }));
@@ -263,7 +263,7 @@ describe('a guarded reader that reads', () => {
     expect(await read).toMatchObject(corrupt);
   });
 
-  it('still checks a sealed segment when it is closed before the answer', async () => {
+  it("checks a sealed segment's end even if the reader is closed during the read", async () => {
     const { inner, reader } = await open();
     const answer = later<unknown>();
     inner.answers = { read: () => answer.promise };
@@ -278,7 +278,7 @@ describe('a guarded reader that reads', () => {
     expect(await past).toMatchObject(corrupt);
   });
 
-  it('types what the engine throws, and what it rejects with', async () => {
+  it("converts the engine's exceptions and rejections to typed errors", async () => {
     const { inner, reader } = await open();
     const bug = () => {
       throw new TypeError('a bug');
@@ -292,7 +292,7 @@ describe('a guarded reader that reads', () => {
     expect(await outcome(reader.read(0, { maxBytes: 1 }))).toMatchObject({ code: 'IO_ERROR' });
   });
 
-  it('closes once, and rejects rather than throws when the engine does', async () => {
+  it("closes once, and rejects instead of throwing if the engine's close throws", async () => {
     const { inner, reader } = await open();
     inner.answers = {
       close: () => {
@@ -319,7 +319,7 @@ describe('the state of a segment', () => {
     await expect(writer.state()).rejects.toMatchObject(corrupt);
   });
 
-  it('is given as it is, up to a MiB', async () => {
+  it('is returned unchanged, up to 1 MiB', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const state = new Uint8Array(MAX_STATE_BYTES);
@@ -345,18 +345,18 @@ describe('the offset for a timestamp', () => {
     expect(await ask(offset)).toMatchObject(corrupt);
   });
 
-  it('may be asked for times before 1970', async () => {
+  it('may be requested for times before 1970', async () => {
     expect(await ask(2, -5)).toBe(2);
   });
 });
 
 describe('a guarded engine', () => {
-  it.each(['', 'A', 'a/b', '..', 'a'.repeat(129), 'ä'])('refuses %j as a segment id', async (id) => {
+  it.each(['', 'A', 'a/b', '..', 'a'.repeat(129), 'ä'])('rejects %j as a segment id', async (id) => {
     const { engine } = guarded();
     await expect(engine.delete(id)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', outcome: 'none' });
   });
 
-  it('makes a typed error of whatever an engine throws', async () => {
+  it('converts anything an engine throws to a typed error', async () => {
     const { engine } = guarded();
     await expect(engine.delete('s')).rejects.toMatchObject({
       code: 'IO_ERROR',
@@ -371,20 +371,20 @@ describe('a guarded engine', () => {
     ['outside the prefix', ['b-1']],
     ['more than asked for', ['a-1', 'a-2', 'a-3', 'a-4']],
     ['not a list', 'a-1'],
-  ])('trusts no list that is %s', async (_what, listed) => {
+  ])('rejects a listing that is %s', async (_what, listed) => {
     const { inner, engine } = guarded();
     inner.listed = listed;
     await expect(engine.list({ prefix: 'a-', limit: 3 })).rejects.toMatchObject({ code: 'IO_ERROR' });
   });
 
-  it('checks what is ingested, and that the engine says the same of it', async () => {
+  it('validates ingest options', async () => {
     const { engine } = guarded();
     const state = new Uint8Array(0);
     const options = { base: 0, end: 5, epoch: 1, state, uid: 'u' };
     async function* chunks(...given: Uint8Array[]) {
       yield* given;
     }
-    // the scripted engine reads nothing, so nothing can be said about its answer
+    // the scripted engine reads no batches, so its result cannot be verified
     expect(await engine.ingest('s', options, chunks(batch(0)))).toEqual({ bytes: 0, crc: 0 });
     await expect(engine.ingest('s', { ...options, end: -1 }, chunks())).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
@@ -405,7 +405,6 @@ function format1(bytes: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** A promise that the test resolves. */
 function later<T>(): { readonly promise: Promise<T>; resolve(value: T): void } {
   let resolve = (_: T): void => {};
   const promise = new Promise<T>((settle) => {

@@ -6,7 +6,7 @@ const none = (code: string) => ({ code, outcome: 'none' });
 const unknown = (code: string) => ({ code, outcome: 'unknown' });
 
 describe('a guarded writer', () => {
-  it('settles appends in the order of the calls, whatever order the engine settles in, and tells of it once', async () => {
+  it('settles appends in call order even if the engine does not, and reports the reordering once', async () => {
     const told: string[] = [];
     const { inner, engine } = guarded({ onCorrected: (what, where) => void told.push(`${where}: ${what}`) });
     const writer = await openWriter(engine);
@@ -24,13 +24,13 @@ describe('a guarded writer', () => {
     expect(told).toEqual(['segment s-1 of hot: an append was acknowledged before an earlier one']);
   });
 
-  it('fails everything in flight behind a failed append, and refuses later ones without touching the engine', async () => {
+  it('fails all in-flight appends after a failed one, and rejects later ones without calling the engine', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const first = outcome(writer.append([batch(0)], { base: 0 }));
     const second = outcome(writer.append([batch(1)], { base: 1 }));
     const third = outcome(writer.append([batch(2)], { base: 2 }));
-    inner.appends[1]?.succeed(); // too late: the one in front fails
+    inner.appends[1]?.succeed(); // too late: the earlier append fails
     inner.appends[2]?.fail(new Error('gone'));
     inner.appends[0]?.fail(Object.assign(new Error('EIO'), { errno: -5, code: 'EIO' }));
     expect(await first).toMatchObject(unknown('IO_ERROR'));
@@ -42,7 +42,7 @@ describe('a guarded writer', () => {
     expect(inner.appends.length).toBe(3);
   });
 
-  it('does not wait for ever for an engine that never lets go of what is behind a failed append', async () => {
+  it('times out if the engine never settles the appends after a failed one', async () => {
     const { inner, engine, clock } = guarded();
     const writer = await openWriter(engine);
     const first = outcome(writer.append([batch(0)], { base: 0 }));
@@ -55,7 +55,7 @@ describe('a guarded writer', () => {
     expect(await outcome(writer.append([batch(1)], { base: 1 }))).toMatchObject(none('FENCED'));
   });
 
-  it('goes on after a refusal, at the base that was refused', async () => {
+  it('continues at the same base after a refusal', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const refused = outcome(writer.append([batch(0)], { base: 0 }));
@@ -69,7 +69,7 @@ describe('a guarded writer', () => {
     expect(await again).toEqual({ next: 1 });
   });
 
-  it('fails a writer whose engine takes an append behind one that it refused', async () => {
+  it('fails if the engine accepts an append after one that it refused', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const refused = outcome(writer.append([batch(0)], { base: 0 }));
@@ -80,7 +80,7 @@ describe('a guarded writer', () => {
     expect(await behind).toMatchObject(unknown('WRITER_FAILED'));
   });
 
-  it('fails a writer whose engine acknowledges another end than was appended', async () => {
+  it('fails if the engine acknowledges the wrong end offset', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const append = outcome(writer.append([batch(0, 3)], { base: 0 }));
@@ -98,7 +98,7 @@ describe('a guarded writer', () => {
     ['a batch that is too large', [batch(0, 1, 1024 * 1024 + 1)], { base: 0 }, 'BATCH_TOO_LARGE'],
     ['too much at once', [0, 1, 2].map((base) => batch(base, 1, 1024 * 1024)), { base: 0 }, 'BATCH_TOO_LARGE'],
     ['bytes too few for a header', [new Uint8Array(3)], { base: 0 }, 'BATCH_INVALID'],
-  ] as const)('refuses %s, and takes the next right one', async (_what, batches, options, code) => {
+  ] as const)('rejects %s and accepts the next valid append', async (_what, batches, options, code) => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     expect(await outcome(writer.append(batches, options))).toMatchObject(none(code));
@@ -116,7 +116,7 @@ describe('a guarded writer', () => {
     expect(inner.appends.length).toBe(0);
   });
 
-  it('only stops the wait when an append is aborted after it was dispatched', async () => {
+  it('stops only the wait when an append is aborted after dispatch', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const abort = new AbortController();
@@ -129,7 +129,7 @@ describe('a guarded writer', () => {
     expect(await second).toEqual({ next: 2 });
   });
 
-  it('refuses an append without credit, and takes it once ready() has resolved', async () => {
+  it('rejects an append without credit, and accepts it once ready() has resolved', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     let give = (): void => {};
@@ -146,7 +146,7 @@ describe('a guarded writer', () => {
     expect(await append).toEqual({ next: 1 });
   });
 
-  it('says that it was fenced, and not that it has no credit, when the engine says so for want of credit', async () => {
+  it('reports FENCED instead of BACKPRESSURE if the engine rejects ready() with FENCED', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     inner.credit = Promise.reject(new StorageError('FENCED', 'a higher epoch', { outcome: 'none' }));
@@ -156,7 +156,7 @@ describe('a guarded writer', () => {
     expect(inner.appends.length).toBe(0);
   });
 
-  it('flushes when every append so far has settled', async () => {
+  it('resolves a flush after all earlier appends have settled', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const order: string[] = [];
@@ -168,7 +168,7 @@ describe('a guarded writer', () => {
     expect(order).toEqual(['append', 'flush']);
   });
 
-  it('refuses appends from the call of seal on, seals once, and knows a wrong end', async () => {
+  it('rejects appends once seal is called, seals once, and detects a wrong end offset', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const append = writer.append([batch(0)], { base: 0 });
@@ -187,7 +187,7 @@ describe('a guarded writer', () => {
     expect(await outcome(wrong.seal())).toMatchObject({ code: 'IO_ERROR' });
   });
 
-  it('lets a seal that was refused for want of room be asked again', async () => {
+  it('allows retrying a seal that failed with DISK_FULL', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     inner.sealedAt = new StorageError('DISK_FULL', 'no room for the footer');
@@ -196,7 +196,7 @@ describe('a guarded writer', () => {
     expect(await writer.seal()).toEqual({ end: 0 });
   });
 
-  it('takes CLOSED for an append that was dispatched as unknown, whatever the engine says of it', async () => {
+  it('reports an unknown outcome for a dispatched append that fails with CLOSED, whatever the engine reports', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const first = outcome(writer.append([batch(0)], { base: 0 }));
@@ -207,12 +207,12 @@ describe('a guarded writer', () => {
     expect(closed.outcome).toBe('none');
     expect(await first).toMatchObject({ ...unknown('CLOSED'), cause: closed });
     expect(await second).toMatchObject(unknown('WRITER_FAILED'));
-    // nothing is known of what it holds: the next one is not given to it
+    // the writer's contents are unknown, so the next append does not reach the engine
     expect(await outcome(writer.append([batch(0)], { base: 0 }))).toMatchObject(none('WRITER_FAILED'));
     expect(inner.appends.length).toBe(2);
   });
 
-  it('settles everything when the engine closes, even what the engine leaves in the air', async () => {
+  it('settles all appends when the engine closes, even those the engine leaves pending', async () => {
     const { inner, engine, clock } = guarded();
     const writer = await openWriter(engine);
     const append = outcome(writer.append([batch(0)], { base: 0 }));

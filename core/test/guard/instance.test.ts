@@ -17,7 +17,7 @@ import { describe, expect, it } from 'vitest';
 import { ScriptedEngine } from './scripted-engine.ts';
 
 describe('opening an engine instance', () => {
-  it('remembers the medium, and opens it again', async () => {
+  it('records the incarnation and reopens it', async () => {
     const world = newWorld();
     const engine = new ScriptedEngine();
     await (await openInstance(define(engine), world)).close();
@@ -28,7 +28,7 @@ describe('opening an engine instance', () => {
     expect((await world.meta.get('instances/hot'))?.revision).toBe(1);
   });
 
-  it('refuses another medium under a known name, and closes what it opened', async () => {
+  it('rejects a different incarnation under a known name, and closes the engine', async () => {
     const world = newWorld();
     await openInstance(define(new ScriptedEngine()), world);
     const wiped = new ScriptedEngine();
@@ -40,7 +40,7 @@ describe('opening an engine instance', () => {
     expect(wiped.closes).toBe(1);
   });
 
-  it('refuses another engine under a known name', async () => {
+  it('rejects a different engine under a known name', async () => {
     const world = newWorld();
     await openInstance(define(new ScriptedEngine()), world);
     await expect(openInstance({ ...define(new ScriptedEngine()), name: 'other' }, world)).rejects.toMatchObject({
@@ -48,14 +48,14 @@ describe('opening an engine instance', () => {
     });
   });
 
-  it('refuses another engine under a known name even when neither promises anything past its process', async () => {
+  it('rejects a different engine under a known name even if neither is durable', async () => {
     const world = newWorld();
     await openInstance(define(new ScriptedEngine(), 'none'), world);
     const other = { ...define(new ScriptedEngine(), 'none'), name: 'other' };
     await expect(openInstance(other, world)).rejects.toMatchObject({ code: 'INSTANCE_CHANGED' });
   });
 
-  it('takes a new medium as given when the engine promises nothing past its process', async () => {
+  it('accepts a new incarnation if the engine is not durable', async () => {
     const world = newWorld();
     const first = new ScriptedEngine();
     const second = new ScriptedEngine();
@@ -65,18 +65,18 @@ describe('opening an engine instance', () => {
     expect((await world.meta.get('instances/hot'))?.revision).toBe(2);
   });
 
-  it('refuses a damaged row', async () => {
+  it('rejects a damaged row', async () => {
     const world = newWorld();
     await world.meta.commit({ id: 'x', puts: [{ key: 'instances/hot', value: new Uint8Array([1, 2]) }] });
     await expect(openInstance(define(new ScriptedEngine()), world)).rejects.toMatchObject({ code: 'CORRUPT' });
   });
 
-  it.each([ENGINE_API_VERSION + 0.1, 0, 1])('refuses a contract of version %s', async (apiVersion) => {
+  it.each([ENGINE_API_VERSION + 0.1, 0, 1])('rejects API version %s', async (apiVersion) => {
     const definition = { ...define(new ScriptedEngine()), apiVersion };
     await expect(openInstance(definition, newWorld())).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
   });
 
-  it('tells what an engine reports about its health', async () => {
+  it("exposes the engine's health reports", async () => {
     let report = (_: { status: 'full'; detail: string }): void => {};
     const definition: EngineDefinition = {
       ...define(new ScriptedEngine()),
@@ -93,7 +93,7 @@ describe('opening an engine instance', () => {
     expect(instance.health).toEqual({ status: 'full', detail: 'the disk' });
   });
 
-  it('gives the engine a part of Meta of its own', async () => {
+  it('gives the engine its own namespace in Meta', async () => {
     const world = newWorld();
     await openInstance(
       {
@@ -129,18 +129,15 @@ describe('opening an engine instance', () => {
     expect((await world.meta.list({ prefix: 'engines/' })).entries).toEqual([]);
   });
 
-  it.each([1024 * 1024 - 1, 0, Number.NaN, 2 ** 60])(
-    'refuses an engine that takes batches of %s bytes',
-    async (bytes) => {
-      const definition = define(new ScriptedEngine());
-      const capabilities = { ...definition.capabilities, maxBatchBytes: bytes };
-      await expect(openInstance({ ...definition, capabilities }, newWorld())).rejects.toMatchObject({
-        code: 'NOT_SUPPORTED',
-      });
-    },
-  );
+  it.each([1024 * 1024 - 1, 0, Number.NaN, 2 ** 60])('rejects an engine whose maxBatchBytes is %s', async (bytes) => {
+    const definition = define(new ScriptedEngine());
+    const capabilities = { ...definition.capabilities, maxBatchBytes: bytes };
+    await expect(openInstance({ ...definition, capabilities }, newWorld())).rejects.toMatchObject({
+      code: 'NOT_SUPPORTED',
+    });
+  });
 
-  it('takes an engine of the smallest batches that are allowed, and tells its claims', async () => {
+  it('accepts the smallest allowed maxBatchBytes, and exposes the capabilities', async () => {
     const definition = define(new ScriptedEngine());
     const instance = await openInstance(definition, newWorld());
     expect(instance.capabilities).toBe(definition.capabilities);
@@ -150,7 +147,7 @@ describe('opening an engine instance', () => {
   it.each([
     ['an error', new Error('no disk'), 'no disk'],
     ['a text', 'no disk', 'no disk'],
-  ])('types %s of an engine that does not open', async (_what, thrown, said) => {
+  ])('converts %s thrown by open to a typed error', async (_what, thrown, said) => {
     const open = openInstance({ ...define(new ScriptedEngine()), open: () => Promise.reject(thrown) }, newWorld());
     await expect(open).rejects.toMatchObject({
       code: 'IO_ERROR',
@@ -160,25 +157,25 @@ describe('opening an engine instance', () => {
     });
   });
 
-  it('leaves a typed error of an engine that does not open as it is', async () => {
+  it('passes a typed error from open through', async () => {
     const thrown = new StorageError('DIRECTORY_LOCKED', 'taken');
     const open = openInstance({ ...define(new ScriptedEngine()), open: () => Promise.reject(thrown) }, newWorld());
     await expect(open).rejects.toBe(thrown);
   });
 
-  it.each(['', undefined, 7])('refuses an engine whose medium has the name %s, and closes it', async (incarnation) => {
+  it.each(['', undefined, 7])('rejects and closes an engine whose incarnation is %s', async (incarnation) => {
     const nameless = new ScriptedEngine();
     nameless.incarnation = incarnation as string;
     await expect(openInstance(define(nameless), newWorld())).rejects.toMatchObject({ code: 'IO_ERROR' });
     expect(nameless.closes).toBe(1);
   });
 
-  it('refuses an engine that is none', async () => {
+  it('rejects an open that returns no engine', async () => {
     const open = openInstance({ ...define(new ScriptedEngine()), open: async () => undefined as never }, newWorld());
     await expect(open).rejects.toMatchObject({ code: 'IO_ERROR' });
   });
 
-  it('says that the medium is another one even when the engine does not close', async () => {
+  it('reports a changed incarnation even if the engine fails to close', async () => {
     const world = newWorld();
     await openInstance(define(new ScriptedEngine()), world);
     const wiped = new ScriptedEngine();
@@ -187,14 +184,14 @@ describe('opening an engine instance', () => {
     await expect(openInstance(define(wiped), world)).rejects.toMatchObject({ code: 'INSTANCE_CHANGED' });
   });
 
-  it.each(['{}', '{"use":7,"incarnation":"x"}', '{"use":"scripted"}'])('refuses the row %s', async (json) => {
+  it.each(['{}', '{"use":7,"incarnation":"x"}', '{"use":"scripted"}'])('rejects the row %s', async (json) => {
     const world = newWorld();
     const value = Buffer.concat([Buffer.from([0x52, 0x4d, 1, 0x49]), Buffer.from(json)]);
     await world.meta.commit({ id: 'x', puts: [{ key: 'instances/hot', value }] });
     await expect(openInstance(define(new ScriptedEngine()), world)).rejects.toMatchObject({ code: 'CORRUPT' });
   });
 
-  it('judges again when another node wrote the row meanwhile', async () => {
+  it('rechecks if another node wrote the row concurrently', async () => {
     for (const [other, ends] of [
       ['scripted-1', 'ok'],
       ['another', 'INSTANCE_CHANGED'],
@@ -225,7 +222,7 @@ describe('opening an engine instance', () => {
     }
   });
 
-  it('tells of health to each who listens, and logs when the status changes, and now and then when the reason does', async () => {
+  it('logs health status changes immediately, and detail changes at a limited rate', async () => {
     const logged: unknown[] = [];
     const world = newWorld();
     const note = (fields: object): void => void logged.push(fields);
@@ -267,7 +264,7 @@ describe('opening an engine instance', () => {
     await expect(ctx?.lock('x')).rejects.toThrow('no directories here');
   });
 
-  it('locks real directories unless it is told otherwise', async () => {
+  it('locks real directories by default', async () => {
     const dir = await mkdtemp(join(tmpdir(), 'robust-instance-'));
     try {
       const { lock: _, ...world } = newWorld();
@@ -287,7 +284,7 @@ describe('opening an engine instance', () => {
     }
   });
 
-  it('pages through its own part of Meta only', async () => {
+  it('lists only its own namespace in Meta', async () => {
     const world = newWorld();
     const value = new Uint8Array([1]);
     await world.meta.commit({ id: 'x', puts: ['engines/hot2/a', 'engines/ho/b'].map((key) => ({ key, value })) });
@@ -323,7 +320,7 @@ function newWorld(): OpenInstanceOptions & { readonly clock: VirtualClock } {
     instance: 'hot',
     dir: '',
     config: {},
-    fs: {} as OpenInstanceOptions['fs'], // never touched here
+    fs: {} as OpenInstanceOptions['fs'], // unused in these tests
     lock: () => Promise.reject(new Error('no directories here')),
     clock: new VirtualClock(),
     random: new SeededRandom(7),

@@ -15,7 +15,7 @@ import {
 } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 
-/** A batch of `records` records whose bytes nobody decodes. */
+/** Builds a batch with a valid header for `records` records and a filler body that is never decoded. */
 export function batch(base: number, records = 1, size = 100, maxTimestamp = 1000): Uint8Array {
   const bytes = new Uint8Array(Math.max(size, BATCH_HEADER_BYTES));
   const view = new DataView(bytes.buffer);
@@ -41,7 +41,7 @@ export interface PendingAppend {
   fail(error: unknown): void;
 }
 
-/** An engine that does nothing but what the test tells it to. */
+/** An engine whose behaviour is fully controlled by the test. */
 export class ScriptedEngine implements StorageEngine {
   incarnation = 'scripted-1';
   readonly appends: PendingAppend[] = [];
@@ -52,7 +52,7 @@ export class ScriptedEngine implements StorageEngine {
   listed: unknown = [];
   closes = 0;
   calls: string[] = [];
-  /** What a test puts here answers in place of the method of that name, of the engine, of a writer or of a reader. */
+  /** Overrides, by name, for methods of the engine, its writers and its readers. */
   answers: Readonly<Record<string, (...given: never[]) => unknown>> = {};
 
   async create(_id: string, options: { base: number }): Promise<SegmentWriter> {
@@ -72,7 +72,7 @@ export class ScriptedEngine implements StorageEngine {
     throw new Error('a foreign one');
   }
   async list(): Promise<string[]> {
-    return this.listed as string[]; // the guard must not trust it
+    return this.listed as string[]; // may be invalid on purpose, to test the guard
   }
   async close(): Promise<void> {
     this.closes++;
@@ -122,7 +122,7 @@ function answering<T extends object>(target: T, script: Pick<ScriptedEngine, 'an
   });
 }
 
-/** Metrics that a test can look at. */
+/** Metrics that a test can inspect. */
 export class TestMetrics implements Metrics {
   readonly counters = new Map<string, Counter>();
   readonly gauges = new Map<string, () => number>();
@@ -149,7 +149,7 @@ export class TestMetrics implements Metrics {
   }
 }
 
-/** What a promise came to: the value, or the error. */
+/** Resolves to the promise's value or its error. */
 export async function outcome(promise: Promise<unknown> | undefined): Promise<unknown> {
   try {
     return await promise;
@@ -158,7 +158,7 @@ export async function outcome(promise: Promise<unknown> | undefined): Promise<un
   }
 }
 
-/** Lets everything that can settle by itself settle. */
+/** Waits one event loop iteration, so that pending promise callbacks run. */
 export async function tick(): Promise<void> {
   await new Promise((resolve) => setImmediate(resolve));
 }

@@ -18,35 +18,38 @@ const flipped = (bytes: Uint8Array): Uint8Array => {
   return bytes;
 };
 
-describe('what an engine has read', () => {
-  it('is good when its batches follow one another from the one that holds the offset', () => {
+describe("an engine's read result", () => {
+  it('is valid if its batches are consecutive and the first contains the offset', () => {
     expect(read([], 5)).toEqual({ next: undefined, bytes: 0 });
     expect(read([batch(5)], 5)).toEqual({ next: 6, bytes: 100 });
     expect(read([batch(3, 3), batch(6, 4)], 5)).toEqual({ next: 10, bytes: 200 });
     expect(read([batch(2, 1, 61), batch(3, 1, 61)], 2)).toEqual({ next: 4, bytes: 122 });
   });
 
-  it('may have holes where the segment was not appended to', () => {
+  it('may have offset gaps unless the segment is dense', () => {
     expect(read([batch(5), batch(8)], 4, false)).toEqual({ next: 9, bytes: 200 });
     expect(() => read([batch(5)], 4)).toThrow(damaged('offset 5 where 4 was appended'));
     expect(() => read([batch(4), batch(6)], 4)).toThrow(damaged('offset 6 where 5 was appended'));
   });
 
-  it.each([true, false])('is damaged when it begins below what was asked for, or goes back (dense: %s)', (dense) => {
-    expect(() => read([batch(4)], 5, dense)).toThrow(damaged('4 to 5 where 5 was expected'));
-    expect(() => read([batch(2)], 5, dense)).toThrow(damaged('2 to 3 where 5 was expected'));
-    expect(() => read([batch(5, 3), batch(7)], 5, dense)).toThrow(damaged('7 to 8 where 8 was expected'));
-    expect(() => read([batch(5), batch(5)], 5, dense)).toThrow(damaged('5 to 6 where 6 was expected'));
-  });
+  it.each([true, false])(
+    'is corrupt if it starts below the requested offset or goes backwards (dense: %s)',
+    (dense) => {
+      expect(() => read([batch(4)], 5, dense)).toThrow(damaged('4 to 5 where 5 was expected'));
+      expect(() => read([batch(2)], 5, dense)).toThrow(damaged('2 to 3 where 5 was expected'));
+      expect(() => read([batch(5, 3), batch(7)], 5, dense)).toThrow(damaged('7 to 8 where 8 was expected'));
+      expect(() => read([batch(5), batch(5)], 5, dense)).toThrow(damaged('5 to 6 where 6 was expected'));
+    },
+  );
 
-  it('is damaged when it lies outside of the segment', () => {
+  it('is corrupt if it falls outside the segment', () => {
     expect(() => read([batch(1, 3)], 2)).toThrow(damaged('outside of 2 to 10'));
     expect(() => read([batch(9), batch(10)], 9)).toThrow(damaged('outside of 2 to 10'));
     expect(() => read([batch(9, 2)], 9)).toThrow(damaged('outside of 2 to 10'));
     expect(() => read([batch(2 ** 53)], 9, false)).toThrow(damaged('outside'));
   });
 
-  it('is damaged where it is no whole batch, and says where', () => {
+  it('is corrupt at an incomplete batch, and the error gives the position', () => {
     expect(() => read([new Uint8Array(60)], 5)).toThrow(damaged('60 bytes that are not a whole batch'));
     expect(() => read([batch(5), new Uint8Array(5)], 5)).toThrow(damaged('5 bytes that are not a whole batch'));
     expect(() => read([batch(5), batch(6).subarray(0, 99)], 5)).toThrow(
@@ -57,7 +60,7 @@ describe('what an engine has read', () => {
     );
   });
 
-  it('is good up to a batch of a wrong CRC, and damaged at it', () => {
+  it('is valid up to a batch with a bad CRC, and corrupt at that batch', () => {
     expect(read([batch(5), batch(6), flipped(batch(7)), batch(8)], 5)).toEqual({ next: 7, bytes: 200 });
     expect(() => read([flipped(batch(7)), batch(8)], 7)).toThrow(damaged('CRC is'));
   });

@@ -6,9 +6,9 @@ import { batch, guarded, openWriter, TestMetrics, tick } from './scripted-engine
 const RUNS = 60;
 const STEPS = 60;
 
-describe('a guarded writer over an honest engine that settles in any order', () => {
+describe('a guarded writer over a correct engine that settles appends in any order', () => {
   for (const kind of ['healthy', 'refusing', 'failing'] as const)
-    it(`keeps its promises, whatever comes between (${kind})`, async () => {
+    it(`keeps its guarantees under any interleaving (${kind})`, async () => {
       for (let seed = 1; seed <= RUNS; seed++) await new History(kind, seed).run();
     });
 });
@@ -16,27 +16,27 @@ describe('a guarded writer over an honest engine that settles in any order', () 
 interface Asked {
   readonly base: number;
   readonly next: number;
-  /** What the engine did. */
+  /** Whether the engine applied the append. */
   applied: boolean;
   aborted: boolean;
   settled: 'applied' | 'none' | 'unknown' | undefined;
 }
 
-/** One random run. The engine decides in the order of the calls, and tells in any order. */
+/** One random run. The engine decides outcomes in call order but reports them in any order. */
 class History {
   readonly #kind: 'healthy' | 'refusing' | 'failing';
   readonly #seed: number;
   readonly #random: SeededRandom;
   readonly #metrics = new TestMetrics();
   readonly #guarded = guarded({ metrics: this.#metrics });
-  /** Decided, and not told yet. */
+  /** Outcomes that are decided but not yet reported. */
   readonly #untold: (() => void)[] = [];
   readonly #asked: Asked[] = [];
   readonly #order: number[] = [];
   #engineEnd = 0;
   #engineFailed = false;
   #flushes = 0;
-  /** Flushes that ended before what they were to wait for. */
+  /** Number of flushes that finished before an earlier append settled. */
   #early = 0;
 
   constructor(kind: 'healthy' | 'refusing' | 'failing', seed: number) {
@@ -70,7 +70,7 @@ class History {
   }
 
   #decide(batches: number, { base }: { readonly base: number }): Promise<{ next: number }> {
-    const asked = this.#asked.at(-1); // appends are handed on within their call
+    const asked = this.#asked.at(-1); // the guard dispatches appends synchronously
     const error = this.#verdict(base);
     if (error === undefined && asked !== undefined) {
       asked.applied = true;
@@ -92,7 +92,7 @@ class History {
 
   #append(writer: SegmentWriter): void {
     const batches = 1 + Math.floor(this.#random.next() * 3);
-    // what the caller believes to be next: the end of the last one it sent that was not refused
+    // the next offset as the caller sees it: the end of its last append that was not refused
     const base = this.#asked.findLast(({ settled }) => settled !== 'none')?.next ?? 0;
     const index = this.#asked.length;
     const asked: Asked = { base, next: base + batches, applied: false, aborted: false, settled: undefined };
@@ -134,10 +134,10 @@ class History {
       if (asked.settled === 'none') expect(asked.applied, this.#name).toBe(false);
       if (this.#kind === 'healthy' && !asked.aborted) expect(asked.settled, this.#name).toBe('applied');
     }
-    // a refusal before dispatch is told at once; all others in the order of the calls
+    // a refusal before dispatch is reported immediately; all other outcomes in call order
     const inTurn = this.#order.filter((index) => dispatched[index]?.settled !== 'none');
     expect(inTurn, this.#name).toEqual([...inTurn].sort((a, b) => a - b));
-    // nothing acknowledged is missing, and nothing twice
+    // applied appends have no gaps or duplicates
     const applied = dispatched.filter((asked) => asked.applied);
     expect(
       applied.map(({ base }) => base),

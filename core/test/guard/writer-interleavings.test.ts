@@ -7,7 +7,7 @@ const unknown = (code: string) => ({ code, outcome: 'unknown' });
 const full = () => new StorageError('DISK_FULL', 'no room');
 const misplaced = () => new StorageError('OFFSET_MISMATCH', 'not what is next');
 
-/** Which of the promises have settled, by their place. */
+/** Returns a live list of the indexes of the promises that have settled. */
 function watch(...promises: readonly Promise<unknown>[]): number[] {
   const settled: number[] = [];
   promises.forEach((promise, place) => {
@@ -20,7 +20,7 @@ function watch(...promises: readonly Promise<unknown>[]): number[] {
 }
 
 describe('appends in flight', () => {
-  it('settle one by one as what is in front of them does', async () => {
+  it('settle in order as earlier ones settle', async () => {
     const metrics = new TestMetrics();
     const { inner, engine, clock } = guarded({ metrics });
     const writer = await openWriter(engine, 10);
@@ -45,7 +45,7 @@ describe('appends in flight', () => {
     expect(metrics.observed.get('robust_engine_append_seconds')).toEqual([0.25, 0.25, 0.25, 0.25]);
   });
 
-  it('name the base that is next when they name another, and go on there', async () => {
+  it('are rejected with the expected base if theirs is wrong', async () => {
     const { engine } = guarded();
     const writer = await openWriter(engine, 10);
     const offsets = { start: 10, end: 10 };
@@ -57,14 +57,14 @@ describe('appends in flight', () => {
     expect(await outcome(writer.append([batch(11)], { base: 11 }))).toMatchObject(none('OFFSET_MISMATCH'));
   });
 
-  it.each([[[]], [undefined], [batch(0)], ['x']])('are lists of batches, not %j', async (given) => {
+  it.each([[[]], [undefined], [batch(0)], ['x']])('must be lists of batches, not %j', async (given) => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     expect(await outcome(writer.append(given as never, { base: 0 }))).toMatchObject(none('INVALID_ARGUMENT'));
     expect(inner.appends.length).toBe(0);
   });
 
-  it('are handed on with their batches, their base and no signal', async () => {
+  it('reach the engine with their batches and base, but no signal', async () => {
     const { inner, engine } = guarded();
     const given: unknown[] = [];
     inner.answers = {
@@ -79,7 +79,7 @@ describe('appends in flight', () => {
     expect(given).toEqual([[batches, { base: 0 }]]);
   });
 
-  it('may be as large as two of the largest batches, and no larger', async () => {
+  it('may be at most twice the maximum batch size', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const half = 1024 * 1024;
@@ -90,14 +90,14 @@ describe('appends in flight', () => {
     expect(await outcome(writer.append(three, { base: 2 }))).toMatchObject(none('BATCH_TOO_LARGE'));
   });
 
-  it('may not reach past the largest offset', async () => {
+  it('must not exceed the largest offset', async () => {
     const { engine } = guarded();
     const last = Number.MAX_SAFE_INTEGER - 2 ** 31;
     const writer = await openWriter(engine, last);
     expect(await outcome(writer.append([batch(last)], { base: last }))).toMatchObject(none('INVALID_ARGUMENT'));
   });
 
-  it('fail with what the engine throws instead of a promise', async () => {
+  it('fail if the engine throws synchronously', async () => {
     const { inner, engine } = guarded();
     inner.answers = {
       append: () => {
@@ -117,7 +117,7 @@ describe('appends in flight', () => {
     expect(await outcome(writer.append([batch(0)], { base: 0 }))).toMatchObject(unknown('WRITER_FAILED'));
   });
 
-  it('that were aborted keep their place, and their bytes, until the engine lets go of them', async () => {
+  it('keep their position and bytes after an abort, until the engine settles them', async () => {
     const metrics = new TestMetrics();
     const { inner, engine } = guarded({ metrics });
     const writer = await openWriter(engine);
@@ -167,7 +167,7 @@ describe('appends in flight', () => {
     expect(listeners).toBe(0);
   });
 
-  it('that were aborted and then failed still fail what is behind them', async () => {
+  it('that fail after an abort still fail later appends', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const abort = new AbortController();
@@ -183,7 +183,7 @@ describe('appends in flight', () => {
 });
 
 describe('a failure', () => {
-  it('keeps what is behind it until the engine has let go of each of them, and no longer', async () => {
+  it('holds later appends until the engine has settled each of them, and no longer', async () => {
     const metrics = new TestMetrics();
     const { inner, engine, clock } = guarded({ metrics });
     const writer = await openWriter(engine);
@@ -204,7 +204,7 @@ describe('a failure', () => {
     expect(await outcome(appends[1])).toMatchObject({ cause: { cause: { message: 'EIO' } } });
   });
 
-  it('with nothing behind it needs no wait', async () => {
+  it('with no later appends needs no wait', async () => {
     const { inner, engine, clock } = guarded();
     const writer = await openWriter(engine);
     const append = outcome(writer.append([batch(0)], { base: 0 }));
@@ -215,7 +215,7 @@ describe('a failure', () => {
     expect(inner.calls).toEqual([]);
   });
 
-  it('lets a flush wait for all that it takes along', async () => {
+  it('makes a flush wait for all the appends that fail with it', async () => {
     const { inner, engine, clock } = guarded();
     const writer = await openWriter(engine);
     const appends = [0, 1].map((base) => outcome(writer.append([batch(base)], { base })));
@@ -227,10 +227,10 @@ describe('a failure', () => {
     await clock.advance(1);
     expect(flush).toEqual([0]);
     expect(await appends[1]).toMatchObject(unknown('WRITER_FAILED'));
-    expect(inner.calls).toEqual([]); // a failed writer is left alone
+    expect(inner.calls).toEqual([]); // a failed writer is not flushed
   });
 
-  it('that the engine calls certainly not applied, but that is no refusal, ends the writer all the same', async () => {
+  it('with outcome none still fails the writer unless it is a refusal', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const append = outcome(writer.append([batch(0)], { base: 0 }));
@@ -239,7 +239,7 @@ describe('a failure', () => {
     expect(await outcome(writer.append([batch(0)], { base: 0 }))).toMatchObject(none('WRITER_FAILED'));
   });
 
-  it('of an outcome that is not known ends the writer even by the name of a refusal', async () => {
+  it('with an unknown outcome fails the writer even if it has a refusal code', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const append = outcome(writer.append([batch(0)], { base: 0 }));
@@ -248,7 +248,7 @@ describe('a failure', () => {
     expect(await outcome(writer.append([batch(0)], { base: 0 }))).toMatchObject(none('WRITER_FAILED'));
   });
 
-  it('by number of the system is an I/O error', async () => {
+  it('with a non-numeric errno is not treated as an I/O error', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const append = outcome(writer.append([batch(0)], { base: 0 }));
@@ -267,7 +267,7 @@ describe('a refusal', () => {
     'BATCH_INVALID',
     'BATCH_TOO_LARGE',
     'INVALID_ARGUMENT',
-  ] as const)('%s leaves the writer as if it had not been asked', async (code) => {
+  ] as const)('%s leaves the writer unchanged', async (code) => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const refused = outcome(writer.append([batch(0)], { base: 0 }));
@@ -278,7 +278,7 @@ describe('a refusal', () => {
     expect(await again).toEqual({ next: 1 });
   });
 
-  it('takes along what was sent behind it, and only that: what is sent afterwards has the place', async () => {
+  it('also refuses the appends already in flight after it, and new appends reuse the offsets', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const refused = outcome(writer.append([batch(0)], { base: 0 }));
@@ -302,7 +302,7 @@ describe('a refusal', () => {
     expect(await next).toEqual({ next: 3 });
   });
 
-  it('that comes twice in a row sends the second one back to its own place', async () => {
+  it("that happens twice in a row rewinds to the second refused append's base", async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const first = outcome(writer.append([batch(0)], { base: 0 }));
@@ -322,7 +322,7 @@ describe('a refusal', () => {
     expect(await third).toEqual({ next: 1 });
   });
 
-  it('of the last in flight dooms nothing that comes later', async () => {
+  it('of the last in-flight append does not affect later ones', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const landed = writer.append([batch(0)], { base: 0 });
@@ -336,7 +336,7 @@ describe('a refusal', () => {
     expect(await again).toEqual({ next: 2 });
   });
 
-  it('of one whose follower fails for good fails what was sent afterwards, too', async () => {
+  it('followed by a fatal failure also fails the appends sent afterwards', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const refused = outcome(writer.append([batch(0)], { base: 0 }));
@@ -352,7 +352,7 @@ describe('a refusal', () => {
 });
 
 describe('a flush', () => {
-  it('waits for the appends so far, and not for those that come after it', async () => {
+  it('waits for earlier appends but not for later ones', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const first = writer.append([batch(0)], { base: 0 });
@@ -362,13 +362,13 @@ describe('a flush', () => {
     inner.appends[0]?.succeed();
     await first;
     await tick();
-    expect(flush).toEqual([0]); // a writer that is never idle would be flushed never
+    expect(flush).toEqual([0]); // otherwise a writer that is never idle would never be flushed
     inner.appends[1]?.succeed();
     await second;
     expect(inner.calls).toEqual(['flush']);
   });
 
-  it('may be asked for by many: each has its turn', async () => {
+  it('may be called concurrently, and the calls run one at a time', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const append = writer.append([batch(0)], { base: 0 });
@@ -382,7 +382,7 @@ describe('a flush', () => {
     expect(inner.calls).toEqual(['flush', 'flush', 'flush']);
   });
 
-  it('that fails says how, typed, and the next one has its turn', async () => {
+  it('that fails reports a typed error and does not block the next one', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     inner.answers = { flush: () => Promise.reject(new Error('no flush')) };
@@ -391,7 +391,7 @@ describe('a flush', () => {
     await writer.flush();
   });
 
-  it('of a closed writer is refused', async () => {
+  it('of a closed writer is rejected', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     await writer.close();
@@ -404,7 +404,7 @@ describe('a flush', () => {
 });
 
 describe('a seal', () => {
-  it('comes after the flush that was called before it', async () => {
+  it('runs after an earlier flush', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const append = writer.append([batch(0)], { base: 0 });
@@ -420,7 +420,7 @@ describe('a seal', () => {
     await writer.flush();
   });
 
-  it('answers once what is in flight has settled, even if the engine is faster', async () => {
+  it('resolves only after in-flight appends have settled, even if the engine seals first', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const append = writer.append([batch(0)], { base: 0 });
@@ -434,7 +434,7 @@ describe('a seal', () => {
     expect(sealed).toEqual([1, 0]);
   });
 
-  it('fails when an append in front of it does, whatever the engine says', async () => {
+  it('fails if an earlier append fails, whatever the engine reports', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const append = outcome(writer.append([batch(0)], { base: 0 }));
@@ -446,7 +446,7 @@ describe('a seal', () => {
     expect(await outcome(writer.seal())).toMatchObject(none('WRITER_FAILED'));
   });
 
-  it('ends where a refusal left the writer', async () => {
+  it('ends at the base of a refused append', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const refused = outcome(writer.append([batch(0)], { base: 0 }));
@@ -457,7 +457,7 @@ describe('a seal', () => {
     expect(await seal).toEqual({ end: 0 });
   });
 
-  it('that failed is for recovery: nothing goes on, and asking again tells the same', async () => {
+  it('that failed requires recovery: appends are rejected and a retry gets the same error', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     inner.sealedAt = new Error('EIO');
@@ -467,7 +467,7 @@ describe('a seal', () => {
     expect(inner.calls).toEqual(['seal']);
   });
 
-  it('that was certainly not done, but cannot heal, is for recovery', async () => {
+  it('that failed with outcome none but is not retryable requires recovery', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     inner.sealedAt = new StorageError('FENCED', 'a higher epoch', { outcome: 'none' });
@@ -478,7 +478,7 @@ describe('a seal', () => {
     expect(inner.calls).toEqual(['seal']);
   });
 
-  it('of an outcome that is not known is for recovery, even if it could be asked again', async () => {
+  it('with an unknown outcome requires recovery, even if the error is retryable', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     inner.sealedAt = new StorageError('TIMEOUT', 'no answer');
@@ -488,7 +488,7 @@ describe('a seal', () => {
     expect(inner.calls).toEqual(['seal']);
   });
 
-  it('that was refused for now lets no append in before it is asked again', async () => {
+  it('that was temporarily refused still blocks appends', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     inner.sealedAt = full();
@@ -497,7 +497,7 @@ describe('a seal', () => {
     expect(await outcome(writer.ready(1))).toMatchObject(none('SEGMENT_SEALED'));
   });
 
-  it('is refused to a writer that is closed before its turn, and to one that is closed', async () => {
+  it('is rejected if the writer is closed, or closes while the seal is queued', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     let flushed = (): void => {};
@@ -519,7 +519,7 @@ describe('a seal', () => {
 });
 
 describe('credit', () => {
-  it('is asked for by bytes of an append, and refused to what is no such number', async () => {
+  it('is requested in bytes, and an invalid byte count is rejected', async () => {
     const { inner, engine } = guarded();
     const asked: unknown[] = [];
     inner.answers = { ready: (...all: unknown[]) => void asked.push(...all) };
@@ -531,7 +531,7 @@ describe('credit', () => {
     expect(asked.length).toBe(3);
   });
 
-  it('is waited for once by all that are refused for want of it', async () => {
+  it('is requested only once for all the appends rejected for lack of it', async () => {
     const { inner, engine } = guarded();
     const asked: number[] = [];
     const waits: (() => void)[] = [];
@@ -545,7 +545,7 @@ describe('credit', () => {
     for (const size of [100, 100, 101])
       expect(await outcome(writer.append([batch(0, 1, size)], { base: 0 }))).toMatchObject(none('BACKPRESSURE'));
     expect(asked).toEqual([100]);
-    // there may be room for less
+    // a smaller append may still fit
     const small = writer.append([batch(0, 1, 61)], { base: 0 });
     inner.appends[0]?.succeed();
     expect(await small).toEqual({ next: 1 });
@@ -555,13 +555,13 @@ describe('credit', () => {
     expect(asked).toEqual([100, 61, 100]);
   });
 
-  it('that is there again need not be told of by the older question', async () => {
+  it('granted immediately by ready() supersedes an older pending request', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
-    inner.credit = new Promise(() => {}); // an engine that answers late
+    inner.credit = new Promise(() => {}); // the engine is slow to grant credit
     expect(await outcome(writer.append([batch(0)], { base: 0 }))).toMatchObject(none('BACKPRESSURE'));
     inner.credit = undefined;
-    expect(writer.ready(99)).toBeUndefined(); // tells nothing of 100
+    expect(writer.ready(99)).toBeUndefined(); // does not imply credit for 100 bytes
     expect(await outcome(writer.append([batch(0)], { base: 0 }))).toMatchObject(none('BACKPRESSURE'));
     expect(writer.ready(100)).toBeUndefined();
     const append = writer.append([batch(0)], { base: 0 });
@@ -569,7 +569,7 @@ describe('credit', () => {
     expect(await append).toEqual({ next: 1 });
   });
 
-  it('that was waited for by ready() is there, whatever becomes of an older question', async () => {
+  it('awaited through ready() is available even if an older request is still pending', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     inner.credit = new Promise(() => {});
@@ -582,7 +582,7 @@ describe('credit', () => {
     expect(await append).toEqual({ next: 1 });
   });
 
-  it('that ready() still waits for lets no append ask the engine again', async () => {
+  it('is not requested again by an append while ready() is pending', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     let asked = 0;
@@ -598,7 +598,7 @@ describe('credit', () => {
     expect(asked).toBe(2);
   });
 
-  it('that an older question brings does not stand for a younger one', async () => {
+  it('granted to an older request does not satisfy a newer one', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     let older = (): void => {};
@@ -622,7 +622,7 @@ describe('credit', () => {
   });
 
   it.each(['append', 'ready'] as const)(
-    'that the engine throws instead of giving fails the writer, typed (%s)',
+    'fails the writer with a typed error if the engine throws instead of granting it (%s)',
     async (how) => {
       const { inner, engine } = guarded();
       inner.answers = {
@@ -639,7 +639,7 @@ describe('credit', () => {
     },
   );
 
-  it('whose wait the engine rejects fails the writer, as what it says', async () => {
+  it("fails the writer with the engine's error if the wait is rejected", async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     inner.credit = Promise.reject(new StorageError('FENCED', 'a higher epoch'));
@@ -648,7 +648,7 @@ describe('credit', () => {
   });
 
   it.each(['SEGMENT_SEALED', 'CLOSED', 'ABORTED'] as const)(
-    'whose wait ends with %s says nothing bad',
+    'does not fail the writer if the wait ends with %s',
     async (code) => {
       const { inner, engine } = guarded();
       const writer = await openWriter(engine);
@@ -664,7 +664,7 @@ describe('credit', () => {
 });
 
 describe('a writer that is closed', () => {
-  it('waits for what is in flight, closes its engine once, and leaves', async () => {
+  it("waits for in-flight appends, closes the engine's writer once, and is no longer counted", async () => {
     const metrics = new TestMetrics();
     const { inner, engine, clock } = guarded({ metrics });
     const writer = await openWriter(engine);
@@ -686,7 +686,7 @@ describe('a writer that is closed', () => {
     expect(metrics.openWriters).toBe(0);
   });
 
-  it('gives up what the engine does not settle, and does not hear it any more', async () => {
+  it('abandons appends that the engine does not settle, and ignores late results', async () => {
     const metrics = new TestMetrics();
     const { inner, engine, clock } = guarded({ metrics });
     const writer = await openWriter(engine);
@@ -706,7 +706,7 @@ describe('a writer that is closed', () => {
     expect(metrics.counters.get('robust_engine_append_bytes_total')?.value).toBe(0);
   });
 
-  it('settles each once when an append fails while it waits', async () => {
+  it('settles each append once if one fails while it waits', async () => {
     const metrics = new TestMetrics();
     const { inner, engine, clock } = guarded({ metrics });
     const writer = await openWriter(engine);
@@ -716,7 +716,7 @@ describe('a writer that is closed', () => {
     await clock.advance(600);
     inner.appends[0]?.fail(new Error('EIO'));
     await tick();
-    await clock.advance(400); // the wait of close is over, that for what is behind the failed one is not
+    await clock.advance(400); // the close timeout has expired, but the timeout for appends after the failed one has not
     await close;
     expect(await appends[0]).toMatchObject(unknown('WRITER_FAILED'));
     expect(await appends[1]).toMatchObject(unknown('CLOSED'));
@@ -726,7 +726,7 @@ describe('a writer that is closed', () => {
     expect(clock.pending).toBe(0);
   });
 
-  it('leaves once, however many close it', async () => {
+  it('is removed from the count once, however often it is closed', async () => {
     const metrics = new TestMetrics();
     const { engine, clock } = guarded({ metrics });
     const [writer, other] = [await openWriter(engine), await openWriter(engine)];
@@ -761,7 +761,7 @@ describe('a writer that is closed', () => {
     expect(await outcome(writer.flush())).toMatchObject(none('CLOSED'));
   });
 
-  it('does not wait for ever for a seal that the engine never ends', async () => {
+  it('times out on a seal that the engine never finishes', async () => {
     const { inner, engine, clock } = guarded();
     const writer = await openWriter(engine);
     inner.answers = { seal: () => new Promise(() => {}) };
@@ -775,7 +775,7 @@ describe('a writer that is closed', () => {
     expect(inner.calls).toEqual(['close']);
   });
 
-  it('lets go of its appends even when the engine fails to close it', async () => {
+  it('settles its appends even if the engine fails to close it', async () => {
     const { inner, engine, clock } = guarded();
     const writer = await openWriter(engine);
     const append = outcome(writer.append([batch(0)], { base: 0 }));
@@ -791,7 +791,7 @@ describe('a writer that is closed', () => {
     expect(await close).toMatchObject({ code: 'IO_ERROR', cause: { message: 'stuck' } });
   });
 
-  it('tells what it holds until then, and no more', async () => {
+  it('answers queries before the close and rejects them afterwards', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     inner.answers = { state: async () => new Uint8Array([7]), offsetForTimestamp: async () => undefined };

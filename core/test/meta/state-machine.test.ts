@@ -20,7 +20,7 @@ function member() {
 const value = Buffer.from('v');
 const create = (id, key) => ({ id, guards: [{ key, revision: 0 }], puts: [{ key, value }] });
 
-it('gives the copy of a refused create the same answer, though the key has gone since', () => {
+it('gives a duplicate of a rejected create the same result, even though the key has since been deleted', () => {
   const { take, send, rows } = member();
   take({ type: 'session-begun', session: 's' });
   const client = new MetaClientSession('s');
@@ -32,7 +32,7 @@ it('gives the copy of a refused create the same answer, though the key has gone 
   expect(rows.size).toBe(0);
 });
 
-it('refuses copies of what the client has seen, and forgets the results', () => {
+it('rejects duplicates of mutations whose results the client has seen, and drops those results', () => {
   const { take, send, state } = member();
   take({ type: 'session-begun', session: 's' });
   const client = new MetaClientSession('s');
@@ -45,7 +45,7 @@ it('refuses copies of what the client has seen, and forgets the results', () => 
   expect(send(ahead)).toMatchObject([{ code: 'META_LIMIT' }]);
 });
 
-it('refuses what a client sends after its session has ended, and leaves the others alone', () => {
+it('rejects mutations from an ended session without affecting other sessions', () => {
   const { take, send, rows } = member();
   for (const session of ['a', 'b']) take({ type: 'session-begun', session });
   take({ type: 'session-ended', session: 'a' });

@@ -106,7 +106,7 @@ describe('a plug-in is found as', () => {
   });
 });
 
-describe('each way to go wrong has an error of its own:', () => {
+describe('each failure has its own error:', () => {
   test.each([
     [
       './gone.mjs',
@@ -149,7 +149,7 @@ describe('each way to go wrong has an error of its own:', () => {
 describe('in a config', () => {
   const mine = { 'mine.mjs': esm() };
 
-  test('a path counts from the file, and its settings are checked by its schema, units too', async () => {
+  test("a path is resolved against the file, and the settings are validated by the plug-in's schema, including units", async () => {
     const config = await load({ yaml: 'engines: {x: {use: ./mine.mjs, size: 2KiB}}', files: mine });
     expect(config.engines.find(({ name }) => name === 'x')?.config).toEqual({ size: 2048 });
     expect(await refusal({ yaml: 'engines: {x: {use: ./mine.mjs, sise: 2KiB}}', files: mine })).toBe(
@@ -157,14 +157,14 @@ describe('in a config', () => {
     );
   });
 
-  test('a plug-in that fails tells where it was named', async () => {
+  test('a plug-in that fails to load reports where it is configured', async () => {
     await expect(load({ yaml: 'engines:\n  x: {use: ./gone.mjs}' })).rejects.toMatchObject({
       code: 'PLUGIN_NOT_FOUND',
       message: expect.stringMatching(/^robust.yaml:2:12: engines.x.use: there is no engine/),
     });
   });
 
-  test('a schema that is wrong is the fault of the plug-in', async () => {
+  test('an invalid schema is reported as PLUGIN_INVALID', async () => {
     const files = {
       'mine.mjs': esm({
         configSchema: "{ type: 'object', additionalProperties: false, properties: { a: { type: 'x' } } }",
@@ -175,7 +175,7 @@ describe('in a config', () => {
     });
   });
 
-  test('two plug-ins of one name are refused', async () => {
+  test('two plug-ins with the same name are rejected', async () => {
     const files = { 'a.mjs': esm(), 'b.mjs': esm() };
     await expect(load({ yaml: 'engines: {x: {use: ./a.mjs}, y: {use: ./b.mjs}}', files })).rejects.toMatchObject({
       code: 'PLUGIN_NAME_CLASH',

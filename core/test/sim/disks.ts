@@ -1,7 +1,7 @@
 import { StorageError, sleep } from '@robustmq/core';
 import memoryEngine from '@robustmq/engine-memory';
 
-/** What holds data outlives the processes that use it: a machine's own disk, or a bucket that all of them reach. */
+/** Simulates storage that outlives the processes that use it: a machine's local disk, or a shared bucket. */
 export function lastingEngine(name, placement, { engine, clock, random, process }) {
   const slow = () => sleep({ clock }, random.next() * (random.next() < 0.01 ? 3000 : 3));
   const call = async (run) => {
@@ -21,7 +21,7 @@ export function lastingEngine(name, placement, { engine, clock, random, process 
     close: () => inner.close(),
   });
   const writer = (inner) => {
-    // what is on its way arrives in order
+    // in-flight appends arrive in order
     let last = Promise.resolve();
     return {
       ...reader(inner),
@@ -56,7 +56,7 @@ export function lastingEngine(name, placement, { engine, clock, random, process 
       recover: (id, options) =>
         call(() =>
           engine.recover(id, options).catch((error) => {
-            // it holds all it ever had: what it does not know never was
+            // this engine never loses data, so a segment that it does not have never existed
             throw error.code === 'SEGMENT_LOST' ? new StorageError('SEGMENT_UNKNOWN', error.message) : error;
           }),
         ),

@@ -1,6 +1,6 @@
 import { StorageError, sleep } from '@robustmq/core';
 
-/** How Meta is for everybody: each call takes a while, an answer gets lost now and then, and it may be away. */
+/** Fault injection for Meta, shared by all nodes: call latency, occasional lost responses, and outages. */
 export class MetaWeather {
   readonly random;
   readonly clock;
@@ -17,7 +17,7 @@ export class MetaWeather {
     await sleep({ clock: this.clock }, this.calm ? 1 : this.random.next() * (3 + this.slowMs + metaMs));
   }
 
-  /** Meta as one process has it. */
+  /** Returns one process's view of Meta. */
   of(meta, process) {
     const call = async (run, isWrite) => {
       await process.pass();
@@ -41,7 +41,7 @@ export class MetaWeather {
           await self.#delay(process);
           await process.pass();
           if (!process.hasMeta()) throw away('none');
-          // what happened until it is begun anew is listed, not told one by one
+          // changes made before the watch restarts are picked up by a listing, not as events
           if (!self.calm && self.random.next() < 0.01) throw away('none');
           yield events;
         }

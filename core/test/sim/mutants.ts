@@ -1,4 +1,4 @@
-/** Each rule of ownership, broken: some seed must show it. */
+/** Each mutant breaks one ownership rule, and at least one seed must detect it. */
 export const MUTANTS = [
   {
     name: 'what is sent to the owner again has another number',

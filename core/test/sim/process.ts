@@ -1,12 +1,12 @@
 /**
- * A process of a node as seen from outside: whatever it asks of the world passes its gate, which a pause closes for a
- * while and a kill for good.
+ * A simulated node process. All its I/O passes through a gate, which a pause closes temporarily and a kill closes
+ * permanently.
  */
 export class Process {
   #state = 'running';
-  /** What its calls to Meta take more than others'. */
+  /** Extra latency of this process's calls to Meta. */
   metaMs = 0;
-  /** Whether it reaches a Meta that has a majority. */
+  /** Whether the process can reach a Meta that has a majority. */
   hasMeta = () => true;
   #waiting = [];
 
@@ -33,7 +33,7 @@ export class Process {
     this.#waiting = [];
   }
 
-  /** Resolves when the process may go on; never, when it is dead. */
+  /** Resolves when the process may continue. Never resolves if the process is dead. */
   pass() {
     if (this.#state === 'running') return undefined;
     return new Promise((resolve) => {
@@ -41,7 +41,7 @@ export class Process {
     });
   }
 
-  /** Its clock: timers of a dead process never fire, those of a paused one late. */
+  /** The process's clock. Timers never fire in a dead process, and fire late in a paused one. */
   clock(clock, skewMs) {
     return {
       monotonic: () => clock.monotonic(),

@@ -1,8 +1,8 @@
-// What is simulated, seed after seed, in one thread and by a clock that does not run: `npm run sim`.
-//   --seeds N     how many; 200 by default
-//   --from N      the first of them
-//   --seed N      one, and all that happened in it
-//   --mutants     each rule broken, until a seed shows it
+// `npm run sim`: runs the simulations seed by seed, in one thread, on a virtual clock.
+//   --seeds N     number of seeds; 200 by default
+//   --from N      the first seed
+//   --seed N      run one seed and print its trace
+//   --mutants     run each mutant until a seed detects it
 //   --only NAME   `nodes`, `operators`, `half-dead`, `members`, `meta` or `journal`
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -86,7 +86,7 @@ for (const world of worlds)
 console.log(`${passed} passed, ${failed} failed`);
 process.exit(failed > 0 ? 1 : 0);
 
-/** By the copy of the source that it runs. */
+/** Cached per copy of the source code. */
 function metaWorld(copy = '') {
   metaWorlds.set(copy, metaWorlds.get(copy) ?? loadMetaWorld(copy));
   return metaWorlds.get(copy);

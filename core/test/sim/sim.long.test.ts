@@ -5,7 +5,7 @@ import { World } from './world.ts';
 const SEEDS = cases(20);
 const FIRST = 1;
 
-it('five nodes over one Meta lose, repeat and reorder nothing while shards move, nodes die or sleep, clocks are wrong and Meta is away', async () => {
+it('five nodes lose, duplicate and reorder nothing despite shard moves, kills, pauses, clock skew and Meta outages', async () => {
   for (let seed = FIRST; seed < FIRST + SEEDS; seed++)
     expect(await new World(seed).run(), `seed ${seed}: npm run sim -- --seed ${seed}`).toEqual([]);
 });

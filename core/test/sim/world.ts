@@ -14,19 +14,19 @@ const PRODUCERS = 6;
 const PUBLISHERS = 6;
 const RECORDS = 60;
 const CHAOS_MS = 30_000;
-/** Within so long after the last fault everything is served and acknowledged. */
+/** Everything must be served and acknowledged within this time after the last fault. */
 const CALM_MS = 120_000;
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 const TOPICS = { shared: 'bucket', local: 'disk', both: 'disk' };
-/** Shards without load, so that there is something to even out. */
+/** Number of idle shards, so that there is something to rebalance. */
 const WIDE = 30;
-/** Within so long a drained node is empty. */
+/** A drained node must be empty within this time. */
 const MOVED_MS = 90_000;
-/** Their clocks are wrong by up to a day, either way. */
+/** Nodes whose clocks are off by up to a day in either direction. */
 const WRONG_CLOCKS = [2, 3];
 
-/** Five nodes over one Meta, in one thread, by a clock that does not run: the same seed gives the same run. */
+/** Five nodes that share one Meta, in one thread, on a virtual clock. The same seed gives the same run. */
 export class World {
   readonly clock = new VirtualClock();
   readonly random;
@@ -34,27 +34,27 @@ export class World {
   readonly weather;
   readonly trace = [];
   readonly violations = [];
-  /** By node: what is running, and what its disk holds. */
+  /** Each node's process and disk, by node id. */
   readonly #machines = new Map();
-  /** What was read or acknowledged, by shard and offset. */
+  /** Values that were read or acknowledged, by shard and offset. */
   readonly #content = new Map();
   readonly #acknowledged = new Map();
   readonly #epochs = new Map();
-  /** By producer: why it waits. */
+  /** The last error of each blocked producer. */
   readonly #refusals = new Map();
   #bucket;
   #isOver = false;
 
   readonly #core;
 
-  /** `using`: the storage layer that runs, or one that is broken on purpose. */
+  /** `using` is the storage layer under test: the real one or a mutant. */
   constructor(seed, using = core) {
     this.#core = using;
     this.random = new SeededRandom(seed);
     this.weather = new MetaWeather(this.random, this.clock);
   }
 
-  /** @returns what went wrong, as sentences */
+  /** @returns descriptions of the violations */
   async run() {
     let isDone = false;
     const scenario = this.#scenario().catch((error) => this.#violation(`the run failed: ${error?.stack ?? error}`));
@@ -137,7 +137,7 @@ export class World {
     if (!process.isDead) machine.storage = storage;
   }
 
-  /** As a process manager does: what did not start is started again. */
+  /** Retries startup while Meta is unavailable, like a process manager. */
   async #patiently(open) {
     for (;;)
       try {
@@ -148,7 +148,7 @@ export class World {
       }
   }
 
-  /** Another node as one node reaches it. */
+  /** Returns node `from`'s connection to node `to`. */
   #peer(from, to) {
     const target = this.#machines.get(to);
     if (target?.storage === undefined || target.process.isDead) return undefined;
@@ -185,7 +185,7 @@ export class World {
     };
   }
 
-  /** A request over the network: answered by a process that runs, within a second, or not at all. */
+  /** Sends a network request. It fails if the process is dead, and times out after one to three seconds. */
   async #ask(node, run) {
     const machine = this.#machines.get(node);
     if (machine === undefined) throw new StorageError('NODE_DOWN', 'connection refused');
@@ -206,7 +206,7 @@ export class World {
     ]);
   }
 
-  // ---- what happens
+  // ---- scenario
 
   async #scenario() {
     this.weather.calm = true;
@@ -299,11 +299,13 @@ export class World {
     await storage.moveShard(topic, index, to).catch(() => {});
   }
 
-  /** A Kafka client: asks any node who owns the shard, sends there, and sends again until it is acknowledged. */
+  /**
+   * Simulates a Kafka client: asks any node for the shard's owner, sends to the owner, and retries until acknowledged.
+   */
   async #produce(id) {
     for (let sequence = 0; sequence < RECORDS; sequence++) {
       const name = this.#pick(Object.keys(TOPICS));
-      // no id that Meta gives to nodes
+      // outside the range of ids that Meta assigns to nodes
       const producer = { id: 1e9 + id * 10 + Object.keys(TOPICS).indexOf(name) };
       const index = id % SHARDS;
       producer.sequence = this.#next(`${name} ${producer.id}`);
@@ -327,9 +329,8 @@ export class World {
   }
 
   /**
-   * A broker on one of the nodes, which appends without numbers of its own. What was not applied it sends again, and
-   * what may have been it never does: so that a wrong word about it shows as something that is there twice, or not at
-   * all.
+   * Simulates a broker that appends without sequence numbers. It retries after the outcome `none` and never after
+   * `unknown`, so a wrongly reported outcome shows up as a duplicate or a missing record.
    */
   async #publish(id) {
     const name = this.#pick(['shared', 'both']);
@@ -346,7 +347,7 @@ export class World {
     }
   }
 
-  /** @returns whether it is stored, as far as the publisher knows; undefined: it is not */
+  /** @returns true if stored, false if the outcome is unknown, undefined if certainly not stored */
   async #publishFrom(storage, process, { name, index, value }) {
     let told: { readonly isStored: boolean | undefined } | undefined;
     const append = async () => storage.shard(topicOf(storage, name), index).append([batch([value])]);
@@ -386,9 +387,9 @@ export class World {
     return base;
   }
 
-  // ---- what must hold
+  // ---- invariants
 
-  /** An offset never has two contents. */
+  /** Checks that an offset never has two different values. */
   #know(shard, offset, value) {
     const key = `${shard} ${offset}`;
     const known = this.#content.get(key);
@@ -396,7 +397,7 @@ export class World {
     this.#content.set(key, value);
   }
 
-  /** Epochs never go back, and each owner has its own. */
+  /** Checks that epochs never decrease and that no two owners share one. */
   async #checkEpochs() {
     for (const { key, value } of await rowsOf(this.meta, 'owner/')) {
       const { node, epoch } = JSON.parse(Buffer.from(value.subarray(4)).toString());
@@ -417,7 +418,7 @@ export class World {
     }
   }
 
-  /** An owner that is sure knows of all that was acknowledged before it was asked. */
+  /** Checks that a confirmed owner has every record that was acknowledged before the request. */
   async #askOwner(name, index) {
     const shard = `${name}/${index}`;
     const before = [...this.#acknowledged].flatMap(([key, offset]) => (key.startsWith(`${shard} `) ? offset : []));
@@ -465,7 +466,7 @@ export class World {
           if (!records.some((record) => record.offset === offset && record.value === value))
             this.#violation(`${shard} has lost ${value}, acknowledged at ${offset}`);
         }
-        // what a publisher has given up may turn up later
+        // a record that a publisher gave up on may still be stored later
         const isSure = (value) => !value.startsWith('p') || this.#acknowledged.has(`${name}/${index} ${value}`);
         for (const id of new Set(values.map((value) => value.split('-')[0]))) {
           const sequences = values
@@ -479,7 +480,10 @@ export class World {
     await this.#checkLeaks();
   }
 
-  /** The last node is drained: others have all that can go, none of them much more than the mean. */
+  /**
+   * Drains the last node, then checks that the others own all movable shards and that none owns much more than the
+   * mean.
+   */
   async #checkPlaces() {
     const last = NODES.at(-1);
     const { storage } = this.#machines.get(1);
@@ -493,7 +497,7 @@ export class World {
       return Array.from({ length: topic.shards }, (_, index) => storage.ownerOf(topic, index).node);
     });
     if (owners.includes(last)) this.#violation(`node ${last} was drained, and owns shards still`);
-    // whatever has moved lately
+    // includes shards that moved recently
     await this.#retried(() => storage.cluster.balance());
     await this.#pause(MOVED_MS / 3);
     const { nodes } = await storage.cluster.status();
@@ -515,7 +519,7 @@ export class World {
       }
   }
 
-  /** Everything that is stored has a row that leads to it. */
+  /** Checks that every stored segment is referenced by a row in Meta. */
   async #checkLeaks() {
     await this.#pause(30_000);
     const named = new Set(

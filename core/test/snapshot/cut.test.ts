@@ -4,10 +4,10 @@ import { type PauseAnswer, type PauseRequest, SnapshotPause } from '../../src/sn
 import { SeededRandom, VirtualClock } from '../../src/testing.ts';
 
 /**
- * A step writes to a user's log, then to the state, which decides it, then the marker; the nodes answer at different
- * times and hold nothing.
+ * Each step writes to a user's log, then the decision to the state topic, then the marker. The nodes answer at
+ * different times and do not hold back appends.
  */
-test('whenever the nodes answer, a cut has no state beyond its log and no marker that is not decided', async () => {
+test('however the answers are timed, a cut has no state ahead of its log and no marker without a decision', async () => {
   let cuts = 0;
   for (let seed = 1; seed <= 300; seed++) {
     const random = new SeededRandom(seed);
@@ -32,7 +32,7 @@ test('whenever the nodes answer, a cut has no state beyond its log and no marker
   expect(cuts).toBeGreaterThan(50);
 });
 
-test('a node whose snapshot never goes on appends what it held, in order, and takes part in the next one', async () => {
+test('if a snapshot is abandoned, a node applies its held appends in order and joins the next snapshot', async () => {
   const clock = new VirtualClock();
   const pause = new SnapshotPause(clock);
   const answer = (request: PauseRequest): PauseAnswer => pause.answer(request, () => []);

@@ -16,7 +16,7 @@ const MANIFEST = {
   topics: [page],
 };
 
-/** With a checksum that fits, as the manual describes it. */
+/** Appends a valid checksum, in the format that the manual describes. */
 function signed(line: string): Buffer {
   return Buffer.from(`${line}\n{"sha256":"${createHash('sha256').update(`${line}\n`).digest('hex')}"}\n`);
 }
@@ -33,14 +33,14 @@ function codeOf(bytes: Uint8Array): string {
 const lineWith = (own: object): string =>
   JSON.stringify({ magic: 'robustmq snapshot', version: 1, ...MANIFEST, ...own });
 
-test('a manifest is what the manual says; a newer one, and one that names another file than a hash, are refused', () => {
+test('a manifest has the documented format; a newer version or a file name that is not a hash is rejected', () => {
   expect(Buffer.from(encodeManifest(MANIFEST))).toEqual(signed(lineWith({})));
   expect(decodeManifest(signed(lineWith({})), 'here')).toEqual(MANIFEST);
   expect(codeOf(signed(lineWith({ version: 2, topics: 'otherwise' })))).toBe('FORMAT_TOO_NEW');
   expect(codeOf(signed(lineWith({ rows: [{ ...page, sha256: '../other' }] })))).toBe('SNAPSHOT_DAMAGED');
 });
 
-test('a manifest that is cut off or changed is damaged, and no line ends in an untyped error', () => {
+test('a truncated or modified manifest is reported as damaged, and no input causes an untyped error', () => {
   const whole = encodeManifest(MANIFEST);
   const random = new SeededRandom(1);
   const below = (bound: number): number => Math.floor(random.next() * bound);

@@ -38,7 +38,7 @@ const ENGINES: Readonly<Record<string, EngineDefinition>> = {
   shelved: directory as EngineDefinition,
 };
 
-/** What a person may say meanwhile. */
+/** Topic changes that an operator may make during the run. */
 const ALTERATIONS: readonly TopicOverrides[] = [
   { archive: { to: 'cold' } },
   { archive: { to: 'shelved' } },
@@ -55,9 +55,9 @@ class World {
   isCalm = true;
   node: Node | undefined;
   #instances = new Map<string, OpenEngineInstance>();
-  /** By offset: what was acknowledged. */
+  /** Acknowledged values, by offset. */
   readonly acknowledged = new Map<number, string>();
-  /** Sent, and nobody knows. */
+  /** Values whose append has an unknown outcome. */
   readonly unsure = new Set<string>();
   #sent = 0;
 
@@ -103,7 +103,7 @@ class World {
     });
   }
 
-  /** The storage layer dies without a word; sometimes the engines with it. */
+  /** Crashes and restarts the storage layer, and sometimes the engines too. */
   async restart(): Promise<void> {
     await this.node?.close();
     if (this.random.next() < 0.4) await this.closeEngines();
@@ -117,7 +117,7 @@ class World {
 
   async shard(): Promise<LogShard> {
     if (this.node === undefined) throw new Error('it is not open');
-    return (await shardOf(this.node.storage, 't')) as LogShard; // this adapter made it
+    return (await shardOf(this.node.storage, 't')) as LogShard; // created by this adapter
   }
 
   async append(): Promise<void> {
@@ -135,15 +135,15 @@ class World {
     if (this.random.next() < 0.6) await (await this.shard()).log.rollNow().catch(() => {});
   }
 
-  /** What the loops do. */
+  /** Runs one round of the background loops. */
   async round(): Promise<void> {
     const { log } = await this.shard();
     await log.opened().catch(() => {});
-    await upkeep(log).catch(() => {}); // the loops log it
+    await upkeep(log).catch(() => {}); // the real loops only log this error
     for (let went = true; went; ) went = await log.moves.next(() => {}).catch(() => false);
   }
 
-  /** All that is there, against all that was acknowledged. */
+  /** Compares the stored records with the acknowledged ones. */
   async check(): Promise<void> {
     const shard = await this.shard();
     const { logStart } = await shard.offsets();
@@ -166,7 +166,7 @@ class World {
       if (!this.acknowledged.has(offset)) expect(this.unsure.has(value), `${value} at ${offset}`).toBe(true);
   }
 
-  /** Ids in an engine that no row of the chain names, and the other way round. */
+  /** Lists ids that are in an engine but not in the chain, or the reverse. */
   async differences(): Promise<string[]> {
     const { log } = await this.shard();
     const rows = [...log.rows, ...log.deleting, ...(log.open === undefined ? [] : [log.open.row])];
@@ -199,7 +199,7 @@ class World {
     };
   }
 
-  /** Calls fail before or after they took effect; an ingest in the middle, too. */
+  /** Makes calls fail at random, before or after they take effect. */
   #stormy(instance: OpenEngineInstance): OpenEngineInstance {
     const lost = (): StorageError => new StorageError('IO_ERROR', 'the connection broke', { retryable: true });
     const stormy =
@@ -229,13 +229,13 @@ class World {
 
 const seeds = Array.from({ length: SEEDS }, (_, i) => FIRST_SEED + i);
 it.each(seeds)(
-  'archiving under weather, seed %i: nothing is lost, repeated, renumbered or leaked',
+  'archiving under random faults, seed %i: nothing is lost, duplicated, renumbered or leaked',
   async (seed) => {
     const folder = await mkdtemp(join(tmpdir(), 'robust-archive-'));
     const world = new World(seed, folder);
     try {
       await world.start();
-      await world.shard(); // the topic
+      await world.shard(); // creates the topic
       world.isCalm = false;
       for (let step = 0; step < STEPS; step++) {
         const chance = world.random.next();
@@ -254,7 +254,7 @@ it.each(seeds)(
         world.clock.shift += 30 * MINUTE;
         await world.append();
         await world.round();
-        await new Promise<void>((resolve) => systemClock.timer(15, resolve)); // manifests are written by a loop
+        await new Promise<void>((resolve) => systemClock.timer(15, resolve)); // a background loop writes the manifests
       }
       await world.check();
       world.clock.shift += 120 * MINUTE;
@@ -277,7 +277,7 @@ it.each(seeds)(
   60_000,
 );
 
-/** A read may fail; what it gives must be right. */
+/** Ignores storage errors: a read may fail, but must never return wrong data. */
 function onlyWeather(error: unknown): void {
   if (!isStorageError(error)) throw error;
 }

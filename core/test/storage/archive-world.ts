@@ -15,13 +15,16 @@ import { lastingMemory } from './lasting-memory.ts';
 
 export const MINUTE = 60_000;
 
-/** Steps of a run, each of which may be the last: commits, and calls of engines that change something. */
+/** Counts the steps at which a run can crash: Meta commits and mutating engine calls. */
 export class Steps {
   count = 0;
-  /** The step at which the process dies: before it is taken, or after it was and before anybody hears of it. */
+  /**
+   * The step at which the process dies: either before it is applied, or after it is applied but before the caller gets
+   * the result.
+   */
   crashAt: { readonly step: number; readonly applied: boolean } | undefined;
   crashed = false;
-  /** Resolves at that step. */
+  /** Resolves at the crash. */
   readonly crash = Promise.withResolvers<void>();
 
   async take<T>(run: () => Promise<T>): Promise<T> {
@@ -48,9 +51,7 @@ function gone(): StorageError {
   return new StorageError('META_UNAVAILABLE', 'the process is dead');
 }
 
-/**
- * A node with a hot engine, two cold ones, one that keeps nothing past its process, and a clock that a test can turn.
- */
+/** A node with a hot engine, two cold engines, a non-durable engine, and a clock that tests can shift. */
 export class ArchiveWorld {
   readonly clock = { shift: 0, ...systemClock, wall: () => systemClock.wall() + this.clock.shift };
   readonly meta: Meta = new MemoryMeta();
@@ -58,7 +59,7 @@ export class ArchiveWorld {
   readonly #defaults: Partial<TopicSettings>;
   steps = new Steps();
   node: Node | undefined;
-  /** Of the event loop, from the next start on. */
+  /** Overrides the event loop utilization from the next start on. */
   busy: (() => number) | undefined;
 
   private constructor(instances: ReadonlyMap<string, EngineInstance>, defaults: Partial<TopicSettings>) {
@@ -76,7 +77,7 @@ export class ArchiveWorld {
     return world;
   }
 
-  /** Nothing is done in the background unless `tuning` says so. */
+  /** No background work runs unless `tuning` enables it. */
   async start(tuning: StorageOptions['tuning'] = {}): Promise<void> {
     const steps = new Steps();
     this.steps = steps;
@@ -105,10 +106,10 @@ export class ArchiveWorld {
 
   async shard(): Promise<LogShard> {
     if (this.node === undefined) throw new Error('it is not open');
-    return (await shardOf(this.node.storage, 't')) as LogShard; // this adapter made it
+    return (await shardOf(this.node.storage, 't')) as LogShard; // created by this adapter
   }
 
-  /** Appends one record a segment. */
+  /** Appends one record per segment. */
   async fill(from: number, count: number): Promise<void> {
     const shard = await this.shard();
     for (let i = from; i < from + count; i++) {
@@ -117,17 +118,20 @@ export class ArchiveWorld {
     }
   }
 
-  /** What the loops do in a while. */
+  /** Runs several rounds of the background loops. */
   async rounds(count = 4): Promise<void> {
     const { log } = await this.shard();
     await log.opened();
     for (let i = 0; i < count; i++) {
-      await upkeep(log).catch(() => {}); // the loops log it
+      await upkeep(log).catch(() => {}); // the real loops only log this error
       for (let went = true; went; ) went = await log.moves.next(() => {}).catch(() => false);
     }
   }
 
-  /** `0-1 hot`, and what waits to be deleted with a sign in front: `~` a copy that readers may use, `-` the rest. */
+  /**
+   * Describes the chain, such as `0-1 hot`. Segments awaiting deletion are prefixed: `~` for a copy that readers may
+   * use, `-` otherwise.
+   */
   async chain(): Promise<string[]> {
     const { log } = await this.shard();
     await log.opened();
@@ -135,7 +139,7 @@ export class ArchiveWorld {
     return [...log.rows.map(text), ...log.deleting.map((row) => `${row.kept === true ? '~' : '-'}${text(row)}`)];
   }
 
-  /** Ids that lie in the engines and in no row of the chain. */
+  /** Lists ids that are in an engine but not in the chain. */
   async leaked(): Promise<string[]> {
     const { log } = await this.shard();
     const known = new Set(
@@ -156,14 +160,15 @@ export class ArchiveWorld {
   }
 }
 
-/** Calls that change something are steps; what reads fails after the crash. */
+/** Counts mutating calls as steps, and makes reads fail after the crash. */
 function stepwise(instance: EngineInstance, steps: Steps): EngineInstance {
   const engine = new Proxy(instance.engine, {
     get: (target, name) => {
       const member: unknown = Reflect.get(target, name);
       if (typeof member !== 'function') return member;
       return (...args: unknown[]) => {
-        const call = () => Reflect.apply(member, target, args) as Promise<unknown>; // every method gives one
+        // every engine method returns a promise
+        const call = () => Reflect.apply(member, target, args) as Promise<unknown>;
         if (CHANGES.has(name)) return steps.take(call);
         return steps.crashed ? Promise.reject(gone()) : call();
       };

@@ -10,7 +10,7 @@ let world: ArchiveWorld;
 afterEach(async () => await world.close());
 
 describe('Archiving', () => {
-  it('leaves what is new alone', async () => {
+  it('skips recent segments', async () => {
     world = await ArchiveWorld.open({ archive: ARCHIVE });
     await world.fill(0, 3);
     world.clock.shift += 9 * MINUTE;
@@ -18,7 +18,7 @@ describe('Archiving', () => {
     expect(await world.chain()).toEqual(['0-1 hot', '1-2 hot', '2-3 hot']);
   });
 
-  it('gathers what is old into the archive, and keeps copies for readers until keepLocal is over', async () => {
+  it('merges old segments into the archive, and keeps local copies until keepLocal expires', async () => {
     world = await ArchiveWorld.open({ archive: ARCHIVE });
     await world.fill(0, 3);
     world.clock.shift += 11 * MINUTE;
@@ -45,7 +45,7 @@ describe('Archiving', () => {
     expect(new Date(copy?.keptUntil ?? Number.NaN).getUTCFullYear()).toBe(9999);
   });
 
-  it('reads the copy as long as it is there, and the archive when it is not', async () => {
+  it('reads the local copy while it exists, and the archive otherwise', async () => {
     world = await ArchiveWorld.open({ archive: ARCHIVE });
     await world.fill(0, 2);
     world.clock.shift += 11 * MINUTE;
@@ -62,14 +62,14 @@ describe('Archiving', () => {
     await world.restart();
     expect(await world.read()).toEqual(values(2));
     expect(opened).toBe(0);
-    // somebody removes the copies behind our back
+    // delete the local copies without the node's knowledge
     for (const id of await hot.engine.list({ prefix: '', limit: 10 })) await hot.engine.delete(id);
     await world.restart();
     expect(await world.read()).toEqual(values(2));
     expect(opened).toBeGreaterThan(0);
   });
 
-  it('lets reads of what is archived wait for others while the node is full, and no others', async () => {
+  it('throttles only archive reads while the node is overloaded', async () => {
     world = await ArchiveWorld.open({ archive: { ...ARCHIVE, keepLocal: 0 } });
     await world.fill(0, 2);
     world.clock.shift += 11 * MINUTE;
@@ -88,7 +88,7 @@ describe('Archiving', () => {
       },
       { timeout: 10_000, interval: 30 },
     );
-    // more than it has credit for
+    // exceeds the available read credit
     const order: string[] = [];
     const cold = Array.from({ length: 8 }, () =>
       shard.read(0, { maxBytes: 4 * 1024 * 1024 }).then(() => order.push('cold')),
@@ -111,7 +111,7 @@ describe('Archiving', () => {
     await expect.poll(() => world.rounds().then(() => world.chain())).toEqual(['0-1 cold', '~0-1 hot']);
   });
 
-  it('goes on appending, with dense offsets, while segments are moved', async () => {
+  it('keeps appending with consecutive offsets while segments are moved', async () => {
     world = await ArchiveWorld.open({ archive: { ...ARCHIVE, keepLocal: 0 } });
     await world.fill(0, 4);
     world.clock.shift += 11 * MINUTE;
@@ -123,7 +123,7 @@ describe('Archiving', () => {
     expect((await world.chain())[0]).toBe('0-4 cold');
   });
 
-  it('brings everything back when the topic is no longer archived', async () => {
+  it('moves segments back when the topic is no longer archived', async () => {
     world = await ArchiveWorld.open({ archive: { ...ARCHIVE, keepLocal: 0 } });
     await world.fill(0, 3);
     world.clock.shift += 11 * MINUTE;
@@ -160,9 +160,9 @@ describe('Archiving', () => {
     expect(await world.leaked()).toEqual([]);
   });
 
-  it('refuses an archive that cannot be one', async () => {
+  it('rejects an invalid archive target', async () => {
     world = await ArchiveWorld.open({});
-    const { storage } = world.node as NonNullable<typeof world.node>; // it is open
+    const { storage } = world.node as NonNullable<typeof world.node>; // the node is open
     await world.shard();
     await expect(storage.alterTopic('t', { archive: { to: 'nowhere' } })).rejects.toMatchObject({
       code: 'ENGINE_UNKNOWN',
@@ -170,12 +170,12 @@ describe('Archiving', () => {
     await expect(storage.alterTopic('t', { archive: { to: 'hot' } })).rejects.toMatchObject({ code: 'TOPIC_INVALID' });
   });
 
-  it('comes out of it to where it is less safe only when that is said', async () => {
+  it('moves segments back to a less durable engine only with allowWeakerDurability', async () => {
     world = await ArchiveWorld.open({ engine: 'fleeting', archive: { ...ARCHIVE, keepLocal: 0 } });
     await world.fill(0, 3);
     world.clock.shift += 11 * MINUTE;
     await world.rounds();
-    const { storage } = world.node as NonNullable<typeof world.node>; // it is open
+    const { storage } = world.node as NonNullable<typeof world.node>; // the node is open
     const changes = { archive: { to: 'none' } };
     await expect(storage.alterTopic('t', changes)).rejects.toMatchObject({ code: 'WEAKER_DURABILITY' });
     await storage.alterTopic('t', changes, { allowWeakerDurability: true });
@@ -183,7 +183,7 @@ describe('Archiving', () => {
     expect(await world.chain()).toEqual(['0-3 fleeting']);
   });
 
-  it('tries a move that failed again, and says meanwhile what is wrong', async () => {
+  it('reports a failed move and retries it', async () => {
     world = await ArchiveWorld.open({ archive: { ...ARCHIVE, keepLocal: 0 } });
     await world.fill(0, 1);
     world.clock.shift += 11 * MINUTE;
@@ -211,7 +211,7 @@ describe('Archiving', () => {
     ],
     ['is not sealed', (reader) => ({ offsets: () => ({ ...reader.offsets(), sealed: false }) }), /should have 0 to 1/],
     ['has lost its state', () => ({ state: async () => new Uint8Array(3) }), /lost its state/],
-  ])('keeps the good copy when what the archive says that it took %s', async (_, spoilt, seen) => {
+  ])('keeps the original segment if the archived copy %s', async (_, spoilt, seen) => {
     world = await ArchiveWorld.open({ archive: { ...ARCHIVE, keepLocal: 0 } });
     await world.fill(0, 1);
     world.clock.shift += 11 * MINUTE;
@@ -243,14 +243,14 @@ describe('Archiving', () => {
 });
 
 describe('A shard that always has more to move', () => {
-  it('keeps no other from its turn', async () => {
+  it('does not starve other shards', async () => {
     world = await ArchiveWorld.open({
       archive: { to: 'cold', after: 1, keepLocal: 0 },
       segment: { bytes: 1024, ms: 60_000 },
     });
     const tuning = { maintenanceIntervalMs: 20, movesAtOnce: 1 };
     await world.restart(tuning);
-    const { storage } = world.node as NonNullable<typeof world.node>; // it is open
+    const { storage } = world.node as NonNullable<typeof world.node>; // the node is open
     const cold = world.instances.get('cold');
     if (cold === undefined) throw new Error('it is configured');
     const { ingest } = cold.engine;
@@ -278,7 +278,7 @@ describe('A shard that always has more to move', () => {
   });
 });
 
-describe('A shard that nobody has used since the start', () => {
+describe('A shard that has been idle since startup', () => {
   it('is moved after its topic was altered', async () => {
     world = await ArchiveWorld.open({});
     await world.fill(0, 3);
@@ -289,7 +289,7 @@ describe('A shard that nobody has used since the start', () => {
     expect(await world.chain()).toEqual(['0-3 cold']);
   });
 
-  it('is moved on after a restart in the middle', async () => {
+  it('resumes an interrupted move after a restart', async () => {
     world = await ArchiveWorld.open({});
     await world.fill(0, 3);
     await world.node?.storage.alterTopic('t', { engine: 'cold' });
@@ -299,7 +299,7 @@ describe('A shard that nobody has used since the start', () => {
     expect(await world.chain()).toEqual(['0-3 cold']);
   });
 
-  it('is left alone where nothing may move', async () => {
+  it('is not opened if nothing needs to move', async () => {
     world = await ArchiveWorld.open({});
     await world.fill(0, 3);
     await world.restart();
@@ -308,7 +308,7 @@ describe('A shard that nobody has used since the start', () => {
     expect(await world.node?.storage.archiveStatus()).toMatchObject({ shardsNotOpen: 1 });
   });
 
-  /** Without anybody's doing. */
+  /** Waits for the node to open the shard without any client request. */
   const isOpened = () => expect.poll(() => world.node?.storage.archiveStatus()).toMatchObject({ shardsNotOpen: 0 });
 });
 
@@ -334,7 +334,7 @@ describe('A crash at any step of archiving', () => {
         await world.fill(3, 1);
         expect(await world.read(), `step ${step}`).toEqual(values(4));
         if (!crashed) {
-          // more than the intent, the copy, the swap and the deletion
+          // at least the intent, the copy, the swap and the deletion
           expect(step).toBeGreaterThan(6);
           return;
         }
@@ -350,13 +350,13 @@ describe('A crash at any step of archiving', () => {
 });
 
 describe('The status of archiving', () => {
-  it('counts a shard that nobody has used since the start as not open, and says what lies where once it is', async () => {
+  it('counts a shard idle since startup as not open, and reports its segments once it is open', async () => {
     world = await ArchiveWorld.open({ archive: { ...ARCHIVE, keepLocal: 0 } });
     await world.fill(0, 3);
     world.clock.shift += 11 * MINUTE;
     await world.rounds();
     await world.restart();
-    const { storage } = world.node as NonNullable<typeof world.node>; // it is open
+    const { storage } = world.node as NonNullable<typeof world.node>; // the node is open
     const topic = await storage.ensureTopic('t');
     const shard = storage.shard(topic, 0);
     expect(await storage.archiveStatus()).toMatchObject({ shards: [], shardsNotOpen: 1 });

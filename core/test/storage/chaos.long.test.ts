@@ -20,10 +20,7 @@ const WINDOW = 4;
 
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
-/**
- * Everything that may go wrong between a shard and what it stands on, by one source of chance, until it is told to be
- * calm.
- */
+/** A single seeded source of faults for a shard's engines and Meta. Setting `calm` stops the faults. */
 class Weather {
   readonly random: SeededRandom;
   calm = false;
@@ -37,7 +34,7 @@ class Weather {
   }
 }
 
-/** Replies take up to 3 ms, and one in ten gets lost. */
+/** Commits take up to 3 ms, and one response in ten is lost. */
 function stormyMeta(inner: Meta, weather: Weather): Meta {
   return {
     get: (key) => inner.get(key),
@@ -53,7 +50,7 @@ function stormyMeta(inner: Meta, weather: Weather): Meta {
   };
 }
 
-/** Appends fail, get lost behind their being applied, are refused for want of room, or ask for another segment. */
+/** Appends fail, lose their response after being applied, are refused with DISK_FULL, or demand a new segment. */
 function stormyWriter(writer: SegmentWriter, weather: Weather): SegmentWriter {
   let failed = false;
   const failure = () => new StorageError('WRITER_FAILED', 'the connection broke');
@@ -104,7 +101,7 @@ function stormyEngine(weather: Weather): EngineDefinition {
   };
 }
 
-/** Sends its batches in order, a few at a time, each again until it is acknowledged. */
+/** Sends batches in order, a few at a time, and retries each until it is acknowledged. */
 async function produce(shard: Shard, id: number, weather: Weather, acknowledged: Map<string, number>): Promise<void> {
   const send = async (sequence: number): Promise<void> => {
     for (;;)
@@ -126,8 +123,8 @@ async function produce(shard: Shard, id: number, weather: Weather, acknowledged:
   await Promise.all(window);
 }
 
-describe('Shard in bad weather', () => {
-  it('keeps what it acknowledged, once, at its offset, while writers fail, disks fill, Meta loses replies and the engine changes', async () => {
+describe('Shard under random faults', () => {
+  it('stores each acknowledged record once at its offset despite writer failures, full disks, lost Meta replies and engine changes', async () => {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
       const weather = new Weather(seed);
       weather.calm = true;
@@ -145,7 +142,8 @@ describe('Shard in bad weather', () => {
       const changing = (async () => {
         for (const engine of ['second', 'memory', 'second', 'memory']) {
           await pause(10);
-          await storage.alterTopic('t', { engine }).catch(() => {}); // a lost reply is this caller's to ask again
+          // the caller is responsible for retrying after a lost reply
+          await storage.alterTopic('t', { engine }).catch(() => {});
         }
       })();
       await Promise.all(Array.from({ length: PRODUCERS }, (_, i) => produce(shard, i + 1, weather, acknowledged)));

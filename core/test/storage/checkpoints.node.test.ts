@@ -4,7 +4,10 @@ import { batch, openMemoryInstance, openNode, readAll, shardOf } from './harness
 
 const MIB = 1024 * 1024;
 
-/** The engine outlives its nodes, as that of a cluster does. `given` is what it says of a checkpoint that it has. */
+/**
+ * Creates an engine that outlives its nodes, like a shared engine. `given` transforms the checkpoint that recovery
+ * returns.
+ */
 async function engineWith(given = (checkpoint) => checkpoint) {
   const meta = new MemoryMeta();
   const instance = await openMemoryInstance('memory', meta);
@@ -39,8 +42,8 @@ function over(target, members) {
 }
 
 /**
- * Ten MiB of an idempotent producer, then another node takes the shard.
- * @returns what it reads before its first append, and its segment
+ * Writes 10 MiB with an idempotent producer, then lets another node take over the shard.
+ * @returns the bytes that the new owner reads before its first append, and the segment's metadata
  */
 async function takenOver(given) {
   const { read, options } = await engineWith(given);
@@ -59,7 +62,7 @@ async function takenOver(given) {
   const { bytes } = read;
   const [segment] = await taken.segments();
   expect(await readAll(taken)).toHaveLength(sequence);
-  // what came last is known as a repeat
+  // the last batch is recognized as a duplicate
   sequence--;
   expect(await taken.append([next()])).toMatchObject({ duplicate: true });
   expect(await taken.append([next()])).toMatchObject({ duplicate: false, base: sequence - 1 });
@@ -73,7 +76,7 @@ async function takenOver(given) {
   return { bytes, facts: { ...segment, id: '', appendedAt: 0, crc, minTs, maxTs } };
 }
 
-test('a takeover reads 4 MiB at most, and finds what reading all of the segment finds', async () => {
+test('a takeover reads at most 4 MiB and gets the same result as reading the whole segment', async () => {
   const short = await takenOver();
   const whole = await takenOver(() => undefined);
   expect(short.bytes).toBeLessThan(4 * MIB + 200_000);

@@ -6,7 +6,7 @@ import { ColdReads } from '../../src/shard/cold-reads.ts';
 const MiB = 1024 * 1024;
 const BYTES = new Uint8Array(4 * MiB);
 
-/** Reads of a MiB each by some that want all they can get, and a node that does other things meanwhile. */
+/** Simulates greedy readers that read 1 MiB at a time, on a node that also has other work. */
 class World {
   readonly clock = new VirtualClock();
   readonly appends = { value: 0 };
@@ -31,7 +31,7 @@ class World {
     });
   }
 
-  /** So many read for ever, beside appends. @returns to end it */
+  /** Starts `count` readers that read continuously. @returns a function that stops them */
   readers(count: number): () => Promise<void> {
     let isOver = false;
     const all = Array.from({ length: count }, async () => {
@@ -52,7 +52,7 @@ class World {
     }
   }
 
-  /** @returns MiB per second of so many readers */
+  /** @returns the readers' total throughput in MiB/s */
   async rateOf(readers: number, seconds: number): Promise<number> {
     const before = this.done;
     const end = this.readers(readers);
@@ -67,24 +67,24 @@ class World {
   }
 }
 
-describe('Reads of the archive', () => {
-  it('are not held on a node that does nothing else, however busy they keep it', async () => {
+describe('Archive reads', () => {
+  it('are not throttled on a node with no appends, however busy they keep it', async () => {
     const world = new World();
     world.busy = 1;
     world.appending = false;
-    // 4 readers, 5 ms a read
+    // 4 readers, 5 ms per read
     expect(await world.rateOf(4, 5)).toBeGreaterThan(700);
     expect(world.held.value).toBe(0);
   });
 
-  it('are not held beside appends while the loop has room', async () => {
+  it('are not throttled during appends while the event loop has spare capacity', async () => {
     const world = new World();
     world.busy = 0.5;
     expect(await world.rateOf(4, 5)).toBeGreaterThan(700);
     expect(world.held.value).toBe(0);
   });
 
-  it('get 4 MiB per second when the loop stays full, and no less', async () => {
+  it('keep a minimum of 4 MiB/s when the event loop stays saturated', async () => {
     const world = new World();
     world.busy = 1;
     const end = world.readers(4);
@@ -98,7 +98,7 @@ describe('Reads of the archive', () => {
     await end();
   });
 
-  it('get more again when there is room, until none is held', async () => {
+  it('speed up when capacity returns, until they are no longer throttled', async () => {
     const world = new World();
     world.busy = 1;
     const end = world.readers(4);
@@ -112,7 +112,7 @@ describe('Reads of the archive', () => {
     await end();
   });
 
-  it('are let go at once when the appends end', async () => {
+  it('are released as soon as appends stop', async () => {
     const world = new World();
     world.busy = 1;
     const end = world.readers(4);
@@ -120,12 +120,12 @@ describe('Reads of the archive', () => {
     world.appending = false;
     const before = world.done;
     await world.advance(3000);
-    // a second and a look later
+    // takes effect after one second plus one poll
     expect(world.done - before).toBeGreaterThan(500);
     await end();
   });
 
-  it('pay for what they got, not for what they asked for', async () => {
+  it('are charged for the bytes returned, not the bytes requested', async () => {
     const world = new World();
     world.busy = 1;
     let isOver = false;
@@ -136,7 +136,7 @@ describe('Reads of the archive', () => {
       world.appends.value++;
       await world.clock.advance(50);
     }
-    // each gives back nearly all that it took, and lets the next one go: 5 ms each
+    // each read returns nearly all its credit and releases the next one, at 5 ms each
     expect(world.done).toBeGreaterThan(2000);
     isOver = true;
     world.close();
@@ -144,7 +144,7 @@ describe('Reads of the archive', () => {
     await Promise.all(small);
   });
 
-  it('give back what a read that failed took', async () => {
+  it('return the credit of a failed read', async () => {
     const world = new World();
     world.busy = 1;
     const end = world.readers(1);
@@ -160,7 +160,7 @@ describe('Reads of the archive', () => {
     })();
     const before = world.done;
     await world.advance(10_000);
-    // one by one, and the other one has its 4 MiB a second as if it were alone
+    // the failing reads run one at a time, and the other reader still gets its 4 MiB/s
     expect(failed).toBeGreaterThanOrEqual(30);
     expect(world.done - before).toBeGreaterThanOrEqual(30);
     isOver = true;
@@ -169,11 +169,11 @@ describe('Reads of the archive', () => {
     await end();
   });
 
-  it('leave no debt behind that the next ones pay for', async () => {
+  it('leave no debt for later reads to pay', async () => {
     const world = new World();
     world.busy = 1;
     const begun = world.clock.monotonic();
-    // many go without credit, since they have waited for long
+    // many reads proceed without credit because they have waited too long
     const many = Array.from({ length: 30 }, async () => {
       while (world.clock.monotonic() - begun < 60_000) await world.read(4 * MiB);
     });
@@ -186,7 +186,7 @@ describe('Reads of the archive', () => {
     await end();
   });
 
-  it('are given up by who no longer wants them, and then read nothing', async () => {
+  it('can be aborted while waiting, and then read nothing', async () => {
     const world = new World();
     world.busy = 1;
     const end = world.readers(4);
@@ -205,11 +205,11 @@ describe('Reads of the archive', () => {
     expect(world.clock.pending).toBe(0);
   });
 
-  it('are held for five seconds at most, in the order they came, and not by a node that closes', async () => {
+  it('wait at most five seconds, in arrival order, and are released when the node closes', async () => {
     const world = new World();
     world.busy = 1;
     const order: number[] = [];
-    // full, and much was read: from here each has to wait for its bytes
+    // saturated and out of credit: from here on, every read has to wait
     for (let i = 0; i < 30; i++) {
       world.appends.value++;
       void world.read(4 * MiB);

@@ -6,10 +6,10 @@ import { openNode } from './harness.ts';
 
 const SEGMENT_BYTES = 8 * 1024;
 const ROUND_MS = 5000;
-/** A deletion is kept for a minute from the round that finds it, and goes with the next. */
+/** A tombstone is kept for a minute from the round that finds it, and is dropped by the next round. */
 const DELETION_MS = 60_000 + 2 * ROUND_MS;
 const VALUE = Buffer.alloc(50);
-/** Of one record in a batch of its own, which is how compaction may leave it. */
+/** The size of a batch with a single record, which is how compaction may leave it. */
 const RECORD_BYTES = encodeBatch([{ timestamp: 1, key: Buffer.from('k1000'), value: VALUE }]).length;
 const DELETION_BYTES = RECORD_BYTES - VALUE.length;
 
@@ -26,13 +26,13 @@ async function smallInternalShard(clock) {
   return node.storage.shard(topic, 0);
 }
 
-it('a replay of an internal topic reads twice what is live, and two segments with what those replace, at most', async () => {
+it('replaying an internal topic reads at most twice the live data, plus two segments and the records they supersede', async () => {
   const clock = { shift: 0, ...systemClock, wall: () => systemClock.wall() + clock.shift };
   const shard = await smallInternalShard(clock);
-  /** By key: when and at which offset it was deleted, if it was. */
+  /** By key: the time and offset of its deletion, if any. */
   const keys = new Map();
 
-  /** Of what a replay reads, bytes beyond the promise. */
+  /** The number of bytes by which a replay exceeds the bound. */
   const excessNow = async () => {
     const segments = (await shard.segments()).filter(({ state }) => state !== 'DELETING');
     const replayed = segments.reduce((sum, { bytes }) => sum + bytes, 0);
@@ -45,7 +45,7 @@ it('a replay of an internal topic reads twice what is live, and two segments wit
     return replayed - 2 * live - 2 * SEGMENT_BYTES;
   };
 
-  /** Rounds of upkeep, and before each a batch of changes: `next` gives a key, and whether it is deleted. */
+  /** Runs maintenance rounds, each after a batch of changes. `next` returns a key and whether to delete it. */
   const excessOf = async (rounds, next) => {
     let most = Number.NEGATIVE_INFINITY;
     for (let round = 0; round < rounds; round++) {

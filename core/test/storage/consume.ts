@@ -2,8 +2,8 @@ import { decodeRecords, forEachBatch, isControl, isTransactional } from '@robust
 import { endingOf } from '../../src/transactions/control-batch.ts';
 
 /**
- * As Kafka's consumers read: a producer is skipped from the first offset of an aborted transaction until its marker
- * comes by.
+ * Reads like a Kafka consumer: skips a producer's records from the first offset of an aborted transaction until its
+ * marker.
  */
 export async function consume(shard) {
   const found = { newest: new Map(), batches: 0, listed: 0 };

@@ -32,7 +32,7 @@ it.each([
   [{ 'robust.expires': '5' }, undefined, -1, 5],
   [{ 'robust.expires': '1500', 'robust.ttl': '700', 'robust.mqtt.expiry': '1' }, undefined, 1000, 1500],
   [{ 'robust.ttl': '1s', 'robust.expires': '-1', 'robust.mqtt.expiry': '4294967296' }, 50, 1000, 1050],
-])('a record with %j, in a topic with %s, of time %s, expires at %s', (headers, messageTtlMs, timestamp, at) => {
+])('a record with headers %j, topic TTL %s and timestamp %s expires at %s', (headers, messageTtlMs, timestamp, at) => {
   const settings = messageTtlMs === undefined ? {} : { messageTtlMs };
   expect(expiresAt({ timestamp, headers: headersOf(headers) }, settings)).toBe(at);
 });
@@ -55,7 +55,7 @@ describe('compaction', () => {
     recordsOf(log).map(({ offset, key, value, timestamp }) => `${offset} ${key} ${value} ${timestamp}`);
 
   it.each(['none', 'gzip'] as const)(
-    'leaves a tombstone for an expired record, for its whole time, and then neither it nor an older value (%s)',
+    'replaces an expired record with a tombstone, keeps that for deleteRetentionMs, and never revives an older value (%s)',
     async (codec) => {
       const newer = [record('a', 'new', 1001, { 'robust.ttl': '9' }), record('b', 'b', 1002, { 'robust.ttl': '1048' })];
       const log = Buffer.concat([
@@ -65,7 +65,7 @@ describe('compaction', () => {
       const first = await pass(log, 0, 2000);
       expect(shown(first)).toEqual(['1 a null 1001', '2 b b 1002', '3 c c 1003']);
       expect(recordsOf(first).map((one) => expiresAt(one, {}))).toEqual([1010, 2050, NEVER]);
-      // the time of the batch's first tombstone is over; that of the second begins
+      // the batch's first tombstone expires, and the second tombstone's retention starts
       const second = await pass(first, 4, 2100);
       expect(shown(second)).toEqual(['2 b null 1002', '3 c c 1003']);
       expect(shown(await pass(second, 4, 2199))).toEqual(shown(second));
@@ -73,7 +73,7 @@ describe('compaction', () => {
     },
   );
 
-  it('goes by the default of a topic, and leaves the topics of brokers alone', async () => {
+  it("applies the topic's default TTL, but not to internal topics", async () => {
     const defaults = { cleanup: 'compact' as const, messageTtlMs: 1000, maxCompactionLagMs: 20 };
     node = await openNode({ defaults, tuning: { maintenanceIntervalMs: 10 } });
     const own = node.storage.shard(await node.storage.internalTopic('__later'), 0);
@@ -90,7 +90,7 @@ describe('compaction', () => {
   });
 });
 
-it('the archive of a topic with messageTtlMs lacks what had expired, and is verified and restored as any other', async () => {
+it('the archive of a topic with messageTtlMs omits expired records, and can be verified and restored as usual', async () => {
   const world = await ShelfWorld.open();
   onTestFinished(() => world.remove());
   const now = systemClock.wall();

@@ -26,10 +26,10 @@ async function node(options: Parameters<typeof openNode>[0] = {}): Promise<Node>
   return opened;
 }
 
-/** What happens to the next append of a segment: it is applied or not, and its caller is told nothing certain. */
+/** The outcome to inject into a segment's next append. */
 type Fate = 'fine' | 'applied, reply lost' | 'not applied' | 'disk full' | 'must roll';
 
-/** The memory engine with a switch for each append and each recovery. */
+/** The memory engine with fault injection for each append and recovery. */
 async function flakyInstance(
   meta: Meta,
   fate: () => Fate,
@@ -110,8 +110,8 @@ function flakyWriter(writer: SegmentWriter, fate: () => Fate): SegmentWriter {
   };
 }
 
-describe('Shard whose writer fails', () => {
-  it('dispatches again what was not applied, and nothing that was, whatever fails when', async () => {
+describe('Shard with a failing writer', () => {
+  it('resends exactly the appends that were not applied, under random failures', async () => {
     for (let seed = 1; seed <= 40; seed++) {
       const random = new SeededRandom(seed);
       const meta = new MemoryMeta();
@@ -134,7 +134,7 @@ describe('Shard whose writer fails', () => {
     }
   });
 
-  it('refuses with DISK_FULL and goes on without a hole when there is room again', async () => {
+  it('rejects with DISK_FULL and continues without an offset gap once there is space', async () => {
     const meta = new MemoryMeta();
     let full = false;
     const engines = new Map([['memory', await flakyInstance(meta, () => (full ? 'disk full' : 'fine'))]]);
@@ -150,7 +150,7 @@ describe('Shard whose writer fails', () => {
     expect(await readAll(shard)).toEqual(['0:a', '1:d']);
   });
 
-  it('keeps an append waiting while its segment cannot be recovered, and gives up with outcome unknown', async () => {
+  it('holds an append while its segment cannot be recovered, then times out with outcome unknown', async () => {
     const meta = new MemoryMeta();
     let broken = true;
     let fates: Fate[] = ['fine', 'applied, reply lost'];
@@ -174,13 +174,13 @@ describe('Shard whose writer fails', () => {
     broken = false;
     fates = [];
     expect(await waiting).toMatchObject({ base: 2 });
-    // who has made sure of the shard reads all that was ever appended
+    // a read after `own()` sees every record ever appended
     expect((await owned).slice(0, 2)).toEqual(['0:a', '1:b']);
     expect(storage.status().ready).toBe(true);
     expect(await readAll(shard)).toEqual(['0:a', '1:b', '2:c']);
   });
 
-  it('gives up an append that no writer takes, although each failed one is recovered, and says why', async () => {
+  it('times out, with the cause, an append that every writer fails even though each recovery succeeds', async () => {
     const meta = new MemoryMeta();
     let refuses = false;
     const denied = (): Promise<never> =>
@@ -213,7 +213,7 @@ describe('Shard whose writer fails', () => {
     expect(await readAll(shard)).toEqual(['0:a', '1:c']);
   });
 
-  it('goes on behind what an operator has given up, and never uses its offsets again', async () => {
+  it('continues after a loss that an operator accepted, and never reuses its offsets', async () => {
     const meta = new MemoryMeta();
     let fates: Fate[] = ['fine', 'not applied'];
     const lost = () => new StorageError('CORRUPT', 'a proven batch is damaged');
@@ -240,35 +240,38 @@ describe('Shard whose writer fails', () => {
     expect(storage.status().ready).toBe(true);
   });
 
-  it.each([[['a']], [[]]])('keeps what is left of a segment, %j, and leaves a gap for its tail', async (left) => {
-    const meta = new MemoryMeta();
-    const fates: Fate[] = [...left.map((): Fate => 'fine'), 'not applied'];
-    const instance = await flakyInstance(meta, () => fates.shift() ?? 'fine');
-    const recover = instance.engine.recover.bind(instance.engine);
-    instance.engine.recover = async (id, options) => {
-      if (!options.acceptLoss) throw new StorageError('SEGMENT_LOST', 'too few copies');
-      return { ...(await recover(id, options)), mayBeShort: true };
-    };
-    const { storage } = await node({ meta, engines: new Map([['memory', instance]]) });
-    const shard = await shardOf(storage, 't');
-    for (const value of left) await shard.append([batch([value])]);
-    await expect(shard.append([batch(['b'])])).rejects.toMatchObject({ code: 'SEGMENT_LOST' });
-    const given = await storage.acceptLosses('t');
-    const { base } = await shard.append([batch(['c'])]);
-    expect(given).toEqual([{ shard: 0, base: left.length, end: base }]);
-    expect(base).toBeGreaterThan(1000);
-    expect(await readAll(shard)).toEqual([...left.map((value) => `0:${value}`), `${base}:c`]);
-    for (const offsets of [await shard.offsets(), storage.offsetsInMemory(shard.topic, 0)])
-      expect([0, 500, base, base + 1, base + 9].map((at) => lagFrom(at, offsets))).toEqual([
-        left.length + 1,
-        1,
-        1,
-        0,
-        0,
-      ]);
-  });
+  it.each([[['a']], [[]]])(
+    'keeps the surviving records of a segment, %j, and leaves a gap for its tail',
+    async (left) => {
+      const meta = new MemoryMeta();
+      const fates: Fate[] = [...left.map((): Fate => 'fine'), 'not applied'];
+      const instance = await flakyInstance(meta, () => fates.shift() ?? 'fine');
+      const recover = instance.engine.recover.bind(instance.engine);
+      instance.engine.recover = async (id, options) => {
+        if (!options.acceptLoss) throw new StorageError('SEGMENT_LOST', 'too few copies');
+        return { ...(await recover(id, options)), mayBeShort: true };
+      };
+      const { storage } = await node({ meta, engines: new Map([['memory', instance]]) });
+      const shard = await shardOf(storage, 't');
+      for (const value of left) await shard.append([batch([value])]);
+      await expect(shard.append([batch(['b'])])).rejects.toMatchObject({ code: 'SEGMENT_LOST' });
+      const given = await storage.acceptLosses('t');
+      const { base } = await shard.append([batch(['c'])]);
+      expect(given).toEqual([{ shard: 0, base: left.length, end: base }]);
+      expect(base).toBeGreaterThan(1000);
+      expect(await readAll(shard)).toEqual([...left.map((value) => `0:${value}`), `${base}:c`]);
+      for (const offsets of [await shard.offsets(), storage.offsetsInMemory(shard.topic, 0)])
+        expect([0, 500, base, base + 1, base + 9].map((at) => lagFrom(at, offsets))).toEqual([
+          left.length + 1,
+          1,
+          1,
+          0,
+          0,
+        ]);
+    },
+  );
 
-  it('recovers a writer that refuses credit, and lets the event loop live while every new one does so too', async () => {
+  it('recovers a writer that refuses credit, without starving the event loop if every new writer does too', async () => {
     const meta = new MemoryMeta();
     let broken = false;
     const refusal = () => Promise.reject(new StorageError('WRITER_FAILED', 'failed while nothing was in flight'));
@@ -286,14 +289,14 @@ describe('Shard whose writer fails', () => {
     await shard.append([batch(['a'])]);
     broken = true;
     const waiting = shard.append([batch(['b'])]);
-    // a timer runs: this was an endless chain of microtasks once
+    // timers must still run: the retries must not form an endless chain of microtasks
     await new Promise((resolve) => setTimeout(resolve, 200));
     broken = false;
     expect(await waiting).toMatchObject({ base: 1 });
     expect(await readAll(shard)).toEqual(['0:a', '1:b']);
   });
 
-  it('does not take a later batch of a producer for its first while an earlier one was refused', async () => {
+  it("does not accept a producer's later batch as its first after an earlier batch was refused", async () => {
     const meta = new MemoryMeta();
     const fates: Fate[] = ['fine', 'disk full'];
     const engines = new Map([['memory', await flakyInstance(meta, () => fates.shift() ?? 'fine')]]);
@@ -306,14 +309,14 @@ describe('Shard whose writer fails', () => {
     });
     expect(await shard.append([batch(['zero'], { id: 9, sequence: 0 })])).toMatchObject({ base: 1, duplicate: false });
     expect(await shard.append([batch(['one'], { id: 9, sequence: 1 })])).toMatchObject({ base: 2, duplicate: false });
-    // what lies behind all that is remembered is no duplicate either: nobody has that batch in hand
+    // a batch older than all remembered ones is not reported as a duplicate, because its result is no longer known
     for (let i = 2; i < 12; i++) await shard.append([batch([`${i}`], { id: 9, sequence: i })]);
     await expect(shard.append([batch(['zero'], { id: 9, sequence: 0 })])).rejects.toMatchObject({
       code: 'SEQUENCE_GAP',
     });
   });
 
-  it('goes on in order when one append is refused with others behind it in flight', async () => {
+  it('keeps order when an append is refused while later ones are in flight', async () => {
     for (let seed = 1; seed <= 30; seed++) {
       const random = new SeededRandom(seed);
       const meta = new MemoryMeta();
@@ -338,7 +341,7 @@ describe('Shard whose writer fails', () => {
     }
   });
 
-  it('ends every wait while Meta is away: by time, by the signal, and says what is wrong', async () => {
+  it('ends waits by timeout or abort while Meta is unavailable, and reports the problem', async () => {
     const inner = new MemoryMeta();
     let away = false;
     const meta: Meta = {
@@ -364,7 +367,7 @@ describe('Shard whose writer fails', () => {
     await expect.poll(() => storage.status().ready).toBe(true);
   });
 
-  it('does not let an alter or a drain wait for a shard that waits for a person', async () => {
+  it('does not block an alter or a drain on a shard that needs operator action', async () => {
     const meta = new MemoryMeta();
     const fates: Fate[] = ['fine', 'not applied'];
     const recovers = () => {
@@ -382,7 +385,7 @@ describe('Shard whose writer fails', () => {
     await storage.drain();
   });
 
-  it('shows no reader what the engine has committed and the shard has not', async () => {
+  it('hides records that the engine has committed until the shard commits them', async () => {
     const meta = new MemoryMeta();
     const fates: Fate[] = ['fine', 'applied, reply lost'];
     let recovers = false;
@@ -407,7 +410,7 @@ describe('Shard whose writer fails', () => {
     expect(await readAll(shard)).toEqual(['0:a', '1:b']);
   });
 
-  it('refuses a few bytes that claim to be millions of records', async () => {
+  it('rejects a tiny batch that claims a million records', async () => {
     const { storage } = await node();
     const shard = await shardOf(storage, 't');
     const lying = batch(['a']);
@@ -418,7 +421,7 @@ describe('Shard whose writer fails', () => {
     await expect(shard.append([lying])).rejects.toMatchObject({ code: 'BATCH_INVALID' });
   });
 
-  it('reads up to a damaged batch, says so on its status, and makes the segment a hole when an operator gives it up', async () => {
+  it('reads up to a damaged batch, reports it in the status, and turns the segment into a gap when the loss is accepted', async () => {
     const meta = new MemoryMeta();
     let damaged = false;
     const spoil = (bytes: Uint8Array) => {
@@ -452,7 +455,7 @@ describe('Shard whose writer fails', () => {
     };
     const definition = { ...(memoryEngine as EngineDefinition), open };
     const engines = new Map([['memory', await openInstanceOf(definition, 'memory', meta)]]);
-    // the first life seals what it wrote, so that the second one reads it through readers
+    // the first node seals its segment, so that the second reads it through `openReader`
     const first = await openNode({ meta, engines });
     const written = await shardOf(first.storage, 't');
     for (const value of ['a', 'b', 'c']) await written.append([batch([value])]);
@@ -472,7 +475,7 @@ describe('Shard whose writer fails', () => {
     expect(await readAll(shard)).toEqual(['3:d']);
   });
 
-  it('aborts an append that was not admitted, and only the wait of one that was', async () => {
+  it('aborts an append before admission, and only the wait after admission', async () => {
     const { storage } = await node();
     const shard = await shardOf(storage, 't');
     await expect(shard.append([batch(['a'])], { signal: AbortSignal.abort() })).rejects.toMatchObject({
@@ -487,7 +490,7 @@ describe('Shard whose writer fails', () => {
   });
 });
 
-/** Meta from which every answer takes its time, or gets lost once. */
+/** Wraps Meta to delay every call and optionally lose commit responses. */
 class SlowMeta implements Meta {
   readonly #inner: Meta;
   readonly #delayMs: number;
@@ -532,7 +535,7 @@ class SlowMeta implements Meta {
   }
 }
 
-describe('Shard with a Meta that is far away', () => {
+describe('Shard with a slow Meta', () => {
   it('makes no more Meta commits for ten times the appends', async () => {
     const commits: number[] = [];
     for (const appends of [300, 3000]) {
@@ -552,7 +555,7 @@ describe('Shard with a Meta that is far away', () => {
     const random = new SeededRandom(11);
     const meta = new SlowMeta(new MemoryMeta(), 2, () => random.next() < 0.2);
     const { storage } = await node({ meta, defaults: { segment: { bytes: 16 * 1024, ms: 3_600_000 } } });
-    // creating a topic is the caller's to send again
+    // the caller is responsible for retrying topic creation
     const shard = await expect
       .poll(async () => shardOf(storage, 't').catch(() => undefined))
       .toBeDefined()

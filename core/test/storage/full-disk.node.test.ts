@@ -10,7 +10,7 @@ async function open(defaults: Parameters<typeof ArchiveWorld.open>[0]): Promise<
   return world;
 }
 
-test('a lower retention.bytes frees a shard that nobody has used since the start', async () => {
+test('lowering retention.bytes frees space in a shard that has been idle since startup', async () => {
   const world = await open({});
   await world.fill(0, 3);
   await world.node.storage.drain();
@@ -21,7 +21,7 @@ test('a lower retention.bytes frees a shard that nobody has used since the start
   expect(await world.read()).toEqual(['2:v2']);
 });
 
-test('a full engine loses its copies of what is archived, and nothing else', async () => {
+test('a full engine drops only its local copies of archived segments', async () => {
   const world = await open({ archive: { to: 'cold', after: 10 * MINUTE, keepLocal: 60 * MINUTE } });
   await world.fill(0, 1);
   world.clock.shift += 11 * MINUTE;
@@ -35,7 +35,7 @@ test('a full engine loses its copies of what is archived, and nothing else', asy
   expect(await world.read()).toEqual(['0:v0', '1:v1']);
 });
 
-test('the log says once that no segment can be opened, however many appends are refused', async () => {
+test('a failure to open a segment is logged once, however many appends are refused', async () => {
   const world = await open({});
   const shard = await world.shard();
   const full = new StorageError('DISK_FULL', 'no room', { outcome: 'none' });
@@ -56,7 +56,7 @@ test('a shard that is first used after the storage has closed refuses appends an
   expect(create).not.toHaveBeenCalled();
 });
 
-test("only the state of consumers may use an engine's reserve", async () => {
+test("only consumer state may use an engine's reserve", async () => {
   const world = await open({});
   const { storage } = world.node;
   const create = vi.spyOn(world.instances.get('hot').engine, 'create');

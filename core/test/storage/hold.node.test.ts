@@ -34,14 +34,14 @@ test.each(Object.entries(REMOVALS))('%s removes records below a hold only', asyn
   await write('queue', 'abc');
   await gone('queue', '0:a');
   await write('queue', 'def');
-  // the maintenance that reaches the later records has passed the earlier ones
+  // once maintenance has removed these later records, it must have checked the earlier topics too
   await write('free', 'abc');
   await gone('free', '0:a');
   expect((await world.read('queue')).slice(-3)).toEqual(['3:d', '4:e', '5:f']);
   expect(await world.read('stream')).toEqual(['0:a', '1:b', '2:c']);
 });
 
-test('retention continues when a hold is released, or the retention of the hold has passed', async () => {
+test("retention resumes when a hold is released or the hold's own retention expires", async () => {
   const { write, gone, storage } = await open();
   for (const [name, after] of [
     ['released', undefined],

@@ -13,7 +13,7 @@ async function open(options) {
   return node;
 }
 
-it('an internal topic is made once, whatever rules say, and no client may make, delete or shadow it', async () => {
+it('an internal topic is created once regardless of rules, and clients cannot create, delete or shadow it', async () => {
   const { storage } = await open({ defaults: { retention: { ms: 1, bytes: 1 }, shards: 3 } });
   const [topic, again] = await Promise.all([storage.internalTopic('__groups'), storage.internalTopic('__groups')]);
   expect(again.id).toBe(topic.id);
@@ -27,12 +27,12 @@ it('an internal topic is made once, whatever rules say, and no client may make, 
     await expect(refused).rejects.toSatisfy((error) => isStorageError(error, 'TOPIC_INVALID'));
 });
 
-it('names of users may begin with two underscores', async () => {
+it('user topic names may begin with two underscores', async () => {
   const { storage } = await open();
   expect((await storage.ensureTopic('__debezium-heartbeat.server1')).internal).toBe(false);
 });
 
-it('a follower is told of every shard it has, and of one that another node takes; what the former owner appends then fails', async () => {
+it("a follower is notified of gained and lost shards, and the former owner's appends fail", async () => {
   const first = await open();
   const topic = await first.storage.internalTopic('__groups');
   const events = [];

@@ -18,7 +18,7 @@ const keyless = (codec, count = 1) => {
 const isKeyMissing = (error) => isStorageError(error, 'KEY_MISSING');
 
 it.each(['none', 'gzip', 'snappy', 'lz4', 'zstd'])(
-  'a compacted topic refuses a batch with a record without a key, compressed with %s',
+  'a compacted topic rejects a batch with a keyless record, compressed with %s',
   async (codec) => {
     const shard = await shardOf(node.storage, 't');
     await expect(shard.append([keyless(codec)])).rejects.toSatisfy(isKeyMissing);
@@ -28,7 +28,7 @@ it.each(['none', 'gzip', 'snappy', 'lz4', 'zstd'])(
   },
 );
 
-it('a batch that has to be decompressed first is not overtaken', async () => {
+it('a batch that must be decompressed first keeps its place in the order', async () => {
   const shard = await shardOf(node.storage, 't');
   const large = Buffer.alloc(2_000_000, 'x');
   const appends = [
@@ -38,13 +38,13 @@ it('a batch that has to be decompressed first is not overtaken', async () => {
     shard.append([keyed(large, 'zstd')]),
     shard.append([keyed(Buffer.from('fourth'))]),
   ];
-  // and what comes while the last of them is let through stays behind it
+  // an append that arrives while the last one is being admitted must stay behind it
   const late = appends[3].then(() => shard.append([keyed(Buffer.from('fifth'))]));
   const results = await Promise.all([...appends, late]);
   expect(results.map((result) => result.base ?? result)).toEqual([0, 1, 'refused', 2, 3, 4]);
 });
 
-it('other topics take records without a key, and so does one that is no longer compacted', async () => {
+it('uncompacted topics accept keyless records, including a topic that used to be compacted', async () => {
   await node.storage.createTopic('plain', { overrides: { cleanup: 'delete' } });
   expect(await (await shardOf(node.storage, 'plain')).append([batch(['a'])])).toMatchObject({ base: 0 });
   const shard = await shardOf(node.storage, 't');

@@ -2,8 +2,8 @@ import { type EngineCapabilities, type EngineDefinition, isStorageError, Storage
 import memoryEngine from '@robustmq/engine-memory';
 
 /**
- * What it holds outlives the storage layer above it, which is what a crash of that layer is about; what it does not
- * have it never had.
+ * A memory engine that claims to be durable, for tests that crash only the storage layer above it. A missing segment is
+ * reported as never having existed.
  */
 export function lastingMemory(claims: Partial<EngineCapabilities> = {}): EngineDefinition {
   const memory = memoryEngine as EngineDefinition;

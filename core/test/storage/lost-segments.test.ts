@@ -5,7 +5,7 @@ import { recoverChain } from '../../src/shard/recovery.ts';
 const RESERVED = 1 << 20;
 const HEAD = { epoch: 1, owner: 1, logStart: 0, reserved: RESERVED, nextSeq: 9 };
 
-/** Rows of an instance whose memory went with its process. */
+/** Recovers a chain whose segments were on a memory instance that was lost with its process. */
 async function recovered(rows) {
   const instance = { name: 'memory', capabilities: { durability: 'none' }, engine: { incarnation: 'new' } };
   const environment = { engines: new Map([['memory', instance]]), clock: systemClock };
@@ -14,7 +14,7 @@ async function recovered(rows) {
   return kept.map(({ state, base, end }) => [state, base, end]);
 }
 
-test('offsets of a lost open segment are not used again, whatever was merged in front of it', async () => {
+test('the offsets of a lost open segment are not reused, even if earlier segments were merged', async () => {
   const open = { seq: 3, state: 'OPEN', base: 30, end: -1 };
   const merged = { seq: 4, state: 'SEALED', base: 0, end: 30 };
   expect(await recovered([open, merged])).toEqual([
@@ -23,7 +23,7 @@ test('offsets of a lost open segment are not used again, whatever was merged in 
   ]);
 });
 
-test('of several lost segments of which Meta had only heard, one stands for all', async () => {
+test('a lost open segment and the prepared segments after it collapse into one LOST row', async () => {
   const open = { seq: 3, state: 'OPEN', base: 30, end: -1 };
   const prepared = [4, 5].map((seq) => ({ seq, state: 'PREPARED', base: -1, end: -1 }));
   expect(await recovered([open, ...prepared])).toEqual([['LOST', 30, RESERVED]]);

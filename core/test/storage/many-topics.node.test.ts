@@ -17,7 +17,7 @@ async function filled(options: Parameters<typeof openNode>[0]): Promise<StorageE
   return node.engines.get('memory')?.engine ?? expect.unreachable();
 }
 
-/** Rows that lists of Meta give from now on. */
+/** Counts the rows that `meta.list` returns from now on. */
 function rowsListed(meta: MemoryMeta): () => number {
   const list = vi.spyOn(meta, 'list');
   return () =>
@@ -26,8 +26,8 @@ function rowsListed(meta: MemoryMeta): () => number {
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-describe('Among many topics', () => {
-  it('a deletion reads the rows of its own topic, not those of all that were deleted before', async () => {
+describe('With many topics', () => {
+  it("a deletion reads only its own topic's rows, not those of earlier deletions", async () => {
     const meta = new MemoryMeta();
     const engine = await filled({ meta, tuning: { maintenanceIntervalMs: HOUR_MS } });
     const listed = rowsListed(meta);
@@ -36,7 +36,7 @@ describe('Among many topics', () => {
     expect(listed()).toBeLessThan(5 * NAMES.length);
   });
 
-  it('a change of settings reads the rows of its own topic', async () => {
+  it("a settings change reads only its own topic's rows", async () => {
     const meta = new MemoryMeta();
     await filled({ meta, tuning: { maintenanceIntervalMs: HOUR_MS } });
     const listed = rowsListed(meta);
@@ -45,7 +45,7 @@ describe('Among many topics', () => {
     expect(listed()).toBeLessThan(5 * NAMES.length);
   });
 
-  it('a few lists of a local engine find what deleted topics have left on it, and spare the others', async () => {
+  it("a few listings of a local engine find deleted topics' orphans, and other topics are untouched", async () => {
     let shift = 0;
     const clock = { ...systemClock, wall: () => systemClock.wall() + shift };
     const engine = await filled({ clock, tuning: { maintenanceIntervalMs: 5, deleteGraceMs: HOUR_MS } });

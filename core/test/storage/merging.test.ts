@@ -8,7 +8,7 @@ const LIMITS = {
   cleanup: 'delete',
 };
 
-/** A segment a minute, and after each one whatever is worth merging, as often as there is something. */
+/** Adds one segment per minute, and after each one merges until nothing is worth merging. */
 function merged({ minutes, limits = LIMITS }) {
   let rows = [];
   let written = 0;
@@ -27,14 +27,14 @@ function merged({ minutes, limits = LIMITS }) {
   return { rows, written };
 }
 
-test('merged segments span an eighth of the retention at most, so that it can take them in time', () => {
+test('a merged segment spans at most an eighth of the retention, so that it can be deleted on time', () => {
   const { rows } = merged({ minutes: 200 });
   expect(rows.length).toBeLessThan(60);
   for (const { appendMinTs, appendMaxTs } of rows)
     expect(appendMaxTs - (appendMinTs ?? appendMaxTs)).toBeLessThanOrEqual(20 * MINUTE);
 });
 
-test('what is kept for ever is merged without being written again and again', () => {
+test('data with unlimited retention is merged with bounded write amplification', () => {
   const { rows, written } = merged({ minutes: 200, limits: { ...LIMITS, retention: { ms: -1, bytes: -1 } } });
   expect(rows.length).toBeLessThan(15);
   expect(written).toBeLessThan(200 * 100 * 5);

@@ -5,7 +5,7 @@ import { batch, openMemoryInstance, openNode, readAll, shardOf } from './harness
 
 const SEGMENT_BYTES = 32 * 1024;
 
-/** One node's way to Meta, which can be cut. */
+/** One node's connection to Meta, which can be cut. */
 function linkTo(store) {
   const link = { away: false, meta: undefined };
   const commit = async (mutation) => {
@@ -38,13 +38,13 @@ async function openWorld() {
   return { open };
 }
 
-/** Records of 1 KB, one append after the other. */
+/** Appends 1 KB records one at a time. */
 async function appendBytes(shard, bytes) {
   const value = 'x'.repeat(1000);
   for (let sent = 0; sent < bytes; sent += 1000) await shard.append([batch([value])]);
 }
 
-test('appends go on over several segments while Meta is away, and it learns of all of them afterwards', async () => {
+test('appends continue across several segments while Meta is unavailable, and Meta records the segments afterwards', async () => {
   const { link, shard } = await (await openWorld()).open();
   await appendBytes(shard, SEGMENT_BYTES / 2 + 2000);
   link.away = true;
@@ -58,7 +58,7 @@ test('appends go on over several segments while Meta is away, and it learns of a
   expect(rows.length).toBeGreaterThan(2);
 });
 
-test('what was appended while Meta was away is found by the next owner', async () => {
+test('the next owner finds records appended while Meta was unavailable', async () => {
   const { open } = await openWorld();
   const { link, shard } = await open();
   await appendBytes(shard, SEGMENT_BYTES / 2 + 2000);
@@ -66,7 +66,7 @@ test('what was appended while Meta was away is found by the next owner', async (
   await appendBytes(shard, 6 * SEGMENT_BYTES);
   const { committed } = await shard.offsets();
 
-  // the engine outlives the first node here, and what that one still sends to Meta is refused
+  // the engine outlives the first node, whose commits to Meta still fail
   const { shard: taken } = await open();
   expect(await readAll(taken)).toHaveLength(committed);
   const { base } = await taken.append([batch(['next'])]);

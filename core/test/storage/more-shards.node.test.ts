@@ -13,7 +13,7 @@ async function open(options) {
   return node;
 }
 
-it('a topic gets more shards while it is in use; what it has stays where it is, also after a restart', async () => {
+it('shards can be added to a topic in use, and its records stay in place across a restart', async () => {
   const { storage, meta, engines } = await open();
   const first = await shardOf(storage, 't');
   await first.append([batch(['before'])]);
@@ -29,7 +29,7 @@ it('a topic gets more shards while it is in use; what it has stays where it is, 
   expect(await readAll(again.storage.shard(topic, 2))).toEqual(['0:in the new one']);
 });
 
-it('it never gets fewer, and an internal one keeps its own', async () => {
+it('the shard count cannot be reduced, or changed for an internal topic', async () => {
   const { storage } = await open({ defaults: { shards: 3 } });
   await storage.createTopic('t');
   await storage.internalTopic('__groups');
@@ -44,7 +44,7 @@ it('it never gets fewer, and an internal one keeps its own', async () => {
   expect(storage.topic('t').shards).toBe(3);
 });
 
-it('whoever follows a topic is told of its new shards, on every node', async () => {
+it("a topic's followers on every node are notified of new shards", async () => {
   const here = await open();
   const there = await open({ nodeId: 2, meta: here.meta, engines: here.engines });
   const stale = await here.storage.createTopic('t');
@@ -56,7 +56,7 @@ it('whoever follows a topic is told of its new shards, on every node', async () 
   follow(there, 'there');
   follow(here, 'gone')();
   await here.storage.alterTopic('t', { shards: 3 });
-  follow(here, 'late'); // with what it knew of the topic before
+  follow(here, 'late'); // using the stale topic object
   await here.storage.alterTopic('t', { retention: { ms: 1000 } });
   await expect.poll(() => told.there).toEqual([0, 1, 2]);
   expect(told).toMatchObject({ here: [0, 1, 2], late: [0, 1, 2], gone: [0] });

@@ -9,11 +9,11 @@ import { batch, type Node, openInstanceOf, openMemoryInstance, openNode, shardOf
 const AWAY = new StorageError('STORE_UNAVAILABLE', 'the store is away');
 const BROKEN = new StorageError('IO_ERROR', 'the disk is broken');
 
-describe('What has failed', () => {
+describe('Backoff after a failure', () => {
   it.each([
     ['passes by itself', AWAY, [1000, 2000, 4000, 8000, 16_000, 30_000, 30_000]],
     ['does not', BROKEN, [10_000, 20_000, 40_000, 80_000, 160_000, 320_000, 600_000, 600_000]],
-  ] as const)('rests twice as long each time: what %s', (_, error, rests) => {
+  ] as const)('doubles each time for an error that %s', (_, error, rests) => {
     const backoffs = new Backoffs();
     for (const ms of rests) {
       backoffs.add('k', 7, error);
@@ -21,7 +21,7 @@ describe('What has failed', () => {
     }
   });
 
-  it('is woken once: when it fails again it rests its time, until it has been forgotten', () => {
+  it('can be cut short only once, until the key is forgotten', () => {
     const backoffs = new Backoffs();
     expect(backoffs.wake('k')).toBe(false);
     backoffs.add('k', 0, AWAY);
@@ -39,7 +39,7 @@ afterEach(async () => {
   for (const node of nodes.splice(0)) await node.close();
 });
 
-/** One sealed segment is due for an archive whose engine fails as it is told, and whose health is what it is told. */
+/** Sets up one sealed segment that is due for an archive whose failures and health the test controls. */
 async function archiveInTrouble() {
   const clock = new VirtualClock();
   const meta = new MemoryMeta();
@@ -51,7 +51,7 @@ async function archiveInTrouble() {
   };
   const definition: EngineDefinition = {
     ...(memoryEngine as EngineDefinition),
-    // an archive has to
+    // an archive must be durable
     capabilities: { ...memoryEngine.capabilities, durability: 'fsync' },
     open: async (ctx) => {
       store.tell = ctx.health;
@@ -74,7 +74,7 @@ async function archiveInTrouble() {
   const archive = { to: 'cold', after: 1, keepLocal: 0 };
   const node = await openNode({ meta, engines, clock, tuning, defaults: { engine: 'hot', archive } });
   nodes.push(node);
-  const shard = (await shardOf(node.storage, 't')) as LogShard; // this adapter made it
+  const shard = (await shardOf(node.storage, 't')) as LogShard; // created by this adapter
   const appended = shard.append([batch(['a'])]);
   await clock.advance(1);
   await appended;
@@ -83,15 +83,15 @@ async function archiveInTrouble() {
   return { clock, store, shard, isArchived, storage: node.storage };
 }
 
-describe('A move that failed because the store was away', () => {
-  it('is made again as soon as the engine says that it is well, however long it was away', async () => {
+describe('A move that failed because the store was unavailable', () => {
+  it('is retried as soon as the engine reports healthy, however long the outage', async () => {
     const { clock, store, isArchived, storage } = await archiveInTrouble();
     store.tell({ status: 'failed', detail: 'away' });
     await clock.advance(600_000);
     expect(store.tries).toBeGreaterThan(15);
     expect(store.tries).toBeLessThan(30);
     const { tries } = store;
-    // in the middle of a rest
+    // get into the middle of a backoff
     while (store.tries === tries) await clock.advance(100);
     await clock.advance(1000);
     const [{ failed } = {}] = (await storage.archiveStatus()).shards;
@@ -102,7 +102,7 @@ describe('A move that failed because the store was away', () => {
     expect(isArchived()).toBe(true);
   });
 
-  it('is made again after a second when nothing is heard of its health', async () => {
+  it('is retried after a second if there is no health report', async () => {
     const { clock, store, isArchived } = await archiveInTrouble();
     while (store.tries === 0) await clock.advance(10);
     store.error = undefined;
@@ -112,7 +112,7 @@ describe('A move that failed because the store was away', () => {
     expect([store.tries, isArchived()]).toEqual([2, true]);
   });
 
-  it('rests from when it failed, not from when it began', async () => {
+  it('backs off from the time of the failure, not the start of the attempt', async () => {
     const { clock, store } = await archiveInTrouble();
     store.takesMs = 30_000;
     while (store.tries === 0) await clock.advance(10);
@@ -123,7 +123,7 @@ describe('A move that failed because the store was away', () => {
     await clock.advance(30_000);
   });
 
-  it('costs no more by an engine that says again and again that it is well, and fails', async () => {
+  it('is not retried more often if the engine keeps reporting healthy but still fails', async () => {
     const { clock, store } = await archiveInTrouble();
     for (let i = 0; i < 120; i++) {
       store.tell({ status: 'failed', detail: 'away' });

@@ -3,7 +3,7 @@ import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import { batch, openNode, shardOf } from './harness.ts';
 
-test('an append that comes while the shard is being taken over is stored', async () => {
+test('an append that arrives during a takeover is stored', async () => {
   const meta = new MemoryMeta();
   const node = await openNode({ meta });
   onTestFinished(() => node.close());
@@ -20,7 +20,7 @@ test('an append that comes while the shard is being taken over is stored', async
   expect(await appended).toMatchObject({ base: 0, next: 1 });
 });
 
-test('a shard that could not be opened is tried again, though no client asks for it', async () => {
+test('a shard that failed to open is retried without any client request', async () => {
   const meta = new MemoryMeta();
   const node = await openNode({ meta, tuning: { maintenanceIntervalMs: 10 } });
   onTestFinished(() => node.close());

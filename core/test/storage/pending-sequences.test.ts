@@ -6,9 +6,9 @@ import { batch } from './harness.ts';
 
 const header = (sequence) => readHeader(batch(['a'], { id: 7, epoch: 0, sequence }));
 
-it('a refused batch is waited for, but not once it has turned out to be stored', () => {
+it('a refused batch blocks later ones only until it turns out to be stored', () => {
   const [pending, committed] = [new PendingSequences(), new Producers()];
-  // sent again and given up, while the outcome of the first one was unknown
+  // the batch was resent and abandoned while the first attempt's outcome was unknown
   pending.expectRetry({ headers: [header(0)] });
   expect(() => pending.check(header(1), committed)).toThrow(/comes first/);
   committed.apply(header(0), 0);

@@ -3,7 +3,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { batch, openNode, readAll, shardOf } from './harness.ts';
 
 const LAST_SEQUENCE = 2 ** 31 - 1;
-/** A shard remembers that many batches of a producer. */
+/** The number of batches that a shard remembers per producer. */
 const REMEMBERED = 5;
 
 const produced = (sequence, records = 1, epoch = 0) =>
@@ -13,7 +13,7 @@ const produced = (sequence, records = 1, epoch = 0) =>
   );
 const refusal = (code) => ({ code, outcome: 'none' });
 
-/** What a shard promises the producers that number their batches. */
+/** A shard's guarantees to idempotent producers. */
 const promises = {
   'stores a batch once, and answers a repeat with the first result': async (shard) => {
     const first = await shard.append([produced(0, 3)]);
@@ -74,7 +74,7 @@ it.each(Object.entries(promises))('a shard %s', async (_, keeps) => {
   await keeps(await opened());
 });
 
-/** As if nobody had numbered it. */
+/** Removes the producer id from a batch. */
 function unnumbered(bytes) {
   viewOf(bytes).setBigInt64(43, -1n);
   writeCrc(bytes);
@@ -89,7 +89,7 @@ const orStored = (shard, isTaken) => (batches, options) => {
   });
 };
 
-// a test is worth what it notices
+// Check that the tests above detect broken implementations.
 it.each([
   [
     'stores a repeat again',
@@ -135,7 +135,7 @@ it.each([
       });
     },
   ],
-])('one that %s is noticed', async (_, promise, wrong) => {
+])('the tests detect a shard that %s', async (_, promise, wrong) => {
   const shard = await opened();
   const [, keeps] = Object.entries(promises).find(([name]) => promise.test(name));
   const broken = { append: wrong(shard), read: shard.read.bind(shard), offsets: shard.offsets.bind(shard) };

@@ -1,4 +1,4 @@
-/** What went wrong in the logs of other brokers, by the number of the report: Kafka's own, or that on GitHub. */
+/** Regression tests for log bugs reported in other brokers, named by Kafka issue or GitHub issue number. */
 import { encodeBatch } from '@robustmq/core';
 import { afterEach, describe, expect, test } from 'vitest';
 import { ArchiveWorld, MINUTE } from './archive-world.ts';
@@ -7,7 +7,7 @@ import { consume } from './consume.ts';
 let world = null;
 afterEach(() => world.close());
 
-/** One segment, of `key=value` and of `key` for a tombstone. */
+/** Writes one segment. Each string is `key=value`, or `key` for a tombstone. */
 async function segment(texts, { timestamp = 1, ...options } = {}) {
   const records = texts.map((text) => {
     const [key, value = null] = text.split('=').map((part) => Buffer.from(part));
@@ -25,9 +25,9 @@ async function later() {
 
 describe('compaction', () => {
   const COMPACT = { cleanup: 'compact', minDirtyRatio: 0, deleteRetentionMs: 0 };
-  /** The newest segment is not compacted, so one follows that readers here leave out. */
+  /** The newest segment is never compacted, so this appends a filler segment, which `read` filters out. */
   async function compact() {
-    // tombstones go in the second pass
+    // tombstones are dropped in the second pass
     for (let pass = 0; pass < 3; pass++) {
       await segment(['last=last']);
       await later();
@@ -51,7 +51,7 @@ describe('compaction', () => {
     expect((await read()).filter((record) => record.includes('aborted'))).toEqual([]);
   });
 
-  test('KAFKA-9133: goes on after records were deleted into the open segment', async () => {
+  test('KAFKA-9133: continues after the log start moves into the open segment', async () => {
     world = await ArchiveWorld.open(COMPACT);
     await segment(['a=0']);
     const shard = await world.shard();
@@ -105,20 +105,20 @@ describe('in an archived log', () => {
   }
   const offsetAt = async (timestamp) => (await (await world.shard()).offsetForTimestamp(timestamp))?.offset;
 
-  test('AutoMQ/automq#2038: the newest time is found after a restart', async () => {
+  test('AutoMQ/automq#2038: the newest timestamp is found after a restart', async () => {
     await archived(10, 20);
     await (await world.shard()).append([encodeBatch([{ timestamp: 30, key: null, value: null }])]);
     await world.restart();
     expect([await offsetAt(20), await offsetAt(30), await offsetAt(31)]).toEqual([2, 4, undefined]);
   });
 
-  test('AutoMQ/automq#3609: a look-up by time passes over deleted records, into later segments', async () => {
+  test('AutoMQ/automq#3609: a lookup by timestamp skips deleted records and continues in later segments', async () => {
     await archived(50, 10, 60);
     await (await world.shard()).trim(3);
     expect([await offsetAt(5), await offsetAt(40)]).toEqual([3, 4]);
   });
 
-  test('AutoMQ/automq#1222: a shard that was emptied goes on at its end after a crash', async () => {
+  test('AutoMQ/automq#1222: an emptied shard continues at its end offset after a crash', async () => {
     await archived(10, 20);
     await (await world.shard()).trim(4);
     await later();

@@ -2,7 +2,7 @@ import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import { batch, openMemoryInstance, openNode, shardOf } from './harness.ts';
 
-test('a read asks the engine for nothing that it does not give: no batch that does not fit any more', async () => {
+test('a read fetches no more bytes from the engine than it returns', async () => {
   const meta = new MemoryMeta();
   const instance = await openMemoryInstance('memory', meta);
   let given = 0;

@@ -46,7 +46,7 @@ describe('Shard', () => {
     expect(all.bytes).toBeLessThanOrEqual(64 * 1024);
   });
 
-  it('answers a batch that is sent again with the first result', async () => {
+  it('answers a duplicate batch with the original result', async () => {
     const { storage } = await node();
     const shard = await shardOf(storage, 't');
     const first = await shard.append([batch(['a'], { id: 7, sequence: 0 })]);
@@ -64,7 +64,7 @@ describe('Shard', () => {
     expect(await readAll(shard)).toEqual(['0:a', '1:b']);
   });
 
-  it('wakes a waiting read by the commit and by the deadline, on one timer', async () => {
+  it('wakes a waiting read on commit or at its deadline, using one timer', async () => {
     const { storage } = await node();
     const shard = await shardOf(storage, 't');
     await shard.append([batch(['a'])]);
@@ -75,7 +75,7 @@ describe('Shard', () => {
     for (const read of await Promise.all(waiting)) expect(read.next).toBe(2);
   });
 
-  it('tells a reader that waits why nothing will come, and does not send it round in circles', async () => {
+  it('fails a waiting read when the topic is deleted, instead of letting it spin', async () => {
     const { storage } = await node();
     const shard = await shardOf(storage, 't');
     await shard.append([batch(['a'])]);
@@ -86,7 +86,7 @@ describe('Shard', () => {
     await expect(shard.read(1, { maxBytes: 1000, maxWaitMs: 10_000 })).rejects.toEqual(gone);
   });
 
-  it('says where a log begins and ends to a reader outside of it', async () => {
+  it("reports the log's start and end for an out-of-range read", async () => {
     const { storage } = await node();
     const shard = await shardOf(storage, 't');
     await shard.append([batch(['a', 'b', 'c'])]);
@@ -108,7 +108,7 @@ describe('Shard', () => {
     expect(await shard.offsetForTimestamp(8000)).toBeUndefined();
   });
 
-  it('never uses an offset again after the memory it was in is gone', async () => {
+  it('never reuses an offset after the memory engine loses its data', async () => {
     const meta = new MemoryMeta();
     const first = await node({ meta, engines: new Map([['memory', await openMemoryInstance('memory', meta)]]) });
     const before = await (await shardOf(first.storage, 't')).append([batch(['a', 'b'])]);
@@ -123,7 +123,7 @@ describe('Shard', () => {
     expect(await readAll(shard)).toEqual([`${after.base}:c`]);
   });
 
-  it('moves a topic to another engine while it is written, and moves its data behind it', async () => {
+  it('switches a topic to another engine under load, and then moves its existing data', async () => {
     const meta = new MemoryMeta();
     const engines = new Map([
       ['memory', await openMemoryInstance('memory', meta)],
@@ -136,7 +136,7 @@ describe('Shard', () => {
     const producing = (async () => {
       while (!stop) {
         await shard.append([batch([`${sent++}`])]);
-        // nothing in memory leaves the microtask queue by itself
+        // in-memory appends never leave the microtask queue, so yield explicitly
         await new Promise((resolve) => setImmediate(resolve));
       }
     })();
@@ -158,7 +158,7 @@ describe('Shard', () => {
     expect(await readAll(shard)).toEqual(Array.from({ length: sent }, (_, i) => `${i}:${i}`));
   });
 
-  it('drops the oldest data of an engine that is out of room, and goes on', async () => {
+  it('drops the oldest data when an engine is full, and continues', async () => {
     const meta = new MemoryMeta();
     const engines = new Map([['memory', await openMemoryInstance('memory', meta, 32 * 1024 * 1024)]]);
     const { storage } = await node({ meta, engines, defaults: { segment: { bytes: 1024 * 1024, ms: 3_600_000 } } });
@@ -171,7 +171,7 @@ describe('Shard', () => {
     expect((await readAll(shard)).length).toBe(800 - logStart);
   });
 
-  it('fails what comes after a topic is deleted, and gives a new topic of that name a new log', async () => {
+  it('rejects operations on a deleted topic, and gives a recreated topic a new log', async () => {
     const { storage } = await node();
     const shard = await shardOf(storage, 't');
     await shard.append([batch(['a'])]);

@@ -18,7 +18,7 @@ const failed = (instance) =>
       name === 'health' ? { status: 'failed', detail: 'it is away' } : Reflect.get(target, name, target),
   });
 
-it('an engine in trouble is a problem when topics are written to it, and a warning when it only keeps an archive', async () => {
+it('a failed engine is a problem if topics write to it, and a warning if it only holds an archive', async () => {
   const first = await open();
   const [meta, memory] = [first.meta, first.engines.get('memory')];
   const cold = failed(await openMemoryInstance('cold', meta));
@@ -29,7 +29,7 @@ it('an engine in trouble is a problem when topics are written to it, and a warni
   expect(memory.health.status).toBe('ok');
 });
 
-it('an engine that topics need and the configuration does not name is told of, whether they are written there or have old segments there', async () => {
+it('an engine missing from the configuration is reported if topics write to it or have old segments on it', async () => {
   const first = await open();
   const { meta } = first;
   const engines = new Map([...first.engines, ['second', await openMemoryInstance('second', meta)]]);

@@ -15,7 +15,7 @@ const sizes = (stored) =>
   );
 
 it.each([1, 30])(
-  'how much of a topic lies on which engine is told without opening it, of one topic as of many (%i)',
+  'stored bytes per engine are reported without opening shards, for one topic or many (%i)',
   async (count) => {
     const first = await openNode();
     nodes.push(first);

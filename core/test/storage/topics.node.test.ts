@@ -9,7 +9,7 @@ afterEach(async () => {
   for (const node of nodes.splice(0)) await node.close();
 });
 
-/** Meta whose watches are late: what they tell arrives when the gate opens. */
+/** Creates a Meta whose watch events are delayed until the gate opens. */
 function lateMeta(gate: Promise<void>): Meta {
   const meta = new MemoryMeta();
   return {
@@ -26,7 +26,7 @@ function lateMeta(gate: Promise<void>): Meta {
   };
 }
 
-it('a deleted topic does not come back when the watch tells late that it was created', async () => {
+it('a deleted topic does not reappear when its creation event arrives late', async () => {
   let open = (): void => {};
   const node = await openNode({
     meta: lateMeta(
@@ -49,7 +49,7 @@ it('a deleted topic does not come back when the watch tells late that it was cre
   await storage.alterTopic('t', { retention: { ms: 1000 } });
   await storage.deleteTopic('t');
   open();
-  await new Promise(setImmediate); // Meta is in memory, so all of it has arrived
+  await new Promise(setImmediate); // Meta is in memory, so all events have arrived by now
   expect(storage.topic('t')).toBeUndefined();
   const second = await storage.createTopic('t');
   await storage.createTopic('last');
@@ -89,7 +89,7 @@ it('a segment that was being created when its topic was deleted does not stay in
   });
   nodes.push(opened);
   const shard = await shardOf(opened.storage, 't');
-  const append = shard.append([batch(['a'])]).catch(() => {}); // the topic is gone, or not
+  const append = shard.append([batch(['a'])]).catch(() => {}); // may fail because the topic is deleted
   await creating;
   await opened.storage.deleteTopic('t');
   await expect.poll(async () => (await meta.list({ prefix: 'chain/' })).entries.length).toBe(0);
@@ -99,7 +99,7 @@ it('a segment that was being created when its topic was deleted does not stay in
   expect(await instance.engine.list({ prefix: '', limit: 10 })).toEqual([]);
 });
 
-it('offsets of shards in memory are told without opening any', async () => {
+it('offsetsInMemory reports loaded shards without opening any', async () => {
   const node = await openNode();
   nodes.push(node);
   const topic = await node.storage.createTopic('t', { overrides: { shards: 2 } });
@@ -109,7 +109,7 @@ it('offsets of shards in memory are told without opening any', async () => {
   expect(node.storage.offsetsInMemory(topic, 1)).toBeUndefined();
 });
 
-it('who owns a shard is told without using it: nothing is made, and Meta is not asked', async () => {
+it('ownerOf neither opens the shard nor reads Meta', async () => {
   const meta = new MemoryMeta();
   const reads = [vi.spyOn(meta, 'get'), vi.spyOn(meta, 'list')];
   const node = await openNode({ meta });

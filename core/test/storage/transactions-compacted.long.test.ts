@@ -9,7 +9,7 @@ let world = null;
 afterEach(() => world.close());
 
 it.each(Array.from({ length: cases(8) }, (_, i) => i + 1))(
-  'compaction keeps the newest committed record of each key, and in the end nothing else of transactions: seed %i',
+  'compaction keeps the newest committed record of each key and eventually drops all other transaction data: seed %i',
   async (seed) => {
     const random = new SeededRandom(seed);
     const pick = (count) => Math.floor(random.next() * count);
@@ -69,7 +69,7 @@ it.each(Array.from({ length: cases(8) }, (_, i) => i + 1))(
   },
 );
 
-it('a committed transaction stays ended after a restart, when compaction has met an empty open segment', async () => {
+it('a transaction stays committed after a restart if compaction ran while the open segment was empty', async () => {
   world = await ArchiveWorld.open({ cleanup: 'compact', minDirtyRatio: 0, segment: { bytes: 1024, ms: 86_400_000 } });
   const shard = await world.shard();
   const send = (id, transactional) => {
@@ -77,14 +77,14 @@ it('a committed transaction stays ended after a restart, when compaction has met
     return shard.append([encodeBatch([record], { producer: { id, epoch: 0, sequence: 0 }, transactional })]);
   };
   const end = { producerId: 0, producerEpoch: 0, outcome: 'commit', transaction: 1 };
-  // too many for the state to fit into a row of the chain
+  // too many producers for the state to fit in a chain row
   for (let id = 1; id <= 60; id++) await send(id, false);
   await send(0, true);
   await shard.log.rollNow();
   await shard.endTransaction(end);
   await send(61, false);
   await shard.log.rollNow();
-  // it opens a segment, and writes nothing
+  // opens a segment but writes nothing
   await shard.endTransaction(end);
   await world.rounds(2);
   await world.restart();

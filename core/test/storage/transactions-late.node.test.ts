@@ -19,7 +19,7 @@ async function begun() {
 it.each([
   { producerEpoch: 0, code: 'TRANSACTION_STATE' },
   { producerEpoch: 1, code: 'PRODUCER_FENCED' },
-])('a batch that waits right behind its marker opens no transaction: $code', async ({ producerEpoch, code }) => {
+])('a batch queued right after its marker opens no transaction: $code', async ({ producerEpoch, code }) => {
   const shard = await begun();
   const ended = shard.endTransaction({ producerId: 1, producerEpoch, outcome: 'abort', transaction: 1 });
   await expect(shard.append([batchOf(1)], { transaction: 1 })).rejects.toMatchObject({ code });
@@ -27,7 +27,7 @@ it.each([
   expect(await shard.offsets()).toMatchObject({ committed: 2, lastStable: 2 });
 });
 
-it('a producer goes on after the repetition of a stored batch was turned away', async () => {
+it('a producer continues after a duplicate of a stored batch was rejected', async () => {
   const shard = await begun();
   shard.expectAgain(batchOf(0));
   expect(await shard.append([batchOf(1)], { transaction: 1 })).toMatchObject({ base: 1 });

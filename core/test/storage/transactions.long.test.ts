@@ -8,7 +8,7 @@ import { ArchiveWorld } from './archive-world.ts';
 let world = null;
 afterEach(() => world.close());
 
-/** Sends as a transactional producer does. */
+/** A simulated transactional producer. */
 class Producer {
   sequence = 0;
 
@@ -31,7 +31,7 @@ class Producer {
 
 const plain = (value) => encodeBatch([{ timestamp: 1, key: null, value: Buffer.from(value), headers: [] }]);
 
-/** What a reader of committed records sees. */
+/** Returns the values that a read-committed consumer sees. */
 async function seen(shard) {
   const found = [];
   for (let at = (await shard.offsets()).logStart; ; ) {
@@ -47,7 +47,7 @@ async function seen(shard) {
 }
 
 describe('Transactions', () => {
-  it('are seen when they commit, hold up what comes behind them until then, and never when they abort', async () => {
+  it('block later records while open, become visible on commit, and stay hidden on abort', async () => {
     world = await ArchiveWorld.open({});
     const shard = await world.shard();
     const [one, two] = [new Producer(1), new Producer(2)];
@@ -62,7 +62,7 @@ describe('Transactions', () => {
     expect(await shard.offsets()).toMatchObject({ committed: 6, lastStable: 6 });
   });
 
-  it('end once: the same end again writes nothing, an older epoch is refused, and so is what it still sends', async () => {
+  it('end once: a repeated end writes nothing, and ends and batches from an older epoch are rejected', async () => {
     world = await ArchiveWorld.open({});
     const shard = await world.shard();
     const old = new Producer(1);
@@ -75,7 +75,7 @@ describe('Transactions', () => {
     expect(await seen(shard)).toEqual(['a']);
   });
 
-  it('with a number: neither a late end nor a late batch touches the next one, also after a restart', async () => {
+  it('with a number are not affected by a late end or batch of an earlier one, even after a restart', async () => {
     world = await ArchiveWorld.open({});
     const end = async (transaction, outcome) =>
       (await world.shard()).endTransaction({ producerId: 1, producerEpoch: 0, outcome, transaction });
@@ -100,7 +100,7 @@ describe('Transactions', () => {
     expect(await seen(await world.shard())).toEqual(['a', 'b']);
   });
 
-  it('commit only the one that began where it is said', async () => {
+  it('commit with commitFrom only if they began at that offset', async () => {
     world = await ArchiveWorld.open({});
     const shard = await world.shard();
     const producer = new Producer(1);
@@ -111,7 +111,7 @@ describe('Transactions', () => {
     expect(await seen(shard)).toEqual(['a']);
   });
 
-  it('wake a reader of committed records by their end, and not by what is written behind them', async () => {
+  it('wake a read-committed reader when they end, not on later appends', async () => {
     world = await ArchiveWorld.open({});
     const shard = await world.shard();
     const { storage } = world.node;
@@ -131,14 +131,14 @@ describe('Transactions', () => {
     expect(events[0]).toBe('written');
   });
 
-  it('outlive the process, archives and merging, as a model says: nothing of an open one is moved, nothing aborted is seen', async () => {
+  it('match a model across restarts, archiving and merging: open ones are not moved and aborted ones are not visible', async () => {
     for (let seed = 1; seed <= cases(12); seed++) {
       const random = new SeededRandom(seed);
       world = await ArchiveWorld.open({
         archive: { to: 'cold', after: 1, keepLocal: 0 },
         segment: { bytes: 1500, ms: 3_600_000 },
       });
-      // every offset's value, and what became of it
+      // each offset's value and transaction outcome
       const log = [];
       const producers = Array.from({ length: 4 }, (_, id) => new Producer(id));
       const open = new Map();

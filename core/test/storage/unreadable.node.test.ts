@@ -12,10 +12,10 @@ afterEach(async () => {
 });
 
 const SEGMENTS = 11;
-/** The segment that begins here can't be read. */
+/** Base offset of the unreadable segment. */
 const BAD = 5;
 
-/** A shard of one record a segment, which is only looked after when the test says so. */
+/** Creates a shard with one record per segment. Maintenance runs only when the test triggers it. */
 async function shardWithBadSegment() {
   const meta = new MemoryMeta();
   const clock = { ...systemClock, shift: 0, monotonic: () => systemClock.monotonic() + clock.shift };
@@ -49,7 +49,7 @@ async function shardWithBadSegment() {
   ]);
   const node = await openNode({ meta, engines, clock, tuning: { maintenanceIntervalMs: 3_600_000, deleteGraceMs: 0 } });
   nodes.push(node);
-  const shard = (await shardOf(node.storage, 't')) as LogShard; // this adapter made it
+  const shard = (await shardOf(node.storage, 't')) as LogShard; // created by this adapter
   for (let i = 0; i < SEGMENTS; i++) {
     await shard.append([batch([`${i}`])]);
     await shard.log.rollNow();
@@ -61,21 +61,21 @@ const chainOf = (shard: LogShard) => shard.log.rows.map((row) => `${row.base}-${
 
 async function rounds(shard: LogShard): Promise<void> {
   for (let i = 0; i < 10; i++) {
-    // the loops log what fails
+    // the real loops only log these errors
     await upkeep(shard.log).catch(() => {});
     await shard.log.moves.next(() => {}).catch(() => {});
   }
 }
 
 describe('A segment that cannot be read', () => {
-  it('is left alone for a while, and its neighbours are merged around it', async () => {
+  it('is skipped for a while, and its neighbours are merged around it', async () => {
     const { shard, tried } = await shardWithBadSegment();
     await rounds(shard);
     expect(chainOf(shard)).toEqual(['0-5 memory', '5-6 memory', '6-11 memory']);
     expect(tried.reads).toBe(1);
   });
 
-  it('does not keep the segments behind it from moving, and is tried again after a rest that doubles', async () => {
+  it('does not block later segments from moving, and is retried with exponential backoff', async () => {
     const { storage, shard, clock, tried } = await shardWithBadSegment();
     await storage.alterTopic('t', { engine: 'second' });
     await rounds(shard);

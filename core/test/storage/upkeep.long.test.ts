@@ -17,7 +17,7 @@ async function node(options: Parameters<typeof openNode>[0] = {}): Promise<Node>
   return opened;
 }
 
-/** The real clock with a wall that tests can move. */
+/** The real clock, with a wall time that tests can shift. */
 function movableClock() {
   const clock = { shift: 0, ...systemClock, wall: () => systemClock.wall() + clock.shift };
   return clock;
@@ -28,7 +28,7 @@ const FAST: Partial<StorageOptions> = { tuning: { maintenanceIntervalMs: 5, dele
 const value = (i: number) => `${i}-${'x'.repeat(4000)}`;
 
 describe('Upkeep', () => {
-  it('a copy that is begun while unfinished ones are looked for is not taken for one of them', async () => {
+  it('does not mistake a copy started during the orphan sweep for an orphan', async () => {
     const meta = new MemoryMeta();
     const [asked, written] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     const list: typeof meta.list = async (options) => {
@@ -39,7 +39,7 @@ describe('Upkeep', () => {
       return meta.list(options);
     };
     const commit: typeof meta.commit = async (mutation) => {
-      // the copy is about to take the place of the segment
+      // the copy is about to replace the segment
       if (mutation.deletes?.some((key) => key.startsWith('copy/'))) {
         written.resolve();
         await pause(50);
@@ -76,17 +76,17 @@ describe('Upkeep', () => {
     expect(await readAll(shard)).toEqual(
       Array.from({ length: 60 - logStart }, (_, i) => `${i + logStart}:${value(i + logStart)}`),
     );
-    // at least what may be kept is kept
+    // retention never goes below retention.bytes
     expect(60 - logStart).toBeGreaterThanOrEqual(10);
     const left = async () => (await engines.get('memory')?.engine.list({ prefix: '', limit: 1000 }))?.length ?? 0;
     await expect.poll(left).toBeLessThan(6);
   });
 
-  it('drops segments by the time of their newest append, the open one too', async () => {
+  it('drops segments by the time of their newest append, including the open one', async () => {
     const clock = movableClock();
     const { storage } = await node({ ...FAST, clock, defaults: { retention: { ms: 60_000, bytes: -1 } } });
     const shard = await shardOf(storage, 't');
-    // the clients' own timestamps are old, and from the future: they do not count
+    // client timestamps, whether old or in the future, are ignored
     await shard.append([batch(['old'], undefined, 1000)]);
     await shard.append([batch(['new'], undefined, 9_999_999_999_999)]);
     await new Promise((resolve) => setTimeout(resolve, 50));
@@ -105,7 +105,7 @@ describe('Upkeep', () => {
     expect(await readAll(shard)).toEqual(['0:a', '1:b']);
   });
 
-  it('merges small neighbours, under readers, and leaves nothing of them behind', async () => {
+  it('merges small adjacent segments during reads, and deletes the originals', async () => {
     const { storage, engines } = await node({ ...FAST, defaults: { segment: { bytes: 1_000_000, ms: 2 } } });
     const shard = await shardOf(storage, 't');
     for (let i = 0; i < 20; i++) {
@@ -150,7 +150,7 @@ describe('Upkeep', () => {
     expect((await shard.offsets()).committed).toBe(300);
   });
 
-  it('compacts no record before its time, also by a clock that is months ahead, and as soon as there is enough that is new', async () => {
+  it('respects minCompactionLagMs even if the clock jumps months ahead, and otherwise compacts once the log is dirty enough', async () => {
     const compacted = { ...SMALL_SEGMENTS, cleanup: 'compact' };
     const machine = movableClock();
     const clock = new DeletionClock(machine, { lastSeen: undefined, maxStepMs: 86_400_000 });
@@ -164,7 +164,7 @@ describe('Upkeep', () => {
     expect(await readAll(shard)).toHaveLength(100);
   });
 
-  it('compacts what has waited for maxCompactionLagMs, though little is new and nothing more comes', async () => {
+  it('compacts after maxCompactionLagMs even if the log is idle and below minDirtyRatio', async () => {
     const { storage } = await node({ ...FAST, defaults: { cleanup: 'compact', minDirtyRatio: 1 } });
     const shard = await shardOf(storage, 't');
     await storage.alterTopic('t', { maxCompactionLagMs: 50 });
@@ -174,7 +174,7 @@ describe('Upkeep', () => {
     }
   });
 
-  it('compacts across what was lost in the middle: no deleted key comes back', async () => {
+  it('compacts across a lost segment without reviving a deleted key', async () => {
     const meta = new MemoryMeta();
     const kept = await openMemoryInstance('kept', meta);
     const settings = { ...SMALL_SEGMENTS, engine: 'kept', cleanup: 'compact' as const, deleteRetentionMs: 0 };
@@ -221,10 +221,10 @@ describe('Upkeep', () => {
       await expect.poll(async () => (await meta.list({ prefix })).entries.length, { message: prefix }).toBe(0);
   });
 
-  it('takes back no memory for shards that only wait: 10,000 of them hold one timer', async () => {
+  it('uses no extra memory for shards that only wait: 10,000 of them share one timer', async () => {
     const { storage } = await node({ defaults: { shards: 10_000 } });
     const topic: Topic = await storage.createTopic('many');
-    // one for each: a signal looks through all its listeners for each that goes
+    // one controller per read, because removing a listener scans all of a signal's listeners
     const aborts = storage.shards(topic).map(() => new AbortController());
     const waiting = storage
       .shards(topic)
@@ -237,8 +237,8 @@ describe('Upkeep', () => {
   });
 });
 
-describe('A node that dies and comes back on the same engine', () => {
-  it('has everything that was acknowledged, once and in order, however often it dies', async () => {
+describe('A node that crashes and restarts on the same engine', () => {
+  it('has every acknowledged record once and in order after repeated crashes', async () => {
     for (let seed = 1; seed <= cases(8); seed++) {
       const random = new SeededRandom(seed);
       const meta = new MemoryMeta();
@@ -313,13 +313,13 @@ describe('A node that dies and comes back on the same engine', () => {
     const again = () => shard.append([batch(['a'], { id: 7, sequence: 0 })]);
     expect(await again()).toEqual({ base: 0, next: 1, duplicate: true });
     expect(await readAll(shard)).toEqual([]);
-    // a newer segment knows it, too: then the old one goes
+    // once a newer segment has the producer state, the old segment is deleted
     expect(await shard.append([batch(['b'], { id: 7, sequence: 1 })])).toMatchObject({ base: 1 });
     await expect.poll(async () => (await shard.segments()).map(({ base }) => base)).toEqual([1]);
     expect(await again()).toMatchObject({ duplicate: true });
   });
 
-  it('keeps nothing behind retention for a producer that has been silent for a day', async () => {
+  it('keeps no segment past retention for a producer that has been idle for a day', async () => {
     const clock = movableClock();
     const { storage } = await node({ ...FAST, clock, defaults: { retention: { ms: 60_000, bytes: -1 } } });
     const shard = await shardOf(storage, 't');

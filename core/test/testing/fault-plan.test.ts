@@ -18,7 +18,7 @@ async function world() {
 
 const EIO = expect.objectContaining({ code: 'EIO', errno: -5, syscall: expect.any(String) });
 
-test('counts what changes the disk in both halves, and fails exactly the one it was told, whatever it is', async () => {
+test('counts disk changes in both the async and sync APIs, and fails exactly the requested step', async () => {
   const { plan, fs, sync, path } = await world();
   const work = async (): Promise<string> => {
     try {
@@ -55,7 +55,7 @@ test('counts what changes the disk in both halves, and fails exactly the one it 
   expect(failed).toEqual(['create', 'write', 'sync', 'write', 'rename', 'unlink', 'all done']);
 });
 
-test('writes a half and fails, does all and says it failed, each in both halves', async () => {
+test('injects short writes, and errors after a complete write, in both the async and sync APIs', async () => {
   const { plan, fs, sync, path } = await world();
   const file = await fs.open(path, 'w+');
   const fd = sync.open(path, 'r+');
@@ -77,7 +77,7 @@ test('writes a half and fails, does all and says it failed, each in both halves'
   await file.close();
 });
 
-test('a sync that forgets takes back what was written since the one before, and the next one succeeds', async () => {
+test('a forgotten sync discards the writes since the previous sync, and the next sync succeeds', async () => {
   const { plan, fs, sync, path } = await world();
   plan.failStep(2, { how: 'forgotten', of: ['sync'] });
   const file = await fs.open(path, 'w+');
@@ -98,7 +98,7 @@ test('a sync that forgets takes back what was written since the one before, and 
   expect(await readFile(path, 'utf8')).toBe('safe');
 });
 
-test('holds what makes durable, and answers late what is done already', async () => {
+test('holds durable operations, and delays the result of completed ones', async () => {
   const { plan, fs, path } = await world();
   const file = await fs.open(path, 'w+');
   const held = plan.failStep(1, { how: 'held', of: ['durable'], every: 1 });
@@ -120,7 +120,7 @@ test('holds what makes durable, and answers late what is done already', async ()
   await file.close();
 });
 
-test('is cut off as a whole: nothing is under way any more, what was held fails, nothing else begins', async () => {
+test('cut() waits for running operations, fails held ones, and rejects new ones', async () => {
   const { dir, plan, fs, sync, path } = await world();
   const file = await fs.open(path, 'w+');
   const held = plan.stall('write', /a$/);

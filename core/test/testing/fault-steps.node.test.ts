@@ -13,7 +13,7 @@ const THREAD = `
     for (let i = 0; i < ${STEPS}; i++) steps.next({ operation: 'sync' });
   });`;
 
-it.each([1, 3])('one in %i steps goes wrong, also of threads that step at the same time', async (every) => {
+it.each([1, 3])('one in %i steps fails, even when threads step concurrently', async (every) => {
   const [ints, started] = [STEP_INTS, 1].map((count) => new Int32Array(new SharedArrayBuffer(4 * count)));
   const hits = new FaultSteps(ints).arm(1, { how: 'held', of: ['durable'], every });
   const workerData = { url: new URL('../../src/testing/fault-steps.ts', import.meta.url).href, ints, started };

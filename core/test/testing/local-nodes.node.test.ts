@@ -2,7 +2,7 @@ import { StorageError, systemClock } from '@robustmq/core';
 import { LocalNodes } from '@robustmq/core/testing';
 import { expect, it } from 'vitest';
 
-it('nodes within one process answer each other, and say why they do not', async () => {
+it('in-process nodes answer each other and report typed errors', async () => {
   const nodes = new LocalNodes(systemClock);
   const [one, two] = [nodes.of(1), nodes.of(2)];
   two.serve('echo', async (request, from) => Buffer.from(`${from} ${Buffer.from(request)}`));

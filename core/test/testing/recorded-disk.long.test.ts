@@ -46,8 +46,8 @@ async function put(fs: FileSystem, path: string, text: string, sync: boolean): P
   await file.close();
 }
 
-describe('what a power cut leaves', () => {
-  test('a write without a sync may be gone, one with a sync is there', async () => {
+describe('after a simulated power cut', () => {
+  test('an unsynced write may be lost, and a synced one survives', async () => {
     const { root, fs, left } = await world();
     await put(fs, join(root, 'a'), 'synced', true);
     await put(fs, join(root, 'b'), 'not synced', false);
@@ -56,7 +56,7 @@ describe('what a power cut leaves', () => {
     expect(textOf(left(everything))).toEqual({ a: 'synced', b: 'not synced' });
   });
 
-  test('a synced file whose directory was not synced may have no name', async () => {
+  test('a synced file may be missing if its directory was not synced', async () => {
     const { root, fs, left } = await world();
     await put(fs, join(root, 'a'), 'synced', true);
     expect(textOf(left(nothing))).toEqual({});
@@ -64,7 +64,7 @@ describe('what a power cut leaves', () => {
     expect(textOf(left(nothing))).toEqual({ a: 'synced' });
   });
 
-  test('a rename may be there before the data of its file', async () => {
+  test("a rename may survive without the file's data", async () => {
     const { root, fs, left } = await world();
     await put(fs, join(root, 'a'), 'old', true);
     await fs.syncDirectory(root);
@@ -75,7 +75,7 @@ describe('what a power cut leaves', () => {
     expect(textOf(left(everything))).toEqual({ a: 'new' });
   });
 
-  test('names of a directory come in their order, those of another one do not wait for them', async () => {
+  test('entries survive in order within a directory, and independently across directories', async () => {
     const { root, fs, left } = await world();
     await fs.mkdir(join(root, 'one'));
     await fs.mkdir(join(root, 'two'));
@@ -86,7 +86,7 @@ describe('what a power cut leaves', () => {
     expect(Object.keys(textOf(left({ ...nothing, names: () => 1 })))).toEqual(['one/a', 'two/c']);
   });
 
-  test('names that are not certain are counted, in all directories, until each is synced', async () => {
+  test('unsynced entries are counted across all directories until each is synced', async () => {
     const { root, fs, log } = await world();
     const unsynced = (): number => {
       const disk = new RecordedDisk(root);
@@ -103,12 +103,12 @@ describe('what a power cut leaves', () => {
     expect(unsynced()).toBe(0);
   });
 
-  test('a log that goes on where another one was cut off gives numbers behind its', async () => {
+  test('a log that continues an earlier one continues its numbering', async () => {
     const log = new RecordedLog(undefined, 7);
     expect([log.begin({ does: 'mkdir', path: '/a' }), log.begin({ does: 'mkdir', path: '/b' })]).toEqual([7, 8]);
   });
 
-  test('a removed file may be back, with what was synced of it', async () => {
+  test('a removed file may reappear with its synced content', async () => {
     const { root, fs, left } = await world();
     await put(fs, join(root, 'a'), 'kept', true);
     await fs.syncDirectory(root);
@@ -119,7 +119,7 @@ describe('what a power cut leaves', () => {
     expect(textOf(left(nothing))).toEqual({});
   });
 
-  test('sectors of a write come one by one; a sector that came late has what was written to it before', async () => {
+  test('sectors of a write survive individually, and a surviving sector includes earlier writes to it', async () => {
     const { root, fs, left } = await world();
     const file = await fs.open(join(root, 'a'), 'w+');
     await fs.syncDirectory(root);
@@ -134,7 +134,7 @@ describe('what a power cut leaves', () => {
     expect(mixed?.read(1022, 4).toString('latin1')).toBe('\0\0xx');
   });
 
-  test('a file is cut before what is written to it later', async () => {
+  test('a truncation is applied before later writes', async () => {
     const { root, fs, left } = await world();
     await put(fs, join(root, 'a'), 'a long text', true);
     await fs.syncDirectory(root);
@@ -144,7 +144,7 @@ describe('what a power cut leaves', () => {
     expect(textOf(left({ ...nothing, sector: () => true }))).toEqual({ a: 'new' });
   });
 
-  test('a write that was begun and has not returned may be there, with O_DSYNC too; once it has returned it is', async () => {
+  test('an O_DSYNC write may survive once it has started, and always survives once it has returned', async () => {
     const { root, fs, log } = await world();
     const script = `
       const { workerData } = require('node:worker_threads');
@@ -174,7 +174,7 @@ describe('what a power cut leaves', () => {
     ]);
   });
 
-  test('failed calls change nothing but what a failed write may have', async () => {
+  test('failed calls change nothing, except possibly a failed write', async () => {
     const { root, fs, left } = await world();
     await put(fs, join(root, 'a'), 'here', true);
     await fs.syncDirectory(root);
@@ -187,7 +187,7 @@ describe('what a power cut leaves', () => {
   });
 });
 
-test('marks lie between the steps where they were put', async () => {
+test('marks keep their position between steps', async () => {
   const { root, fs, log } = await world();
   log.mark('before');
   await put(fs, join(root, 'a'), 'x', true);
@@ -196,7 +196,7 @@ test('marks lie between the steps where they were put', async () => {
   expect(kinds).toEqual(['before', ...Array.from({ length: 3 }, () => ['begin', 'end']).flat(), { after: true }]);
 });
 
-test('more than fits is said aloud', () => {
+test('a log overflow throws', () => {
   const log = new RecordedLog();
   const bytes = [Buffer.alloc(8 * 1024 * 1024, 1)];
   for (let i = 0; i < 9; i++)
@@ -204,7 +204,7 @@ test('more than fits is said aloud', () => {
   expect(() => log.events()).toThrow('too many to be recorded');
 });
 
-test('zeros take no room', () => {
+test('zeros take no space', () => {
   const log = new RecordedLog();
   for (let i = 0; i < 20; i++)
     log.begin({ does: 'write', file: 0, position: 0, length: 8 << 20, synced: false }, [Buffer.alloc(8 << 20)]);
@@ -217,7 +217,7 @@ test('zeros take no room', () => {
 });
 
 test.each([1, 2, 3, 4, 5])(
-  'after any calls everything is what the real disk holds, and so is nothing once all is synced (seed %i)',
+  'after random calls the best case matches the real disk, and so does the worst case once all is synced (seed %i)',
   async (seed) => {
     const random = new SeededRandom(seed);
     const { root, fs, left } = await world();

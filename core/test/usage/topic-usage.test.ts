@@ -4,10 +4,10 @@ import { expect, test } from 'vitest';
 import { segmentId } from '../../src/shard/chain.ts';
 
 const random = new SeededRandom(1);
-const orders = { name: 'orders', id: random.uuid() } as Topic; // nothing else is looked at
+const orders = { name: 'orders', id: random.uuid() } as Topic; // no other field is read
 const alarms = { name: 'alarms', id: random.uuid() } as Topic;
 
-test('reports for the segments of a topic add up, apart for each instance', () => {
+test("usage reports for a topic's segments are summed per instance", () => {
   const { usage, read } = usageOf([orders, alarms]);
   usage.add('cold', report(segmentId(orders.id, 0, 1), { puts: 0.25, bytesOut: 100, cost: 0.5 }));
   usage.add('cold', report(segmentId(orders.id, 7, 123), { puts: 1, gets: 2, bytesIn: 30, cost: 1 }));
@@ -24,14 +24,14 @@ test('reports for the segments of a topic add up, apart for each instance', () =
   expect(read('robust_topic_store_cost_total')).toEqual({ 'orders cold': 1.5 });
 });
 
-test('what is made for nobody, or for a topic that is gone, counts for no topic: the sum is that of the bill', () => {
+test('usage with no topic, or for an unknown topic, is counted under an empty name, so the total matches the bill', () => {
   const { usage, read } = usageOf([orders]);
   usage.add('cold', report('', { lists: 3 }));
   usage.add('cold', report(segmentId(alarms.id, 0, 1), { lists: 4 }));
   expect(read('robust_topic_store_requests_total')).toEqual({ ' cold list': 7 });
 });
 
-test('a topic that is deleted keeps what it has used, and one of its name goes on from there', () => {
+test('a deleted topic keeps its usage, and a new topic with the same name adds to it', () => {
   const topics = [orders];
   const { usage, read } = usageOf(topics);
   usage.add('cold', report(segmentId(orders.id, 0, 1), { puts: 1 }));
@@ -41,7 +41,7 @@ test('a topic that is deleted keeps what it has used, and one of its name goes o
   expect(read('robust_topic_store_requests_total')).toEqual({ 'orders cold put': 3 });
 });
 
-test('no number of topics makes more than 2,000 rows for an instance', () => {
+test('per-topic rows are capped at 2,000 for an instance', () => {
   const topics = Array.from({ length: 2100 }, (_, i) => ({ name: `t${i}`, id: random.uuid() }) as Topic);
   const { usage, read } = usageOf(topics);
   for (const { id } of topics) usage.add('cold', report(segmentId(id, 0, 1), { gets: 1 }));
@@ -54,7 +54,7 @@ function report(segment: string, part: Partial<SegmentUsage>): SegmentUsage {
   return { segment, puts: 0, gets: 0, lists: 0, bytesOut: 0, bytesIn: 0, cost: 0, ...part };
 }
 
-/** A node's usage, and what its metrics say: rows that are not 0, by their labels. */
+/** Creates a `TopicUsage` and a function that reads its non-zero metric series by label. */
 function usageOf(topics: readonly Topic[]) {
   const series = new Map<string, Counter>();
   const metrics: Metrics = {

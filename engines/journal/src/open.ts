@@ -144,8 +144,8 @@ async function ensembleId(meta: RetryingMeta, { random }: Pick<JournalContext, '
 }
 
 const HELP = {
-  lacking: "Under-replicated sealed segments, as of this node's last check",
-  misplaced: "Segments with a copy that still has to be created, moved or deleted, as of this node's last check",
+  lacking: 'Under-replicated sealed segments, as of the last check by this node',
+  misplaced: 'Segments with a copy that still has to be created, moved or deleted, as of the last check by this node',
   leftOut: 'Unresponsive replicas that were dropped from segments written by this node',
   takeovers: 'Segments that this node has recovered',
 } as const;

@@ -98,7 +98,7 @@ describe('Appends to the copies of one node', () => {
     const request = encoder.take();
     expect(decodeAppends(request)).toEqual([{ ...fields, batches: batchAt(2) }]);
     for (let length = 1; length < request.length; length++)
-      expect(() => decodeAppends(request.subarray(0, length))).toThrow('cut off');
+      expect(() => decodeAppends(request.subarray(0, length))).toThrow('is truncated');
   });
 });
 

@@ -36,6 +36,7 @@ export class Rebuild implements ReplayVisitor {
   readonly leftovers: Leftover[] = [];
   /** See {@link ReplayVisitor.ranOut}. */
   ranOutIn: string | undefined;
+  /** Bytes of the log that replay had to skip because they are damaged. */
   damagedBytes = 0;
   appends = 0;
 

@@ -39,10 +39,10 @@ describe('a group', () => {
   test('lies in the file behind its header, padded to a sector, and names the end of what was before it', () => {
     const { disk, writer, ring } = begin();
     writer.grant({ path: 'a', sequence: 5, zeroedBytes: 0 });
-    writer.makeRoom(100);
+    writer.ensureSpace(100);
     writer.write(100);
     expect(writer).toMatchObject({ offset: SECTOR_BYTES, sequence: 5, end: 1100 });
-    writer.makeRoom(SECTOR_BYTES - GROUP_HEADER_BYTES + 1);
+    writer.ensureSpace(SECTOR_BYTES - GROUP_HEADER_BYTES + 1);
     writer.write(SECTOR_BYTES - GROUP_HEADER_BYTES + 1);
     expect(writer).toMatchObject({ offset: 3 * SECTOR_BYTES, end: 1100 + SECTOR_BYTES - GROUP_HEADER_BYTES + 1 });
     const file = disk.files.get('a') ?? Buffer.alloc(0);
@@ -58,19 +58,19 @@ describe('a group', () => {
     const { disk, writer } = begin();
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
     for (let sector = 0; sector < 4; sector++) {
-      writer.makeRoom(SECTOR_BYTES - GROUP_HEADER_BYTES);
+      writer.ensureSpace(SECTOR_BYTES - GROUP_HEADER_BYTES);
       writer.write(SECTOR_BYTES - GROUP_HEADER_BYTES);
     }
     expect(writer.offset).toBe(FILE_BYTES);
     expect(disk.files.get('a')?.length).toBe(FILE_BYTES);
-    expect(thrown(() => writer.makeRoom(1))).toBeInstanceOf(NoSpaceError);
+    expect(thrown(() => writer.ensureSpace(1))).toBeInstanceOf(NoSpaceError);
   });
 
   test('is gathered from the end and the beginning of the ring', () => {
     const { disk, writer, ring } = begin({ ringBytes: 1000 });
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
     for (const bytes of [700, 600, 400]) {
-      writer.makeRoom(bytes);
+      writer.ensureSpace(bytes);
       writer.write(bytes);
     }
     const file = disk.files.get('a') ?? Buffer.alloc(0);
@@ -85,7 +85,7 @@ describe('a group', () => {
     disk.files.set('a', Buffer.alloc(FILE_BYTES, 0xff));
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: FILE_BYTES });
     for (const bytes of [700, 600]) {
-      writer.makeRoom(bytes);
+      writer.ensureSpace(bytes);
       writer.write(bytes);
     }
     const file = disk.files.get('a') ?? Buffer.alloc(0);
@@ -99,8 +99,8 @@ describe('a group', () => {
 
   test('has no place before there is a file', () => {
     const { writer } = begin();
-    expect(() => writer.write(10)).toThrow('makeRoom');
-    const error = thrown(() => writer.makeRoom(10));
+    expect(() => writer.write(10)).toThrow('ensureSpace');
+    const error = thrown(() => writer.ensureSpace(10));
     expect(error).toBeInstanceOf(NoSpaceError);
     expect(error).toMatchObject({ detail: undefined });
   });
@@ -112,11 +112,11 @@ describe('a file of the log', () => {
     disk.files.set('b', Buffer.alloc(FILE_BYTES));
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
     writer.grant({ path: 'b', sequence: 2, zeroedBytes: FILE_BYTES });
-    writer.makeRoom(10);
+    writer.ensureSpace(10);
     expect(disk.calls).toEqual(['open wx+ds a', 'syncDirectory wal', 'write a']);
     writer.write(10);
     disk.calls.length = 0;
-    writer.makeRoom(FILE_BYTES - GROUP_HEADER_BYTES);
+    writer.ensureSpace(FILE_BYTES - GROUP_HEADER_BYTES);
     expect(disk.calls).toEqual(['open r+ds b', 'close a']);
     expect(writer).toMatchObject({ sequence: 2, offset: 0 });
     expect(writer.takeCompleted()).toEqual({ sequence: 1, zeroedBytes: FILE_BYTES });
@@ -127,7 +127,7 @@ describe('a file of the log', () => {
     const { disk, writer } = begin();
     disk.files.set('a', Buffer.alloc(0));
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
-    writer.makeRoom(10);
+    writer.ensureSpace(10);
     expect(disk.calls.slice(0, 3)).toEqual(['open wx+ds a', 'open r+ds a', 'syncDirectory wal']);
   });
 
@@ -135,9 +135,9 @@ describe('a file of the log', () => {
     const { disk, writer } = begin();
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
     disk.fault = (call) => (call.startsWith('open') ? coded('EACCES') : undefined);
-    expect(thrown(() => writer.makeRoom(10))).toMatchObject({ code: 'EACCES' });
+    expect(thrown(() => writer.ensureSpace(10))).toMatchObject({ code: 'EACCES' });
     disk.fault = () => undefined;
-    writer.makeRoom(10);
+    writer.ensureSpace(10);
     writer.write(10);
     expect(writer.end).toBe(1010);
   });
@@ -146,25 +146,25 @@ describe('a file of the log', () => {
     const { disk, writer } = begin({ ringBytes: 256 * 1024, fileBytes: 3 * MIB });
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
     const large = 64 * 1024 - GROUP_HEADER_BYTES;
-    writer.makeRoom(large);
+    writer.ensureSpace(large);
     expect(disk.calls.filter((call) => call === 'write a')).toEqual([]);
     writer.write(large);
-    writer.makeRoom(10);
+    writer.ensureSpace(10);
     expect(disk.files.get('a')?.length).toBe(64 * 1024 + MIB);
     writer.write(10);
     disk.calls.length = 0;
-    writer.makeRoom(10);
+    writer.ensureSpace(10);
     expect(disk.calls).toEqual([]);
   });
 
   test('is zeroed up to its end, and no further', () => {
     const { disk, writer } = begin({ ringBytes: 2 * MIB, fileBytes: 1.5 * MIB });
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
-    writer.makeRoom(10);
+    writer.ensureSpace(10);
     writer.write(10);
-    writer.makeRoom(MIB);
+    writer.ensureSpace(MIB);
     writer.write(MIB);
-    writer.makeRoom(10);
+    writer.ensureSpace(10);
     expect(disk.files.get('a')?.length).toBe(1.5 * MIB);
   });
 
@@ -173,12 +173,12 @@ describe('a file of the log', () => {
     writer.abandonFile();
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
     writer.grant({ path: 'b', sequence: 2, zeroedBytes: 0 });
-    writer.makeRoom(10);
+    writer.ensureSpace(10);
     writer.write(10);
     disk.fault = (call) => (call === 'close' ? coded('EIO') : undefined);
     writer.abandonFile();
     expect(disk.calls.at(-1)).toBe('close a');
-    expect(thrown(() => writer.makeRoom(10))).toBeInstanceOf(NoSpaceError);
+    expect(thrown(() => writer.ensureSpace(10))).toBeInstanceOf(NoSpaceError);
     writer.close();
     expect(disk.calls.filter((call) => call.startsWith('close'))).toEqual(['close a']);
   });
@@ -187,7 +187,7 @@ describe('a file of the log', () => {
     const { disk, writer } = begin();
     writer.close();
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
-    writer.makeRoom(10);
+    writer.ensureSpace(10);
     writer.close();
     writer.close();
     expect(disk.calls.filter((call) => call.startsWith('close'))).toEqual(['close a']);
@@ -202,12 +202,12 @@ describe('a disk without room', () => {
       writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
       for (const full of ['open wx+ds', 'syncDirectory', 'write']) {
         disk.fault = (call) => (call === full ? coded(code) : undefined);
-        const error = thrown(() => writer.makeRoom(10));
+        const error = thrown(() => writer.ensureSpace(10));
         expect(error).toBeInstanceOf(NoSpaceError);
         expect(error).toMatchObject({ detail: `it said ${code}` });
       }
       disk.fault = () => undefined;
-      writer.makeRoom(10);
+      writer.ensureSpace(10);
       disk.fault = (call) => (call === 'write' ? coded(code) : undefined);
       expect(thrown(() => writer.write(10))).toBeInstanceOf(NoSpaceError);
       expect(writer).toMatchObject({ offset: 0, end: 1000 });
@@ -224,7 +224,7 @@ describe('a disk without room', () => {
   test('is not what any other failure is', () => {
     const { disk, writer } = begin();
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
-    writer.makeRoom(10);
+    writer.ensureSpace(10);
     disk.fault = (call) => (call === 'write' ? coded('EIO') : undefined);
     const error = thrown(() => writer.write(10));
     expect(error).not.toBeInstanceOf(NoSpaceError);
@@ -235,12 +235,12 @@ describe('a disk without room', () => {
 test('after a failure the log goes on at another position, and names the end of what is durable', () => {
   const { disk, writer, ring } = begin();
   writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
-  writer.makeRoom(100);
+  writer.ensureSpace(100);
   writer.write(100);
   writer.abandonFile();
   writer.resume(5000, 300);
   writer.grant({ path: 'b', sequence: 2, zeroedBytes: 0 });
-  writer.makeRoom(50);
+  writer.ensureSpace(50);
   writer.write(50);
   const file = disk.files.get('b') ?? Buffer.alloc(0);
   expect(readGroupHeader(file, 0)).toMatchObject({ fileSequence: 2, start: 5000, previousEnd: 1100, bytes: 50 });

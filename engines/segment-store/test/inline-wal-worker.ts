@@ -76,7 +76,7 @@ export class WalWorker {
     const bytes = (ready - this.#published) | 0;
     try {
       try {
-        writer.makeRoom(bytes);
+        writer.ensureSpace(bytes);
       } finally {
         const left = writer.takeCompleted();
         if (left !== undefined) this.#say({ kind: 'left', ...left });

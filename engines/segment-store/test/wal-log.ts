@@ -69,7 +69,7 @@ export class TestLog {
       this.position += size;
     }
     const bytes = this.position - from;
-    this.#writer.makeRoom(bytes);
+    this.#writer.ensureSpace(bytes);
     const offset = this.#writer.offset;
     this.#writer.write(bytes);
     this.#ring.consumed(0);

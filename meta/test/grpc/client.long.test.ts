@@ -18,14 +18,14 @@ portSuite('gRPC', async () => {
   const compact = async () => {
     await meta.commitEach(Array.from({ length: 4001 }, (_, i) => put(`id-${i}`, 'x', `${i}`)));
     const { revision } = await meta.commit(put('last', 'x', ''));
-    // until the changes have reached this node
+    // wait until the changes have reached this node
     const watch = meta.watch({ prefix: 'x', from: revision - 1, signal: new AbortController().signal });
     await watch.next().catch((error) => expect(error.code).toBe('META_COMPACTED'));
   };
   return { meta, compact };
 });
 
-/** In front of a member: loses its answers to gRPC, or ends gRPC as a release without it does. */
+/** A proxy in front of a member. It can drop gRPC responses, or close gRPC connections like a release without gRPC. */
 async function relay() {
   const way = { port: await freePort(), advertised: '', isMute: false, isOld: false };
   const server = createServer((near) => {
@@ -46,7 +46,7 @@ async function relay() {
   return way;
 }
 
-it('commits whose answers are lost go to another member, count once, and are watched once', async () => {
+it('commits whose responses are lost are retried on another member, applied once and watched once', async () => {
   const ways = [await relay(), await relay(), await relay()];
   const { one, begin } = await found(ways[0]);
   for (const way of ways.slice(1)) (await open(await node({ begin, ...way }))).member.letIn();
@@ -59,7 +59,7 @@ it('commits whose answers are lost go to another member, count once, and are wat
     const way = ways[(await meta.member.status()).id - 1];
     way.isMute = true;
     const some = Array.from({ length: 20 }, (_, i) => `k/${round}/${i}`);
-    // applied twice, its guard would not hold
+    // if a commit were applied twice, its guard would fail
     const results = await Promise.all(some.map((key) => meta.commit(put(key, key, 'v', 0))));
     for (const [i, key] of some.entries())
       expect(results[i]).toEqual({ ok: true, revision: (await one.get(key)).revision });
@@ -77,7 +77,7 @@ it('commits whose answers are lost go to another member, count once, and are wat
   expect((await meta.member.status()).members.map(({ id }) => id)).toEqual([1, 3]);
 });
 
-it('joins a release without gRPC by frames, and splits no roles while one runs', async () => {
+it('joins a release without gRPC over the frame protocol, and rejects split roles while such a node runs', async () => {
   const way = await relay();
   const { one, begin } = await found(way);
   way.isOld = true;
@@ -88,7 +88,7 @@ it('joins a release without gRPC by frames, and splits no roles while one runs',
   await expect(open(await node({ begin, roles }))).rejects.toThrow('node 2 runs a release that does not support roles');
 });
 
-it('needs the token, and a certificate of the same authority', async () => {
+it('requires the token and a certificate from the same authority', async () => {
   const tls = tlsOf('server', 'authority');
   const { begin } = await found({ tls });
   for (const wrong of [undefined, tlsOf('stranger', 'authority'), tlsOf('stranger', 'stranger-authority')])
@@ -102,7 +102,7 @@ it('needs the token, and a certificate of the same authority', async () => {
   expect(await meta.commit(put('a', 'k', 'v'))).toMatchObject({ ok: true });
 });
 
-it('keeps its id and its roles, runs once at a time, and ends when it is removed', async () => {
+it('keeps its id and roles, cannot run twice, and stops when it is removed', async () => {
   const { first, one, begin } = await found();
   const options = await node({ begin, roles });
   const earlier = await open(options);
@@ -122,7 +122,7 @@ it('keeps its id and its roles, runs once at a time, and ends when it is removed
   await expect(open(copy)).rejects.toMatchObject({ code: 'MEMBER_REMOVED' });
 });
 
-it('says which members it misses, and stays in a recovered cluster once it has the new token', async () => {
+it('reports unreachable members, and stays in a recovered cluster once it has the new token', async () => {
   const { first, one, begin } = await found();
   const options = await node({ begin, roles });
   const before = await open(options);

@@ -9,7 +9,7 @@ import { put } from '../port-suite.ts';
 import { realNodes, TOKEN } from '../raft/real-nodes.ts';
 
 const { found } = realNodes();
-/** The one that gRPC brings. */
+/** The proto loader that gRPC depends on. */
 const { loadSync } = createRequire(createRequire(import.meta.url).resolve('@grpc/grpc-js'))('@grpc/proto-loader');
 const { Meta } = loadPackageDefinition(loadSync(fileURLToPath(META_PROTO), { longs: Number })).robustmq.meta.v1;
 
@@ -20,7 +20,7 @@ function connect(at, headers) {
   return (name, request) => promisify(client[name]).call(client, request, headers);
 }
 
-it('a client made from meta.proto by the usual tools is served, once it has proved the token', async () => {
+it('a client generated from meta.proto with standard tools is served after it proves that it has the token', async () => {
   const { begin } = await found();
   const headers = new Metadata();
   const call = connect(begin.at, headers);

@@ -44,7 +44,7 @@ async function onEtcd() {
 portSuite('etcd', onEtcd);
 lostAnswerSuite('etcd', onEtcd);
 
-it('answers at once while etcd is away, and goes on when it is there again, watches too', async () => {
+it('fails fast while etcd is down, and resumes commits and watches when it returns', async () => {
   const meta = await open();
   const { revision } = await meta.commit(put('a', 'k', '1'));
   const abort = new AbortController();
@@ -63,7 +63,7 @@ it('answers at once while etcd is away, and goes on when it is there again, watc
   expect(await watching).toBe(last.revision);
 });
 
-it('etcd-io/etcd#18089: a watch does not pass over a deletion at which etcd was compacted', async () => {
+it('etcd-io/etcd#18089: a watch does not skip a deletion at the compacted revision', async () => {
   const { meta, compact } = await onEtcd();
   const first = (from) => {
     const watch = meta.watch({ prefix: 'k', from, signal: new AbortController().signal });
@@ -77,7 +77,7 @@ it('etcd-io/etcd#18089: a watch does not pass over a deletion at which etcd was 
   expect((await first(deleted.revision)).value).toMatchObject([{ key: 'k/next' }]);
 });
 
-it('asks the next member when one does not answer', async () => {
+it('tries the next member when one does not answer', async () => {
   const gone = await startEtcd();
   cleanups.push(() => gone.stop());
   await gone.kill();
@@ -89,7 +89,7 @@ it('asks the next member when one does not answer', async () => {
   });
 });
 
-it('says what is wrong with a certificate', async () => {
+it('explains certificate errors', async () => {
   const endpoints = [etcd.tlsEndpoint];
   const own = { authorities: pem('authority'), certificate: pem('client'), key: pem('client-key') };
   const meta = await open({ endpoints, tls: own });
@@ -105,7 +105,7 @@ it('says what is wrong with a certificate', async () => {
   expect(await refused({ endpoints, tls: { authorities: 'no such file' } })).toMatch(/^TLS_INVALID/);
 });
 
-it('logs in with a password, again when etcd has forgotten it, and sees only what it may', async () => {
+it('logs in with a password, logs in again after etcd restarts, and is limited to its prefix', async () => {
   const guarded = await startEtcd();
   cleanups.push(() => guarded.stop());
   const key = Buffer.from('mine/').toString('base64');

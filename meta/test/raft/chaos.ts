@@ -1,5 +1,5 @@
 /**
- * Clients commit through three members while messages are lost, ways are cut and members stop: `node
+ * Clients commit through three members while messages are lost, links are cut and members stop: `node
  * meta/test/raft/chaos.ts SECONDS SEED`.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -8,10 +8,10 @@ import { put } from '../port-suite.ts';
 import { LocalMembers } from './local-members.ts';
 
 const IDS = [1, 2, 3];
-/** So few that who was away gets a copy of the rows now and then. */
+/** Low enough that a member that was down sometimes needs a snapshot. */
 const KEPT_ENTRIES = 20;
 
-/** @returns what went wrong, as sentences, and how much was done */
+/** @returns descriptions of the violations, and commit counts */
 export async function chaos({ seconds, seed }) {
   const random = new SeededRandom(seed);
   const local = new LocalMembers();
@@ -30,7 +30,7 @@ export async function chaos({ seconds, seed }) {
   };
   const pick = () => IDS[Math.floor(random.next() * IDS.length)];
 
-  /** Every other commit also moves a row that all want to change. */
+  /** Every other commit also updates a row that all clients contend for. */
   async function write(id, client, number) {
     const key = `log/${client}-${number}`;
     const { client: meta } = local.members.get(id);
@@ -57,7 +57,7 @@ export async function chaos({ seconds, seed }) {
         await write(id, client, number);
       } catch (error) {
         if (error.code !== 'CLOSED') wrong.push(`${error?.stack ?? error}`);
-        await sleep(10); // the member of this client is stopped
+        await sleep(10); // this client's member is stopped
       }
   }
 
@@ -99,7 +99,7 @@ export async function chaos({ seconds, seed }) {
   return { wrong, acknowledged: acknowledged.size, refused: refused.size, unknown: unknown.size };
 }
 
-/** Asks until there is an answer; of a mutation, until it is known what became of it. */
+/** Retries while Meta is unavailable, so that a mutation's outcome is always known. */
 async function known(ask) {
   for (;;)
     try {

@@ -14,7 +14,7 @@ it('a slow disk is worse than a fast one, but not than one that is slow too', ()
   expect(watch.isWorseThan({ syncMs: 2, isCopy: true })).toBe(false);
 });
 
-it('a few slow writes, or writes that are fast anyway, are no reason to hand over', () => {
+it('a few slow writes, or writes that are still fast, do not trigger a handover', () => {
   expect(watchWith([900, 900, 900, 900, 2, 2, 2, 2, 2]).isWorseThan({ syncMs: 1 })).toBe(false);
   expect(watchWith(Array(9).fill(10)).isWorseThan({ syncMs: 0.1 })).toBe(false);
 });

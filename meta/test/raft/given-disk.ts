@@ -1,4 +1,6 @@
-/** A log imports its blocking file system from a module: this one gives it the object that the test holds. */
+/**
+ * The log imports its synchronous file system from a module. This module returns the object that the test passed in.
+ */
 export function createSyncFileSystem(disk) {
   return disk;
 }

@@ -10,7 +10,7 @@ import { MemberHost } from '../../src/raft/host.ts';
 import { MemberDirectory } from '../../src/raft/member-directory.ts';
 import { put } from '../port-suite.ts';
 
-it('a member whose disk has failed is opened again from what is on it: whoever waits gets an answer, and each commit is there once', async () => {
+it('a member reopens from its disk after a write failure: pending calls are answered and each commit is applied once', async () => {
   const data = await mkdtemp(join(tmpdir(), 'robust-host-'));
   const directory = new MemberDirectory(join(data, 'raft'), join(data, 'meta'));
   await mkdir(join(data, 'meta'));
@@ -22,7 +22,7 @@ it('a member whose disk has failed is opened again from what is on it: whoever w
     const log = await openLog();
     const append = log.append.bind(log);
     log.append = (...entries) => {
-      // before or after it is on the disk
+      // fail either before or after the write reaches the disk
       if (++writes % 20 === 0) {
         failures++;
         if (failures % 2 === 0) append(...entries);

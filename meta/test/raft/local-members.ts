@@ -11,14 +11,14 @@ import { Replica } from '../../src/raft/replica.ts';
 import { MemberService } from '../../src/raft/service.ts';
 import { MemoryLog } from './memory-log.ts';
 
-/** Members in one process, with messages that can be lost. Rows are on disk, logs in memory. */
+/** Members in one process, whose messages can be lost. Rows are stored on disk and logs in memory. */
 export class LocalMembers {
   readonly members = new Map();
-  /** True loses what `from` sends to `to`. */
+  /** Return true to drop a message from `from` to `to`. */
   lose = (_from, _to) => false;
   readonly #folder = mkdtemp(join(tmpdir(), 'robust-members-'));
 
-  /** @param voters whom its rows name as members; nobody: it waits for a leader to come */
+  /** @param voters the initial voters; if empty, the member waits for a leader to contact it */
   async start(id, voters = []) {
     const folder = join(await this.#folder, `${id}`);
     const one = { id, log: new MemoryLog(), directory: new RowsDirectory(folder), process: 0 };
@@ -74,7 +74,7 @@ export class LocalMembers {
     return one.client;
   }
 
-  /** Lets a member in, as its row says. */
+  /** Admits a member by writing its row. */
   async admit(client, id) {
     const value = memberCodec.encode({ address: `local:${id}`, disk: `disk ${id}` });
     await client.commit({ id: `member ${id}`, puts: [{ key: `member/${id}`, value }] });

@@ -14,7 +14,7 @@ import { survivors } from './survivors.ts';
 const DIR = '/log';
 const ALL = { names: (count) => count, sector: () => true, resized: () => true };
 const NONE = { names: () => 0, sector: () => false, resized: () => false };
-/** Small, so that a short run has many files and reads some entries from them. */
+/** Small limits, so that a short run creates many files and reads some entries from disk. */
 const SMALL = { dir: DIR, fileBytes: 12_288, keepBytes: 16_384, cacheBytes: 8192 };
 
 const open = (disk, options = SMALL) => RaftLog.open({ ...options, fs: disk.fs });
@@ -24,13 +24,16 @@ const entry = (index, term, size = 30) =>
 const entries = (first, count, term, size) => Array.from({ length: count }, (_, i) => entry(first + i, term, size));
 const hard = (term, commit = 0, vote = 1) => ({ term, vote, commit });
 
-/** All that a log says of itself. */
+/** Returns a log's complete observable state. */
 function look(log) {
   const frames = log.entries(log.first(), log.last() + 1, Number.MAX_SAFE_INTEGER);
   return { hardState: log.hardState, first: log.first(), before: log.term(log.first() - 1), frames };
 }
 
-/** Files that were dropped may be there again: what they hold is true, and does no harm. */
+/**
+ * Compares two log states. Deleted files may reappear after a power cut, which is harmless because their entries are
+ * valid.
+ */
 function isSame(found, expected) {
   const skipped = expected.first - found.first;
   const frames = found.frames.slice(Math.max(0, skipped));
@@ -41,12 +44,12 @@ function isSame(found, expected) {
   );
 }
 
-/** What a member does in its life, step by step. */
+/** A sequence of log operations that a member might perform. */
 const STEPS = [
   (log) => log.append([], hard(1), true),
   (log) => log.append(entries(1, 3, 1), hard(1, 1), true),
   (log) => log.append(entries(4, 1, 1, 9000), undefined, true),
-  // others led, and say otherwise
+  // a new leader overwrites conflicting entries
   (log) => log.append(entries(3, 2, 2), hard(2, 2), true),
   (log) => log.append(entries(5, 40, 2, 200), hard(2, 4), true),
   (log) => log.append(entries(45, 2, 2), undefined, true),
@@ -61,7 +64,7 @@ const STEPS = [
   (log) => log.release(104),
 ];
 
-/** What a log says after each step. */
+/** Returns the log's state after each step. */
 async function lives() {
   const log = await open(new PowerDisk());
   const seen = [look(log)];
@@ -72,7 +75,7 @@ async function lives() {
   return seen;
 }
 
-it('after a power cut at any moment there is what calls had written, and nothing half', async () => {
+it('after a power cut at any moment, completed writes survive and no write is partial', async () => {
   const seen = await lives();
   let isDone = false;
   for (let cutAt = 1; !isDone; cutAt++) {
@@ -89,7 +92,7 @@ it('after a power cut at any moment there is what calls had written, and nothing
       isDone = true;
     } catch (error) {
       expect(error).toMatchObject({ code: log === undefined ? 'EIO' : 'IO_ERROR' });
-      // it has no way on
+      // the log rejects all further writes
       if (log !== undefined) expect(() => log.append([], hard(9), true)).toThrow(error);
     }
     for (const survives of [ALL, NONE, survivors(cutAt), survivors(-cutAt)]) {
@@ -105,7 +108,7 @@ it('after a power cut at any moment there is what calls had written, and nothing
   }
 });
 
-it('a changed bit is found, wherever it is, or changes nothing', async () => {
+it('a flipped bit anywhere is either detected or harmless', async () => {
   const disk = new PowerDisk();
   const log = await open(disk);
   for (const [from, count, term] of [
@@ -141,7 +144,7 @@ it('a changed bit is found, wherever it is, or changes nothing', async () => {
   expect(found).toBeGreaterThan(50);
 });
 
-it('a file that is gone is damage', async () => {
+it('a missing file is reported as CORRUPT', async () => {
   const disk = new PowerDisk();
   const log = await open(disk);
   for (const step of STEPS.slice(0, 6)) step(log);
@@ -152,7 +155,7 @@ it('a file that is gone is damage', async () => {
   await expect(open(new PowerDisk({ ...image, files }))).rejects.toMatchObject({ code: 'CORRUPT' });
 });
 
-it('it keeps what lagging members may need, in few files and little memory', async () => {
+it('the log keeps entries for lagging members, in few files and little memory', async () => {
   const disk = new PowerDisk();
   const log = await open(disk);
   for (let index = 1; index <= 100; index++) {
@@ -164,7 +167,7 @@ it('it keeps what lagging members may need, in few files and little memory', asy
   expect(log.term(log.first() - 1)).toBe(1);
   expect(log.entries(1, 5, 1e6)).toBe('cut');
   expect(log.entries(99, 102, 1e6)).toBe('missing');
-  // one at least, then no more than fit
+  // returns at least one entry, and otherwise no more than fit
   expect(log.entries(log.first(), 101, 10)).toHaveLength(1);
   expect(log.entries(log.first(), 101, 3000).map((frame) => readFrame(frame).index)).toEqual([
     log.first(),
@@ -172,7 +175,7 @@ it('it keeps what lagging members may need, in few files and little memory', asy
   ]);
 });
 
-it('on a real disk the log is there again', async () => {
+it('the log can be reopened on a real disk', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'robust-raft-'));
   try {
     const options = { dir: join(dir, 'log'), fs: nodeFileSystem, fileBytes: 100_000 };

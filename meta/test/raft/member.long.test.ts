@@ -4,7 +4,7 @@ import { put } from '../port-suite.ts';
 import { chaos } from './chaos.ts';
 import { LocalMembers } from './local-members.ts';
 
-/** Elections take as long as the machine lets them. */
+/** Elections can be slow on a busy machine. */
 const LIMIT = 300_000;
 
 let local: LocalMembers | undefined;
@@ -14,7 +14,7 @@ const voters = (status) => status.members.filter(({ isVoter }) => isVoter).map((
 
 const until = (client, isSo) => eventually(() => client.status(), isSo);
 
-/** Of the member that leads. */
+/** Waits for a leader other than `but` and returns its id. */
 async function leader(but) {
   for (;;) {
     for (const { id, member } of local.members.values())
@@ -24,7 +24,7 @@ async function leader(but) {
 }
 
 it(
-  'new members get a copy of the rows; the second one votes as soon as the third is there, too',
+  'new members get a snapshot, and the second becomes a voter once the third has joined',
   async () => {
     local = new LocalMembers();
     const one = await local.start(1, [1]);
@@ -41,7 +41,7 @@ it(
     expect(await three.commit(put('last', 'k/last', 'v', 0))).toMatchObject({ ok: true });
     expect((await two.get('k/last')).value).toHaveLength(1);
 
-    // who was away for longer than the log is kept gets a copy, too
+    // a member that is behind the start of the log also gets a snapshot
     const leads = await leader();
     const { log, member } = local.members.get(leads);
     log.cut(member.status().applied);
@@ -55,7 +55,7 @@ it(
 );
 
 it(
-  'a member is taken out by its row, also the one that leads',
+  'a member, even the leader, is removed by updating its row',
   async () => {
     local = new LocalMembers();
     const clients = await Promise.all([1, 2, 3].map((id) => local.start(id, [1, 2, 3])));
@@ -77,7 +77,7 @@ it(
 );
 
 it(
-  'messages are lost, ways are cut, members stop and start: each commit takes effect once or not at all, and reads are never old',
+  'despite lost messages, cut links and restarts, each commit is applied at most once and reads are never stale',
   async () => {
     local = undefined;
     const { wrong, acknowledged } = await chaos({ seconds: 3, seed: 1 });

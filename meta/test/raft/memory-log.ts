@@ -1,6 +1,6 @@
 import { readFrame } from '@robustmq/raft-core';
 
-/** The log of a member in memory, for tests of what stands above it. */
+/** An in-memory Raft log, for testing the layers above it. */
 export class MemoryLog {
   base = { index: 0, term: 0 };
   frames = [];
@@ -40,14 +40,14 @@ export class MemoryLog {
     Object.assign(this, { base: { index, term }, frames: [], hardState });
   }
 
-  /** Entries that stay for others when this member needs them no more. */
+  /** Number of released entries to keep for other members. */
   keep = Number.POSITIVE_INFINITY;
 
   release(index) {
     if (index - this.keep > this.base.index) this.cut(index - this.keep);
   }
 
-  /** Who is behind needs a copy. */
+  /** Drops entries up to `index`. Members that are further behind then need a snapshot. */
   cut(index) {
     const term = this.term(index);
     this.frames.splice(0, index - this.base.index);

@@ -32,7 +32,7 @@ it('members and a broker that all have new addresses find each other through one
   for (const at of [0, 1, 3]) await expect.poll(async () => (await moved[at].member.status()).votersUp).toBe(2);
 });
 
-it('joining waits for a first node that is not up yet, says so, and can be interrupted', async () => {
+it('a joining node waits for the first node to start, reports that, and can be interrupted', async () => {
   const tokenFile = await token(TOKEN);
   const first = await node({ begin: { kind: 'init', tokenFile } });
   const begin = { kind: 'join', at: `127.0.0.1:${first.port}`, tokenFile };

@@ -11,7 +11,7 @@ const { node, open, found } = realNodes();
 /** As with a block-level snapshot, nothing shows that the directory was restored. */
 const restoreCheck = 'off';
 
-it('a member whose directory comes from an undetected backup does not start, and says what to do', async () => {
+it('a member restored from an undetected backup refuses to start and gives a hint', async () => {
   const { first, one, begin } = await found();
   const second = await node({ begin, restoreCheck });
   const backup = `${second.dir}-backup`;
@@ -34,7 +34,7 @@ it('a member whose directory comes from an undetected backup does not start, and
   expect((await open({ ...second, begin: undefined })).member.isRecovered).toBe(true);
 }, 120_000);
 
-it('a member that has what a majority with an undetected backup in it has lost does not start, and can go on alone', async () => {
+it('a member with commits that the majority lost to an undetected backup refuses to start, and can be recovered alone', async () => {
   const { first, one, begin } = await found();
   const [second, third] = [await node({ begin }), await node({ begin, restoreCheck })];
   const [two, three] = [await open(second), await open(third)];
@@ -51,7 +51,7 @@ it('a member that has what a majority with an undetected backup in it has lost d
   await rm(third.dir, { recursive: true });
   await rename(`${third.dir}-backup`, third.dir);
 
-  // these two are all that a cluster has ever been before `topics/late`
+  // these two form a majority that has never seen `topics/late`
   const rest = await Promise.all([open(second), open(third)]);
   await rest[0].commit(put('f', 'topics/other', 'f'));
   const refusal = { code: 'CORRUPT', hint: expect.stringMatching(/^Keep this node/) };
@@ -62,7 +62,7 @@ it('a member that has what a majority with an undetected backup in it has lost d
   expect(await (await open({ ...first, begin: undefined })).get('topics/late')).toBeDefined();
 }, 120_000);
 
-it('a member that was removed while it was away says so at another address, too', async () => {
+it('a member that was removed while it was down reports MEMBER_REMOVED, even at a new address', async () => {
   const { one, begin } = await found();
   const second = await node({ begin });
   await (await open(second)).close();

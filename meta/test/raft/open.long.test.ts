@@ -8,7 +8,7 @@ import { realNodes, tlsOf } from './real-nodes.ts';
 
 const { node, open, token } = realNodes();
 
-it('a node that was alone founds a cluster with all it has; two join, and it goes on without the first', async () => {
+it('a standalone node founds a cluster with its data, two nodes join, and the cluster continues without the first', async () => {
   const first = await node();
   const before = await openLevelMeta({ dir: first.alone });
   const { revision } = await before.commit(put('a', 'topics/a', 'old'));
@@ -34,14 +34,14 @@ it('a node that was alone founds a cluster with all it has; two join, and it goe
   expect(await again.get('topics/b')).toBeDefined();
   expect(again.member.nodeId).toBe(1);
 
-  // who is taken out is told so, and cannot come back
+  // a removed member gets an error and cannot rejoin
   await again.member.remove(2);
   expect((await again.member.status()).members.map(({ id }) => id)).toEqual([1, 7]);
   await two.close();
   await expect(openRaftMeta(second)).rejects.toMatchObject({ code: 'MEMBER_REMOVED', hint: expect.any(String) });
 }, 300_000);
 
-it('members speak TLS where they are told to, and let in nobody without a certificate', async () => {
+it('members use TLS when configured, and reject nodes without a certificate', async () => {
   const tls = tlsOf('server', 'authority');
   const tokenFile = await token('a secret that somebody chose');
   const first = await node({ tls, begin: { kind: 'init', tokenFile } });
@@ -55,7 +55,7 @@ it('members speak TLS where they are told to, and let in nobody without a certif
   expect(await two.get('k')).toBeDefined();
 });
 
-it('says what to do to who cannot join', async () => {
+it('a node that cannot join gets a hint', async () => {
   const tokenFile = await token('a secret that somebody chose');
   const first = await node({ begin: { kind: 'init', tokenFile } });
   const one = await open(first);
@@ -88,7 +88,7 @@ it('says what to do to who cannot join', async () => {
   await expect(openRaftMeta({ ...first, nodeId: 5 })).rejects.toMatchObject({ code: 'NODE_ID_CHANGED' });
 });
 
-it('goes on with one member when the others are lost: they are out, and new ones join', async () => {
+it('one member can be recovered when the others are lost: they are removed, and new members can join', async () => {
   const tokenFile = await token('a secret that somebody chose');
   const first = await node({ begin: { kind: 'init', tokenFile } });
   const one = await open(first);
@@ -116,7 +116,7 @@ it('goes on with one member when the others are lost: they are out, and new ones
   await expect(openRaftMeta(await node({ begin }))).rejects.toMatchObject({ code: 'JOIN_REFUSED' });
 }, 300_000);
 
-it('a member whose rows are damaged gets those of another; one whose log is cut says that it must be replaced', async () => {
+it('a member with damaged rows gets them from another; one with a truncated log reports that it must be replaced', async () => {
   const tokenFile = await token('a secret that somebody chose');
   const first = await node({ begin: { kind: 'init', tokenFile } });
   let one = await open(first);
@@ -135,7 +135,7 @@ it('a member whose rows are damaged gets those of another; one whose log is cut 
   const harms = [
     [/^MANIFEST/, (bytes) => bytes.subarray(0, 10)],
     [/\.ldb$/, (bytes) => bytes.subarray(0, bytes.length / 2)],
-    // one bit of a key: LevelDB says that there is no such row
+    // flip one bit of a key, so that LevelDB reports the row as missing
     [/\.ldb$/, (bytes) => Buffer.from(bytes.toString('latin1').replace('QZXJWK', 'QZXJWJ'), 'latin1')],
   ];
   for (const [names, change] of harms) {

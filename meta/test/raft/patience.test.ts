@@ -1,4 +1,4 @@
-// Whatever waits for Meta without a limit keeps a node from stopping.
+// Every wait for Meta needs a timeout, or it would keep a node from stopping.
 import { MessageChannel } from 'node:worker_threads';
 import { silentLogger } from '@robustmq/core';
 import { expect, it } from 'vitest';
@@ -7,7 +7,7 @@ import { Reads } from '../../src/raft/reads.ts';
 import { MemberService } from '../../src/raft/service.ts';
 import { put } from '../port-suite.ts';
 
-it('a read ends when the leader has named entries that never come', async () => {
+it('a read times out if the entries up to its read index never arrive', async () => {
   let now = 0;
   const reads = new Reads('1-a', { monotonic: () => now }, 5);
   const read = reads.wait();
@@ -17,7 +17,7 @@ it('a read ends when the leader has named entries that never come', async () => 
   await expect(read).rejects.toMatchObject({ code: 'META_UNAVAILABLE' });
 });
 
-it('a call ends when the member cannot be opened again, and says why', async () => {
+it('a call times out with the reason if the member cannot be reopened', async () => {
   const { port1, port2 } = new MessageChannel();
   const service = new MemberService(port2, () => undefined);
   const client = new RaftClient(port1, '1-a', silentLogger);

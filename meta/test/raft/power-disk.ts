@@ -6,19 +6,18 @@ const isZero = (bytes) => bytes[0] === 0 && ZEROS.compare(bytes, 0, bytes.length
 const coded = (code) => Object.assign(new Error(code), { code });
 
 /**
- * Files in memory that a power cut may undo as far as they were not synced: `left` makes the disk that the next start
- * finds.
+ * An in-memory disk on which a power cut can undo unsynced changes. `left` returns the image that the next start finds.
  */
 export class PowerDisk {
   files = new Map();
-  /** Power goes at this change of the disk, the first being 1: it has begun, and nobody hears its end. */
+  /** The number of the change, counting from 1, at which power fails. That change starts but never completes. */
   cutAt = Number.POSITIVE_INFINITY;
   isCut = false;
   #changes = 0;
   #model = new RecordedDisk('/');
   #fds = new Map();
 
-  /** @param image of `left`, or of one that was changed */
+  /** @param image a result of `left`, possibly modified */
   constructor(image = { directories: [], files: new Map() }) {
     for (const path of image.directories) this.#change([{ does: 'mkdir', path: `/${path}` }]);
     for (const [path, bytes] of image.files) {
@@ -33,12 +32,12 @@ export class PowerDisk {
     return this.#changes;
   }
 
-  /** What is certain, and of the rest what `survives` picks. */
+  /** Returns all synced data, plus the unsynced changes that `survives` selects. */
   left(survives) {
     return this.#model.left(survives);
   }
 
-  /** One change of the disk, or several that one call makes. */
+  /** Applies the changes made by one call. */
   #change(calls, work = () => {}) {
     if (this.isCut) throw coded('EIO');
     const ops = calls.map(({ bytes, ...call }) => {

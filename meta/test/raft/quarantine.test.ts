@@ -14,7 +14,7 @@ const report = (voters, term, index, more = {}) => ({
   ...more,
 });
 const message = (type, logTerm = 0, index = 0) => ({ type, term: 9, logTerm, index, entries: [] });
-/** Of member 1. */
+/** Creates the quarantine of member 1. */
 const quarantineWith = (reports) =>
   new Quarantine(1, new Map(Object.entries(reports).map(([id, one]) => [Number(id), one])));
 
@@ -37,14 +37,14 @@ it('votes only for the longest log of all voters, copies included, and is releas
   expect([19, 20].map((index) => quarantine.hasCaughtUp({ term: 3, index }))).toEqual([false, true]);
 });
 
-it('does without a dead voter only if a majority of the voters are not copies', () => {
+it('proceeds without a dead voter only if a majority of the voters are not copies', () => {
   const reports = { 2: report(FIVE, 2, 20), 3: report(FIVE, 2, 20), 4: report(FIVE, 2, 20) };
   const own = report(FIVE, 2, 10);
   expect(quarantineWith(reports).compare(own)).toMatchObject({ term: 3, target: { term: 3, index: 0 } });
   expect(quarantineWith({ ...reports, 4: report(FIVE, 2, 20, { isCopy: true }) }).compare(own)).toBeUndefined();
 });
 
-it('goes by the newest list of voters, also when it was the only voter at the time of the backup', () => {
+it('uses the newest voter list, even if it was the only voter at the time of the backup', () => {
   const own = report([1], 2, 10, { members: { voters: [1], learners: [2] } });
   expect(quarantineWith({}).waitingFor(own)).toEqual([2]);
   expect(quarantineWith({ 2: report(THREE, 2, 20) }).waitingFor(own)).toEqual([3]);

@@ -7,7 +7,7 @@ import { afterEach, expect } from 'vitest';
 import { freePort } from '../../../test/support/free-port.ts';
 import { openRaftMeta } from '../../src/index.ts';
 
-/** Meta as nodes open it, with threads, files and sockets that are gone after each test. */
+/** Opens Meta as a real node does, with threads, files and sockets that are cleaned up after each test. */
 export function realNodes() {
   const cleanups = [];
   afterEach(async () => {
@@ -39,7 +39,7 @@ export function realNodes() {
     return file;
   }
 
-  /** A first member, and how others join it. */
+  /** Starts the first member and returns the options for joining it. */
   async function found(options = {}) {
     const tokenFile = await token(TOKEN);
     const first = await node({ begin: { kind: 'init', tokenFile }, ...options });
@@ -48,7 +48,7 @@ export function realNodes() {
     return { first, one, begin: { kind: 'join', at: first.advertised ?? `127.0.0.1:${first.port}`, tokenFile } };
   }
 
-  /** Three voters. `nodes` are their options, and `metas` what these have opened. */
+  /** Starts three voters. `nodes` are their options and `metas` the opened instances. */
   async function three(options = {}) {
     const { first, one, begin } = await found(options);
     const others = [await node({ begin, nodeId: 2, ...options }), await node({ begin, nodeId: 3, ...options })];
@@ -58,7 +58,7 @@ export function realNodes() {
     return { nodes: [first, ...others], metas, begin };
   }
 
-  /** Starts to open a node that has to wait. `detail` is what /readyz would say, `stop` is its SIGTERM. */
+  /** Starts opening a node that has to wait. `detail` is what /readyz would report, and `stop` acts like SIGTERM. */
   function opening(options) {
     const abort = new AbortController();
     let waiting: { health(): { detail: string } } | undefined;

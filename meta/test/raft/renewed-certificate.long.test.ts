@@ -4,7 +4,7 @@ import { realNodes, tlsOf } from './real-nodes.ts';
 
 const { node, open, found } = realNodes();
 
-it('a member that starts with certificates that do not work takes new ones while it waits', async () => {
+it('a member that starts with unusable certificates picks up new ones while it waits', async () => {
   const tls = tlsOf('server', 'authority');
   const { begin } = await found({ tls });
   const second = await node({ begin, tls });

@@ -30,7 +30,7 @@ it('a restored member catches up with a leader that remembers its longer log, an
   expect(await (await open(nodes[2])).commit(put('b', 'next', 'v'))).toMatchObject({ ok: true });
 });
 
-it('a restored member and one that was away wait for the member that has the acknowledged commits', async () => {
+it('a restored member and one that was down wait for the member that has the acknowledged commits', async () => {
   const { nodes, metas } = await three();
   await metas[1].close();
   await backUp(nodes[1]);
@@ -60,7 +60,7 @@ it('three copies start together, and a copy that waits for a lost member can be 
   expect(await overridden.get('kept')).toBeDefined();
 });
 
-it('the copy of a cluster of one starts with a warning', async () => {
+it('a restored single-node cluster starts with a warning', async () => {
   const { first, one } = await found();
   await one.close();
   await backUp(first).then(() => restore(first));

@@ -1,7 +1,8 @@
 import { SeededRandom } from '@robustmq/core/testing';
 
 /**
- * Some of what a power cut may undo: a write whole, not at all, or a part of its sectors. The same for the same seed.
+ * Selects what survives a power cut: each write survives fully, not at all, or in some of its sectors. Deterministic
+ * for a given seed.
  */
 export function survivors(seed) {
   const draw = (a, b) => {

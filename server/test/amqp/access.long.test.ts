@@ -37,7 +37,7 @@ function withApp(options, run) {
   });
 }
 
-test.each(KINDS)('no route leads a message into a forbidden queue %s', (_, options) =>
+test.each(KINDS)('no route delivers a message to a forbidden queue %s', (_, options) =>
   withApp(options, async ({ node, operator, app }) => {
     await app.assertExchange('bound', 'fanout');
     await app.bindExchange('amq.direct', 'bound', '');
@@ -54,7 +54,7 @@ test.each(KINDS)('no route leads a message into a forbidden queue %s', (_, optio
   }),
 );
 
-test('an exclusive queue accepts whoever may write to the exchange that it is bound to', () =>
+test('an exclusive queue accepts messages from any user who may write to the exchange that it is bound to', () =>
   withNode({ sets }, async (node) => {
     await addUser(node, 'app', 'none');
     for (const name of ['amq.fanout', 'front']) await rule(node, 'allow', 'write', name);
@@ -134,7 +134,7 @@ test.each([
   ['amqp-shopping.*', [false, false]],
   ['orders*', [true, false]],
   ['*', [true, true]],
-])('a rule for %s opens the virtual hosts / and shop: %j', (name, expected) =>
+])('a rule for %s grants access to the virtual hosts / and shop: %j', (name, expected) =>
   withNode({ sets }, async (node) => {
     await addUser(node, 'app', 'none');
     await rule(node, 'allow', 'read', name);
@@ -143,7 +143,7 @@ test.each([
   }),
 );
 
-test('a revoked permission ends consumers, subscriptions and commits; the last one ends the connection', () =>
+test('revoking a permission ends consumers, subscriptions and commits; revoking the last one closes the connection', () =>
   withApp({}, async ({ node, operator, app }) => {
     const as = () => channelOn(node, { user: 'app' });
     const [stream, subscriber, replies, inTransaction] = [await as(), await as(), await as(), await as()];

@@ -1,4 +1,4 @@
-/** MQTT and AMQP meet at amq.topic. */
+/** Tests the bridge between MQTT and AMQP through amq.topic. */
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
@@ -16,7 +16,7 @@ const BRIDGE = 'brokers.mqtt.amqpVirtualHost=/';
 const KEPT = { clean: false, properties: { sessionExpiryInterval: 600 } };
 const [NOT_AUTHORIZED, NAME_INVALID, QUOTA_EXCEEDED] = [0x87, 0x90, 0x97];
 const times = (count, make) => Array.from({ length: count }, (_, at) => make(at));
-/** A server process, as the helpers for nodes in this process want it. */
+/** Adapts a server process's ports to the helpers written for in-process nodes. */
 const asNode = (ports) => ({ listeners: () => Object.entries(ports).map(([protocol, port]) => ({ protocol, port })) });
 
 function withBridge(run, sets = []) {
@@ -43,7 +43,7 @@ async function bound(channel, queue, key, options = {}) {
   await channel.bindQueue(queue, 'amq.topic', key);
 }
 
-/** Stored and refused messages of one direction. */
+/** Returns the counts of stored and refused messages in one direction. */
 async function counts(node, to) {
   const text = await (await fetch(`${urlOf(node)}/metrics`)).text();
   const count = (name) => new RegExp(`^robust_bridge_${name}_total\\S*to="${to}"\\S* (\\d+)`, 'm').exec(text)?.[1];
@@ -151,7 +151,7 @@ test('an MQTT client can answer a request with direct reply-to', () =>
     await expect.poll(() => replies).toEqual(['done']);
   }));
 
-test('AMQP 1.0 clients ask and answer MQTT clients', () =>
+test('AMQP 1.0 clients exchange requests and replies with MQTT clients', () =>
   withBridge(async (node) => {
     const connection = rhea
       .create_container()
@@ -178,7 +178,7 @@ test('AMQP 1.0 clients ask and answer MQTT clients', () =>
     connection.close();
   }));
 
-test('wills cross, of clean and of kept sessions', () =>
+test('wills of both clean and persistent sessions cross', () =>
   withBridge(async (node, channel) => {
     await bound(channel, 'q', 'state.*');
     for (const [at, options] of [{}, KEPT].entries()) {
@@ -229,7 +229,7 @@ test.each([
   ['topic', 'q'],
   ['topic', 'amq.topic'],
   ['mqtt-topic', 'a/b'],
-])('a publisher that loses its right to the %s %s stores nothing on either side', (resource, name) =>
+])('a publisher that loses permission for the %s %s stores nothing on either side', (resource, name) =>
   withBridge(async (node, operator) => {
     await http(node, 'PUT v1/users/app', { role: 'write', password: PASSWORD });
     await bound(operator, 'q', 'a.b');
@@ -319,7 +319,7 @@ test('a message that arrives before the AMQP broker has started waits for it', (
     }
   }));
 
-/** Publishes from both sides without pause, and calls `interrupt` halfway. @returns what was acknowledged */
+/** Publishes continuously from both sides and calls `interrupt` partway through. @returns the acknowledged messages */
 async function publishUntil(node, round, interrupt) {
   const [channel, device] = [await channelOn(node), await mqttOn(node, `p${round}`, KEPT)];
   const acknowledged = [];
@@ -338,7 +338,7 @@ async function publishUntil(node, round, interrupt) {
   return acknowledged;
 }
 
-/** The kept session `s` and the queue `q` have all of them. */
+/** Checks that the persistent session `s` and the queue `q` both have every acknowledged message. */
 async function expectOnBothSides(node, acknowledged) {
   const [inQueue, inSession] = [new Set(), new Set()];
   await (await channelOn(node)).consume('q', ({ content }) => inQueue.add(`${content}`), { noAck: true });
@@ -355,7 +355,7 @@ async function expectOnBothSides(node, acknowledged) {
   await expect.poll(missing).toEqual([]);
 }
 
-test('what was acknowledged is on both sides after kill -9 and after a clean stop, which also publishes wills', () =>
+test('acknowledged messages are on both sides after kill -9 and after a clean stop, which also publishes wills', () =>
   inFolder(async (folder) => {
     let server: ServerProcess;
     const start = async () => {
@@ -377,7 +377,7 @@ test('what was acknowledged is on both sides after kill -9 and after a clean sto
     }
   }));
 
-test('messages cross between nodes, and outlive the node of their publishers', { timeout: 180_000 }, () =>
+test("messages cross between nodes and survive the loss of their publishers' node", { timeout: 180_000 }, () =>
   inFolder(async (folder) => {
     const cluster = new ClusterNodes({ folder, amqp: true, sets: [BRIDGE] });
     try {

@@ -5,7 +5,7 @@ import { portOf, urlOf } from '../node-fixture.ts';
 export const PASSWORD = 'a-secret-word';
 export const SOON = { timeout: 20_000 };
 
-/** A channel with confirms on a connection of its own, which ends with the test. */
+/** Opens a confirm channel on its own connection, which is closed when the test ends. */
 export async function channelOn(node, { vhost = '/', user, ...options } = {}) {
   const login = user === undefined ? '' : `${user}:${PASSWORD}@`;
   const url = `amqp://${login}127.0.0.1:${portOf(node, 'amqp')}/${encodeURIComponent(vhost)}`;
@@ -24,7 +24,7 @@ export function send(channel, exchange, key, text, options = {}) {
   return channel.waitForConfirms();
 }
 
-/** Takes all that the queue has. */
+/** Consumes all messages in the queue and returns their bodies. */
 export async function texts(channel, queue) {
   const got = await channel.get(queue, { noAck: true });
   return got ? [`${got.content}`, ...(await texts(channel, queue))] : [];

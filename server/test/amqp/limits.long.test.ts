@@ -11,7 +11,7 @@ test.each([
   ['CC keys', 1000, (count) => ({ CC: times(count, String) }), '406'],
   ['BCC keys', 1000, (count) => ({ BCC: times(count, String) }), '406'],
   ['values', 10_000, (count) => ({ list: times(count - 1, () => null) }), '501'],
-])('a message may have its %s up to %i, over AMQP and HTTP', (_, most, headersOf, code) =>
+])('a message is limited in its %s to %i, over AMQP and HTTP', (_, most, headersOf, code) =>
   withNode({ sets }, async (node) => {
     const channel = await channelOn(node);
     await channel.assertQueue('q');
@@ -27,7 +27,7 @@ test.each([
   }),
 );
 
-test('a fanout that pauses keeps the order in each queue, and is seen by the next command', () =>
+test('a fanout that pauses keeps the order in each queue and is visible to the next command', () =>
   withNode({ sets }, async (node) => {
     const channel = await channelOn(node);
     const queues = times(200, (at) => `q${at}`);
@@ -35,7 +35,7 @@ test('a fanout that pauses keeps the order in each queue, and is seen by the nex
       await channel.assertQueue(queue, at < 195 ? IN_MEMORY : {});
       await channel.bindQueue(queue, 'amq.fanout', '');
     }
-    // the large ones fill the window of copies
+    // the large bodies fill the window of in-flight copies
     const bodies = times(20, (at) => String(at).padEnd(at % 10 === 0 ? 200_000 : 1));
     for (const [at, body] of bodies.entries()) {
       channel.publish('amq.fanout', '', Buffer.from(body));
@@ -52,7 +52,7 @@ test('a fanout that pauses keeps the order in each queue, and is seen by the nex
     expect(got).toEqual(bodies);
   }));
 
-test('a queue takes a message of just under 16 MiB by default, also as a dead letter', () =>
+test('a queue accepts a message of just under 16 MiB by default, including as a dead letter', () =>
   withNode({ sets }, async (node) => {
     const channel = await channelOn(node);
     await channel.assertQueue('dead');

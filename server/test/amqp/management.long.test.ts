@@ -5,13 +5,13 @@ import { expect, test } from 'vitest';
 import { configIn, inFolder, urlOf, withNode } from '../node-fixture.ts';
 import { channelOn, http, PASSWORD, send, texts } from './clients.ts';
 
-/** As RabbitMQ 3.10 has exported them. */
+/** Definitions exported by RabbitMQ 3.10. */
 const DEFINITIONS = JSON.parse(readFileSync(new URL('rabbitmq-definitions.json', import.meta.url), 'utf8'));
 const sets = ['brokers.amqp.port=0'];
 const sorted = (items) =>
   items.toSorted((a, b) => `${a.name}${a.destination}`.localeCompare(`${b.name}${b.destination}`));
 
-test("RabbitMQ's definitions are imported, outlive a restart and come out again; the rest is named", () =>
+test("RabbitMQ's definitions are imported, survive a restart and are exported again; skipped entries are listed", () =>
   inFolder(async (folder) => {
     const start = async () => startNode(await configIn(folder, sets), { logger: silentLogger });
     let node = await start();
@@ -33,7 +33,7 @@ test("RabbitMQ's definitions are imported, outlive a restart and come out again;
       const channel = await channelOn(node, { vhost: 'shop' });
       await send(channel, 'orders', 'eu.de', 'order', { headers: { kind: 'invoice', version: 2 } });
       expect([await texts(channel, 'orders.eu'), await texts(channel, 'invoices')]).toEqual([['order'], ['order']]);
-      // the policy is in force, and no part of the declaration
+      // the policy applies, but is not part of the queue's declaration
       for (let i = 0; i < 12; i++) await send(channel, '', 'left over', 'x');
       expect(await channel.assertQueue('left over')).toMatchObject({ messageCount: 10 });
     } finally {
@@ -41,7 +41,7 @@ test("RabbitMQ's definitions are imported, outlive a restart and come out again;
     }
   }));
 
-test('imported permissions hold over AMQP and HTTP, and end at their virtual host', () =>
+test('imported permissions apply over AMQP and HTTP, and only in their virtual host', () =>
   withNode({ sets }, async (node) => {
     const bob = { user: 'bob', vhost: '/', configure: '.*', write: '.*', read: '.*' };
     await http(node, 'POST definitions', { ...DEFINITIONS, permissions: [...DEFINITIONS.permissions, bob] });
@@ -68,7 +68,7 @@ test('imported permissions hold over AMQP and HTTP, and end at their virtual hos
       messages: 1,
     });
 
-    // who may do nothing sees nothing and changes nothing, by any route
+    // a user with no permissions can neither see nor change anything through any route
     const before = (await http(node, 'GET definitions')).json;
     const { paths } = await (await fetch(`${urlOf(node)}/openapi.json`)).json();
     const routes = Object.entries(paths).filter(([path]) =>

@@ -24,7 +24,7 @@ async function produce(port, topic, partition, value, priority) {
   return (await wire.produce(topic, partition, batch).finally(() => wire.close())).error;
 }
 
-/** Publishes all at once. @returns their reason codes */
+/** Publishes all values concurrently. @returns their reason codes */
 async function publish(node, topic, values) {
   const client = await mqtt.connectAsync({ host: '127.0.0.1', port: portOf(node, 'mqtt'), protocolVersion: 5 });
   const reasonOf = (value) =>
@@ -97,7 +97,7 @@ test('a topic that was never used or configured takes the retention of a queue, 
     await expect(app.assertQueue('used')).rejects.toThrow(/403.*needs alter-configs/);
   }));
 
-test('a full queue refuses each protocol with its own error, and priorities hold', () =>
+test('a full queue rejects each protocol with its own error, and priorities apply', () =>
   withNode({ sets: [...sets, 'brokers.rocketmq.port=0', 'brokers.rocketmq.remoting.port=0'] }, async (node) => {
     const channel = await channelOn(node);
     await channel.assertQueue('q', limited(5, { maxPriority: 3 }));
@@ -116,7 +116,7 @@ test('a full queue refuses each protocol with its own error, and priorities hold
     expect(await texts(channel, 'q')).toEqual(['kafka', 'rocket', 'a', 'b', 'c']);
   }));
 
-test('delayed messages wait until a full queue has room', () =>
+test('delayed messages wait until a full queue has capacity', () =>
   withNode({ sets }, async (node) => {
     const channel = await channelOn(node);
     await channel.assertQueue('q', limited(3));

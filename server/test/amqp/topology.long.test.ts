@@ -8,7 +8,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { command, configIn } from '../node-fixture.ts';
 import { channelOn, SOON, send, texts } from './clients.ts';
 
-/** Three nodes over one Meta. Each step of a test goes to another node than the one before, without waiting. */
+/** Three nodes that share a Meta. Each step of a test uses a different node than the previous step, without waiting. */
 const meta = new MemoryMeta();
 const folder = await mkdtemp(join(tmpdir(), 'robust-amqp-'));
 const nodes = [];
@@ -51,7 +51,7 @@ test('a cycle of exchanges, an alternate exchange and CC reach each queue once; 
   expect((await c.get(queue)).properties.headers).toEqual({ CC: ['stored'] });
 });
 
-test('what is declared anew has neither the messages nor the bindings of what was deleted', async () => {
+test("a redeclared queue has neither the deleted queue's messages nor its bindings", async () => {
   const [a, b, c] = await channels();
   await a.assertQueue('again');
   await b.bindQueue('again', 'amq.direct', 'again');
@@ -66,7 +66,7 @@ test('what is declared anew has neither the messages nor the bindings of what wa
 test.each([
   ['memory', IN_MEMORY],
   ['topic', {}],
-])('three nodes that declare one name at once get one queue: %s', async (name, options) => {
+])('three nodes that declare the same name concurrently get one queue: %s', async (name, options) => {
   const all = await channels();
   await Promise.all(all.map((channel) => channel.assertQueue(name, options)));
   await Promise.all(all.map((channel, i) => channel.bindQueue(name, 'amq.direct', `${name}${i}`)));
@@ -76,14 +76,14 @@ test.each([
   for (const channel of all) await expect(channel.checkQueue(name)).rejects.toThrow('NOT_FOUND');
 });
 
-test('of three connections that want an exclusive name, one gets it', async () => {
+test('only one of three connections that declare the same exclusive queue gets it', async () => {
   const asked = await Promise.allSettled(
     (await channels()).map((each) => each.assertQueue('mine', { exclusive: true })),
   );
   expect(asked.map(({ reason }) => reason?.code ?? 200).sort()).toEqual([200, 405, 405]);
 });
 
-test('an exclusive queue ends with its connection, and with it its auto-delete exchanges, one after the other', async () => {
+test('an exclusive queue is deleted with its connection, which cascades to its auto-delete exchanges', async () => {
   const [a, b] = await channels();
   await a.assertExchange('outer', 'fanout', { autoDelete: true });
   await a.assertExchange('inner', 'fanout', { autoDelete: true });
@@ -107,7 +107,7 @@ test('a direct reply finds its channel on another node', async () => {
   expect(`${(await reply.promise).content}`).toBe('pong');
 });
 
-test('x-delay holds a message back, for a topic and for a queue in memory', async () => {
+test('x-delay delays a message, both for a topic and for an in-memory queue', async () => {
   const [a, b] = await channels();
   await a.assertExchange('slow', 'x-delayed-message', { arguments: { 'x-delayed-type': 'fanout' } });
   const got = { 'slow.stored': [], 'slow.memory': [] };
@@ -121,7 +121,7 @@ test('x-delay holds a message back, for a topic and for a queue in memory', asyn
   await expect.poll(() => got, SOON).toEqual({ 'slow.stored': ['slow soon'], 'slow.memory': ['slow soon'] });
 });
 
-test("what does not fit a topic's schema ends the channel; what fits keeps its order", async () => {
+test("a message that violates a topic's schema closes the channel, and valid ones keep their order", async () => {
   const cli = (words, stdin) => command(words.split(' '), { node: nodes[0], stdin });
   await cli('schema add number - --type json', '{"type":"number"}');
   await cli('topic create numbers --value-schema number');
@@ -138,7 +138,7 @@ test("what does not fit a topic's schema ends the channel; what fits keeps its o
   ]);
 });
 
-test('a node that starts again learns the queues in the memory of the others, and they forget its own', async () => {
+test("a restarted node learns the other nodes' in-memory queues, and they forget its own", async () => {
   const [a, , c] = await channels();
   await a.assertQueue('stays', IN_MEMORY);
   await a.bindQueue('stays', 'amq.fanout', '');

@@ -20,7 +20,7 @@ function connect(port, options = {}) {
   return new Promise((resolve, reject) => {
     const refused = () => reject(new Error(connection.get_error()?.condition ?? 'disconnected'));
     for (const event of ['connection_error', 'protocol_error', 'disconnected']) connection.on(event, refused);
-    // a refusal follows an open, and a session is begun only without one
+    // a refused connection still gets an open frame, so wait for a session to begin
     connection
       .create_session()
       .on('session_open', () => resolve(connection))
@@ -36,7 +36,10 @@ function withClients(run, sets = []) {
   });
 }
 
-/** Sends all without waiting. Resolves with the outcome of each, and the condition of a rejection. */
+/**
+ * Sends all messages without waiting in between. Resolves with each one's outcome, or its error condition if it was
+ * rejected.
+ */
 async function send(connection, target, ...messages) {
   const sender = connection.open_sender(target);
   const outcomes = new Map();
@@ -78,7 +81,7 @@ async function next(channel, queue) {
   return promise;
 }
 
-test('a message comes back to a receiver as it was sent, whatever its body', () =>
+test('a receiver gets a message as it was sent, whatever its body', () =>
   withClients(async ({ connection }) => {
     const fields = {
       durable: true,
@@ -173,7 +176,7 @@ test('messages are converted between 1.0 and 0-9-1, both ways', () =>
     expect(again.message.body).toEqual({ a: 1 });
   }));
 
-test('each form of address leads where RabbitMQ says, and each message gets its own outcome', () =>
+test('each address form is routed as in RabbitMQ, and each message gets its own outcome', () =>
   withClients(async ({ connection, channel }) => {
     await channel.assertQueue('a b/c', { maxLength: 7, overflow: 'reject-publish' });
     await channel.bindQueue('a b/c', 'amq.topic', 'k/1');
@@ -201,7 +204,7 @@ test('each form of address leads where RabbitMQ says, and each message gets its 
     expect(await Promise.all(refused.map(refusalOf))).toEqual([missing, missing, invalid, invalid, missing, invalid]);
   }));
 
-test("a receiver's outcomes acknowledge, requeue and dead-letter, and what it leaves unsettled comes again", () =>
+test("a receiver's outcomes acknowledge, requeue and dead-letter, and unsettled messages are redelivered", () =>
   withClients(async ({ connection, channel }) => {
     await channel.assertQueue('dead');
     await channel.assertQueue('work', { deadLetterExchange: '', deadLetterRoutingKey: 'dead' });
@@ -235,7 +238,7 @@ test("a receiver's outcomes acknowledge, requeue and dead-letter, and what it le
     expect((await channel.checkQueue('work')).messageCount).toBe(0);
   }));
 
-test('a receiver gets as many as its credit, and a drain gives what is there and then ends the credit', () =>
+test('a receiver gets as many messages as it has credit, and a drain delivers what is available and then clears the credit', () =>
   withClients(async ({ connection, channel }) => {
     await send(connection, 'five', ...[1, 2, 3, 4, 5].map((body) => ({ body })));
     const { link, got, first } = receive(connection, { source: '/queues/five', credit_window: 0 });
@@ -270,7 +273,7 @@ test('thousands of messages arrive in order while the first stays unsettled', ()
     expect((await first(3000)).map(({ message }) => message.body)).toEqual(numbers);
   }));
 
-test('a dynamic source takes replies from another connection, and ends with its link', () =>
+test('a dynamic source accepts replies from another connection, and is deleted with its link', () =>
   withClients(async ({ connection, port }) => {
     const { link, first } = receive(connection, { source: { dynamic: true } });
     await once(link, 'receiver_open');
@@ -283,7 +286,7 @@ test('a dynamic source takes replies from another connection, and ends with its 
     expect(await refusalOf(other.open_sender(link.source.address))).toBe('amqp:not-found');
   }));
 
-test('a stream is read from the offset in the filter, and a receiver is told when its queue is deleted', () =>
+test('a stream is read from the offset in the filter, and a receiver is notified when its queue is deleted', () =>
   withClients(async ({ connection, channel }) => {
     await channel.assertQueue('log', { arguments: { 'x-queue-type': 'stream' } });
     await send(connection, '/queues/log', ...['a', 'b', 'c'].map((body) => ({ body })));
@@ -296,7 +299,7 @@ test('a stream is read from the offset in the filter, and a receiver is told whe
     expect(await refusal).toBe('amqp:resource-deleted');
   }));
 
-test('a receiver with a selector is refused and takes nothing; a filter that is a mere hint is left out of the answer', () =>
+test('a receiver with a selector is rejected and consumes nothing; a filter that is only a hint is omitted from the response', () =>
   withClients(async ({ connection, channel }) => {
     await send(connection, 'orders', { body: 'a' });
     const source = (filter) => ({ source: { address: 'orders', filter } });
@@ -323,7 +326,7 @@ test('a decimal of 0-9-1 keeps its sign', () =>
     expect(message.application_properties).toEqual({ price: -1.5 });
   }));
 
-test('who asks to browse a queue is refused and takes nothing; a stream or a topic gives copies', () =>
+test('browsing a queue is rejected and consumes nothing; a stream or a topic can be browsed', () =>
   withClients(async ({ connection, channel }) => {
     await channel.assertQueue('log', { arguments: { 'x-queue-type': 'stream' } });
     await send(connection, 'orders', { body: 'a' });
@@ -344,7 +347,7 @@ test('the host name chooses the virtual host', () =>
     expect(await refusalOf(connection.open_receiver('/queues/orders'))).toBe('amqp:not-found');
   }));
 
-test('passwords and certificates let clients in, rules hold for links, and nobody else gets in', () => {
+test('clients authenticate by password or certificate, rules apply to links, and all others are rejected', () => {
   const tls = { certificate: path('server'), key: path('server-key'), clientAuthorities: path('authority') };
   const listeners = JSON.stringify([{ port: 0 }, { port: 0, tls }]);
   const sets = ['access.anonymous=refused', `access.adminPassword=${SECRET}`, `brokers.amqp.listeners=${listeners}`];
@@ -372,7 +375,7 @@ test('passwords and certificates let clients in, rules hold for links, and nobod
     const closed = once(ann, 'connection_error');
     await setAnn({ role: 'none' });
     expect(await refusal).toBe('amqp:unauthorized-access');
-    // no permission is left in the virtual host
+    // the user has no permission left in the virtual host
     await closed;
     expect(ann.get_error().description).toContain("access to vhost '/' refused");
 
@@ -383,7 +386,7 @@ test('passwords and certificates let clients in, rules hold for links, and nobod
   });
 });
 
-test('kill -9 in the middle of sending loses nothing that was accepted, and what was held comes again marked', () =>
+test('kill -9 while sending loses no accepted message, and unsettled messages are marked as redelivered', () =>
   inFolder(async (data) => {
     let server = new ServerProcess({ data, amqp: true });
     try {

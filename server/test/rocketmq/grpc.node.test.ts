@@ -1,4 +1,7 @@
-/** RocketMQ's gRPC on a whole node: with Apache's client for Node, and with requests that no such client makes. */
+/**
+ * Tests RocketMQ's gRPC protocol on a complete node, with Apache's Node client and with requests that real clients
+ * never send.
+ */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -66,7 +69,7 @@ test("Node's client sends, receives and acknowledges; a transaction that it leav
     }
   }));
 
-test('a push consumer gets its settings, one assignment, and a dead letter when it asks; wrong requests get the codes of RocketMQ', () =>
+test("a push consumer gets its settings and one assignment, and can dead-letter a message; invalid requests get RocketMQ's codes", () =>
   withNode({ sets: setsOf() }, async (node) => {
     const client = rawClient(portOf(node, 'rocketmq'));
     await client.call('QueryRoute', { topic });
@@ -118,7 +121,7 @@ test('a push consumer gets its settings, one assignment, and a dead letter when 
     expect(await Promise.all(Object.values(answers))).toEqual(Object.keys(answers));
   }));
 
-test('over TLS a password or a certificate lets a client in, and nothing else does', () => {
+test('over TLS, a client is accepted only with a valid password or certificate', () => {
   const path = (name) => fileURLToPath(new URL(`../../../test/certificates/${name}.pem`, import.meta.url));
   const tls = { certificate: path('server'), key: path('server-key') };
   const listeners = [

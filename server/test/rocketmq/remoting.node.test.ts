@@ -1,4 +1,4 @@
-/** Two nodes of a cluster, asked request by request. Real clients are in test/rocketmq-clients. */
+/** Sends raw remoting requests to a two-node cluster. Tests with real clients are in test/rocketmq-clients. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -43,7 +43,7 @@ function connect(node = 0) {
   return wire;
 }
 
-/** A client of each node, once both know the topic. */
+/** Creates the topic and returns one client per node, once both nodes know it. */
 async function begin(topic) {
   const both = [connect(0), connect(1)];
   both[1].isBinary = true;
@@ -66,12 +66,12 @@ async function pull(wire, topic, queueOffset, more = {}) {
 const heartbeat = (wire, clientID, groupName, ...subscriptionDataSet) =>
   wire.json(Request.HEART_BEAT, {}, { clientID, consumerDataSet: [{ groupName, subscriptionDataSet }] });
 
-test('each way to send is stored in the order of the requests, and pulled on the other node', async () => {
+test('messages from each kind of send are stored in request order, and can be pulled on the other node', async () => {
   const [one, two] = await begin('sends');
   const route = await two.json(Request.GET_ROUTEINFO_BY_TOPIC, { topic: 'sends' });
   expect(route.brokerDatas[0].brokerAddrs).toEqual({ 0: `127.0.0.1:${two.socket.remotePort}` });
   const waiting = pull(two, 'sends', 0);
-  // a new connection: the first request waits for the login, the others behind it
+  // on a new connection, the first request waits for the login and the others queue behind it
   const producer = connect();
   producer.oneWay(Request.SEND_MESSAGE, { topic: 'sends', queueId: 0 }, 'one way');
   const answers = await Promise.all([
@@ -85,6 +85,8 @@ test('each way to send is stored in the order of the requests, and pulled on the
   expect(bodies).toEqual(['one way', 'grüße', 'packed', 'b1', 'b2']);
   expect(messages[1].properties).toEqual({
     CLUSTER: 'DefaultCluster',
+    MSG_REGION: 'DefaultRegion',
+    TRACE_ON: 'true',
     UNIQ_KEY: 'AB12',
     TAGS: 't',
     KEYS: 'a b',
@@ -131,7 +133,7 @@ test('members, subscriptions, locks and offsets of a group are the same on both 
   await expect.poll(() => members(two), SOON).toEqual(['b']);
 });
 
-test('a producer on another node is asked about a half message, and its commit counts', async () => {
+test('a producer on another node gets the check for a half message, and its commit takes effect', async () => {
   const [one, two] = await begin('half');
   await send(one, 'half', 'maybe', { TRAN_MSG: true, PGROUP: 'makers', UNIQ_KEY: 'C0FFEE' }, { f: 4 });
   one.socket.destroy();
@@ -145,7 +147,7 @@ test('a producer on another node is asked about a half message, and its commit c
   ]);
 });
 
-test('a message that is sent back too often is a dead letter', async () => {
+test('a message that is sent back too often is dead-lettered', async () => {
   const [one, two] = await begin('back');
   await send(one, 'back', 'poison');
   const [{ locator }] = (await pull(two, 'back', 0)).messages;
@@ -169,7 +171,7 @@ test('a delayed message and its retry carry their delay levels', async () => {
   expect(second).toMatchObject({ DELAY: '1', REAL_TOPIC: '%RETRY%r', RETRY_TOPIC: 'level', ORIGIN_MESSAGE_ID: 'AB' });
 });
 
-test("the cluster's name has a route, although it is no topic", async () => {
+test("the cluster's name has a route, although it is not a topic", async () => {
   const { brokerDatas } = await connect().json(Request.GET_ROUTEINFO_BY_TOPIC, { topic: 'DefaultCluster' });
   expect(brokerDatas).toMatchObject([{ cluster: 'DefaultCluster', brokerName: 'robustmq' }]);
   expect(nodes[0].storage.topic('DefaultCluster')).toBeUndefined();
@@ -190,7 +192,7 @@ test('a reply reaches the connection that has sent the request, on any node, and
   expect(await reply({ ...address, more: 'x'.repeat(32_000) })).toBe(Status.MESSAGE_ILLEGAL);
   expect(await reply({})).toBe(Status.MESSAGE_ILLEGAL);
   expect([await reply(address, largest), await reply(address)]).toEqual([Status.SUCCESS, Status.SUCCESS]);
-  // an answer comes after all that was pushed before it
+  // a response arrives after everything that was pushed before it
   for (const wire of [requester, impostor]) await wire.json(Request.GET_BROKER_CLUSTER_INFO);
   expect(requester.told.map(({ code, body }) => [code, body.equals(largest)])).toEqual([
     [Request.PUSH_REPLY_MESSAGE_TO_CLIENT, true],
@@ -223,7 +225,7 @@ test('a producer creates a topic by sending to any queue of the template', async
   expect((await send(wire, 'fresh', 'x', {}, { c: 'TBW102', d: 4, e: writeQueueNums - 1 })).code).toBe(Status.SUCCESS);
 });
 
-test('wrong requests get an answer that says why, and what is no frame ends the connection', async () => {
+test('invalid requests get an explanation, and a malformed frame closes the connection', async () => {
   const [wire] = await begin('wrong');
   errors.length = 0;
   expect(await send(wire, 'wrong', 'x', { DELAY: 'soon' })).toMatchObject({ code: Status.MESSAGE_ILLEGAL });

@@ -16,8 +16,8 @@ const TABLE = { overrides: { cleanup: 'compact', segment: { bytes: 1024 }, minDi
 const SOON = { timeout: 30_000, interval: 10 };
 
 /**
- * `beforePut`: called before each file of data is stored; the first is stored after the cut, and before any record is
- * read.
+ * `beforePut` is called before each data file is stored. The first file is stored after the cut and before any record
+ * is read.
  */
 function take(
   site: Site,
@@ -53,7 +53,10 @@ async function startWithRows(site: Site): Promise<SiteNode> {
   return node;
 }
 
-/** Until the first eight records of `table` are gone. Only what lies before the newest segments is compacted. */
+/**
+ * Waits until the first eight records of `table` are compacted away. It keeps appending, because the newest segments
+ * are not compacted.
+ */
 async function untilCompacted(node: SiteNode): Promise<void> {
   const first = async (): Promise<string> => {
     await append(node, 'table', numbered('x', 1));
@@ -62,7 +65,7 @@ async function untilCompacted(node: SiteNode): Promise<void> {
   await expect.poll(first, SOON).toMatch(/^8 /);
 }
 
-test('compaction and retention wait for a snapshot; what clients delete meanwhile is left out', async () => {
+test('compaction and retention wait for a snapshot; data that clients delete meanwhile is left out', async () => {
   const site = await Site.open();
   const old = await startWithRows(site);
   await old.storage.createTopic('table', TABLE);
@@ -78,7 +81,7 @@ test('compaction and retention wait for a snapshot; what clients delete meanwhil
     await old.storage.deleteTopic('deleted');
     expect((await command(['snapshot', 'create'], { node: old })).error).toMatch(/^SNAPSHOT_BUSY/);
     expect((await site.run('prune')).error).toMatch(/^SNAPSHOT_BUSY/);
-    // many rounds of upkeep
+    // long enough for many maintenance rounds
     await sleep(150);
   });
   await untilCompacted(old);
@@ -91,7 +94,7 @@ test('compaction and retention wait for a snapshot; what clients delete meanwhil
   expect(node.storage.topic('deleted')).toBeUndefined();
 });
 
-test('where a node has not heard of the pause and compacts, the snapshot begins again and loses no key', async () => {
+test('if a node misses the pause and compacts, the snapshot restarts and loses no key', async () => {
   const site = await Site.open();
   const old = await startWithRows(site);
   await old.storage.createTopic('table', TABLE);
@@ -109,12 +112,12 @@ test('where a node has not heard of the pause and compacts, the snapshot begins 
   expect(keys.slice(0, 8)).toEqual(Array.from({ length: 8 }, (_, i) => `${8 + i} k${i}`));
 });
 
-test('whichever write meets a full disk, no snapshot is listed, and prune removes what was left', async () => {
+test('whichever write hits a full disk, no snapshot is listed, and prune removes the leftovers', async () => {
   const site = await Site.open();
   const old = await startWithRows(site);
   await old.storage.createTopic('orders', { overrides: { shards: 2 } });
   for (const index of [0, 1]) await append(old, 'orders', numbered(`o${index}`, 2), index);
-  // rows, two chunks, the list of segments, that of topics, the manifest
+  // six writes: the rows, two chunks, the segment list, the topic list and the manifest
   for (let failing = 1; failing <= 6; failing++) {
     const full = async (count: number): Promise<void> => {
       if (count === failing) throw new StorageError('DISK_FULL', 'full');
@@ -125,7 +128,7 @@ test('whichever write meets a full disk, no snapshot is listed, and prune remove
   expect((await site.run('prune')).out).toBe('Deleted 5 unused files\n');
 });
 
-test('snapshots of a node under transactions have each one whole or not at all, together with its offsets', async () => {
+test('snapshots taken during transactions contain each one fully or not at all, together with its offsets', async () => {
   const site = await Site.open();
   const old = await site.start('old', BUSY);
   const load = new ExactlyOnce(

@@ -10,7 +10,7 @@ export interface SiteNode extends RunningNode {
   readonly meta: Meta;
 }
 
-/** A folder with nodes of one configuration and their snapshots; all is gone after the test. */
+/** A folder for nodes that share a configuration, and for their snapshots. It is deleted after the test. */
 export class Site {
   readonly cwd: string;
   readonly #sets: readonly string[];
@@ -39,7 +39,7 @@ export class Site {
     return { ...node, meta: metas[0] };
   }
 
-  /** A verb of `snapshot` that uses the store. */
+  /** Runs a `snapshot` subcommand that accesses the store directly. */
   run(...words: string[]): Promise<CommandResult> {
     const sets = this.#sets.flatMap((set) => ['--set', set]);
     return command(['snapshot', ...words, ...sets], { cwd: this.cwd });
@@ -61,7 +61,7 @@ export class Site {
     return JSON.parse((await this.run('ls', '--json')).out).snapshots.map(({ name }) => name);
   }
 
-  /** Paths of the files of data, in a directory. */
+  /** Paths of the data files, for a directory store. */
   async files({ clusterId }: RunningNode): Promise<string[]> {
     const folder = join(this.cwd, 'snapshots', clusterId, 'data');
     return (await readdir(folder)).map((name) => join(folder, name));
@@ -74,7 +74,7 @@ export function shardOf({ storage }: RunningNode, name: string, index = 0) {
   return storage.shard(topic, index);
 }
 
-/** A batch each; the key is what stands before `=`. */
+/** Appends one batch per value. The key is the text before `=`. */
 export async function append(node: RunningNode, topic: string, values: readonly string[], index = 0): Promise<void> {
   for (const value of values) {
     const record = { timestamp: 1, key: Buffer.from(value.split('=')[0]), value: Buffer.from(value) };
@@ -82,7 +82,7 @@ export async function append(node: RunningNode, topic: string, values: readonly 
   }
 }
 
-/** `offset value` of what a reader of committed records gets. */
+/** Returns the records that a read-committed consumer sees, as `offset value`. */
 export async function recordsOf(node: RunningNode, topic: string, index = 0): Promise<string[]> {
   const shard = shardOf(node, topic, index);
   const { logStart, lastStable } = await shard.offsets();
@@ -100,7 +100,7 @@ export async function recordsOf(node: RunningNode, topic: string, index = 0): Pr
   return found;
 }
 
-/** Of some 200 bytes each. */
+/** Generates values of about 200 bytes each. */
 export function numbered(prefix: string, count: number): string[] {
   return Array.from({ length: count }, (_, i) => `${prefix}${i}=${'.'.repeat(200)}`);
 }

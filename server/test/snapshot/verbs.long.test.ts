@@ -64,7 +64,7 @@ test('a restored node has the topics, records, sessions, retained messages and u
     const { id, shards, settings } = old.storage.topic(name);
     expect(node.storage.topic(name)).toMatchObject({ id, shards, settings });
   }
-  // only what the new configuration would change is set on the topic
+  // only settings that the new configuration would change become topic overrides
   expect(node.storage.topic('orders').origins).toMatchObject({ 'retention.ms': 'topic', 'segment.ms': 'default' });
   for (const verb of ['user', 'acl', 'quota'])
     expect((await command([verb, 'ls'], { node })).out).toBe((await command([verb, 'ls'], { node: old })).out);
@@ -85,7 +85,7 @@ test('a restored node has the topics, records, sessions, retained messages and u
   await expect.poll(() => got, SOON).toEqual(['missed', 'retained']);
 });
 
-test('delayed messages, queues and schemas come along', async () => {
+test('delayed messages, queues and schemas are restored too', async () => {
   const site = await Site.open();
   const old = await site.start();
   const robust = async (node, ...words: string[]) => {
@@ -109,7 +109,7 @@ test('delayed messages, queues and schemas come along', async () => {
   await site.create(old, 'one');
 
   const node = await site.restored('one');
-  // whether it was due before the cut or after
+  // delivered whether it was due before or after the cut
   await expect.poll(() => recordsOf(node, 'jobs'), SOON).toEqual(['0 1', '1 2', expect.stringMatching(/ 3$/)]);
   expect((await robust(node, 'later', 'ls')).match(/ jobs /g)).toHaveLength(1);
   expect((await receive(node, 10)).map(({ value }) => value)).toEqual(['2', '3']);
@@ -117,7 +117,7 @@ test('delayed messages, queues and schemas come along', async () => {
   expect(await robust(node, 'pub', 'jobs', '"text"')).toMatch(/^SCHEMA_MISMATCH/);
 });
 
-test('a snapshot stores only what is new, also after segments have moved, and deleting one leaves the others whole', async () => {
+test('a snapshot stores only new data, even after segments have moved, and deleting one leaves the others intact', async () => {
   const site = await Site.open(['snapshots.dir=./snapshots', 'engines.other.use=local-file']);
   const old = await site.start('old', ['storage.maintenanceIntervalMs=20']);
   await old.storage.createTopic('orders', { overrides: { segment: { bytes: 100_000 } } });
@@ -144,7 +144,7 @@ test('a snapshot stores only what is new, also after segments have moved, and de
   expect(await site.files(old)).toEqual([]);
 });
 
-test('a node that goes on from a copy of its files takes nothing of later snapshots for its own', async () => {
+test('a node started from an older copy of its files does not reuse the data of later snapshots', async () => {
   const site = await Site.open();
   const first = await site.start();
   await first.storage.createTopic('orders');
@@ -161,7 +161,7 @@ test('a node that goes on from a copy of its files takes nothing of later snapsh
   expect(await recordsOf(await site.restored('three'), 'orders')).toEqual(['0 a', '1 b', '2 c']);
 });
 
-test('damage to any file is found; a restore that met it does not start, and goes on once the snapshot is mended', async () => {
+test('damage to any file is detected; a node whose restore hit it does not start, and the restore resumes after repair', async () => {
   const site = await Site.open();
   const old = await site.start();
   for (const name of ['audit', 'orders']) {
@@ -191,7 +191,7 @@ test('damage to any file is found; a restore that met it does not start, and goe
   const node = await site.restored('one');
   for (const name of ['audit', 'orders']) expect(await recordsOf(node, name)).toEqual(await recordsOf(old, name));
 
-  // what a snapshot needs whose manifest is unreadable is not known
+  // if a manifest is unreadable, prune cannot know which files its snapshot needs
   await writeFile(manifest, '');
   await rm(join(manifest, '../two'));
   const files = await site.files(old);
@@ -200,7 +200,7 @@ test('damage to any file is found; a restore that met it does not start, and goe
   expect(await site.files(old)).toEqual(files);
 });
 
-test('a restore refuses whatever holds data already', async () => {
+test('a restore rejects any target that already holds data', async () => {
   const site = await Site.open(['snapshots.dir=./snapshots', 'engines.own.use=local-file']);
   const own = `engines.own.dir=${join(site.cwd, 'own')}`;
   const old = await site.start('old', [own]);
@@ -217,7 +217,7 @@ test('a restore refuses whatever holds data already', async () => {
   expect(await refusal('one', '--data', 'new')).toMatch(/^DATA_NOT_EMPTY/);
 });
 
-test('only an admin takes a snapshot, and only into the place that the configuration names', async () => {
+test('only an admin can take a snapshot, and only into the configured location', async () => {
   const site = await Site.open([]);
   const node = await site.start('old', ['snapshots.dir=./snapshots']);
   await command(['user', 'add', 'ann', '--role', 'write', '--password-file', '-'], { node, stdin: 'a long password' });
@@ -241,7 +241,7 @@ test('only an admin takes a snapshot, and only into the place that the configura
   expect((await site.run('ls', '--dir', 'snapshots')).out).toMatch(/^\d{8}-\d{6}-\d{3} /m);
 });
 
-test('in a bucket: a failed snapshot is not listed, and a restored node touches nothing of the old one there', async () => {
+test("in a bucket: a failed snapshot is not listed, and a restored node leaves the old node's objects untouched", async () => {
   const bucket = new Bucket({ clock: systemClock, random: systemRandom });
   let isRefusing = true;
   const http = await HttpStore.start({
@@ -285,7 +285,7 @@ test('in a bucket: a failed snapshot is not listed, and a restored node touches 
   expect((await site.run('verify', 'one')).code).toBe(0);
 });
 
-test('after a restore, prune takes the snapshots of the node that runs with its configuration', async () => {
+test('after a restore, prune applies to the snapshots of the node that runs with its configuration', async () => {
   const site = await Site.open();
   const old = await site.start();
   for (const name of ['a', 'b']) await site.create(old, name);

@@ -11,7 +11,7 @@ afterEach(async () => {
   await cluster.close();
 });
 
-/** `fault` says of each call about a queue whether its `request` or its `answer` is lost. */
+/** `fault` decides for each queue call whether its `request` or its `answer` is lost. */
 async function start(ids, fault = () => undefined) {
   cluster = new Nodes();
   const links = new LocalNodes(systemClock);
@@ -51,7 +51,7 @@ async function start(ids, fault = () => undefined) {
 test.each([
   ['on the log', {}],
   ['in memory', { node: 1 }],
-])('a queue %s is used from another node as from its own', async (_, where) => {
+])('a queue %s works the same from another node as from its owner', async (_, where) => {
   const { declare, move } = await start([1, 2]);
   const [near, far] = await declare('q', { 'x-max-length': 5, 'x-overflow': 'reject-publish' }, where);
   if (where.node === undefined) await move('q', 1);
@@ -92,7 +92,7 @@ test('a node that hears first that a queue is deleted does not requeue what it h
   expect([await near.ready(), other.bodies()]).toEqual([0, []]);
 });
 
-test('when the serving node dies, consumers go on, and get at once what it held', async () => {
+test('when the owner dies, consumers continue and immediately receive its unacknowledged messages', async () => {
   const { all, declare, move } = await start([1, 2, 3]);
   const [first, , last] = await declare('q');
   await move('q', 1);
@@ -107,7 +107,7 @@ test('when the serving node dies, consumers go on, and get at once what it held'
 
 const SEEDS = numbers(Number(process.env.AMQP_SEEDS ?? 1)).map((seed) => Number(seed) + 1);
 
-test.each(SEEDS)('seed %i: moves and lost calls lose no message, and double no dead letter', async (seed) => {
+test.each(SEEDS)('seed %i: moves and lost calls neither lose messages nor duplicate dead letters', async (seed) => {
   let bits = seed;
   const below = (limit) => {
     bits = (Math.imul(bits, 1664525) + 1013904223) >>> 0;

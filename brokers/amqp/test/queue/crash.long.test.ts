@@ -9,7 +9,7 @@ const declareAll = async ({ declare }) => ({
   two: await declare('two'),
   q: await declare('q', deadTo('one,two')),
 });
-/** By its number a message is acknowledged, rejected, or held. */
+/** A message's number determines whether it is acknowledged, rejected or left unacknowledged. */
 const fateOf = (body) => ['ack', 'reject', undefined][body % 3];
 
 /** @returns whether the node died before its work was done */
@@ -47,7 +47,7 @@ async function run(step) {
   const kept = [...seen].filter((body) => fateOf(body) !== 'reject' && !acknowledged.has(body));
   expect(again.bodies(), `step ${step}`).toEqual(expect.arrayContaining(kept));
   if (!steps.crashed) expect(again.bodies()).toEqual(kept);
-  // when this one is there, all before it are
+  // once this message has arrived, all earlier ones have too
   await after.q.put(1000);
   const rejected = [...seen, '1000'].filter((body) => fateOf(body) === 'reject').sort();
   for (const dead of [after.one, after.two]) {
@@ -58,7 +58,7 @@ async function run(step) {
   return steps.crashed;
 }
 
-test('a crash at any step loses no confirmed message, and each rejected one is one dead letter in each queue', async () => {
+test('a crash at any step loses no confirmed message, and dead-letters each rejected one exactly once per queue', async () => {
   const AT_A_TIME = 16;
   let step = 0;
   for (let crashes = [true]; crashes.includes(true); step += AT_A_TIME) {

@@ -7,10 +7,10 @@ afterEach(closeSites);
 test.each([
   ['100,000 messages', { held: 100_000, bytes: 1, inBatch: 50_001 }],
   ['256 MiB', { held: 269, bytes: 1_000_000, inBatch: 1 }],
-])('while %s are held, a queue hands out only what comes back', async (_, { held, bytes, inBatch }) => {
+])('while %s are unacknowledged, a queue delivers only requeued messages', async (_, { held, bytes, inBatch }) => {
   const { declare, storage } = await site();
   const q = await declare('q');
-  // compressed: the engine has less room than that
+  // compressed, because the uncompressed data exceeds the engine's capacity
   const batch = encodeBatch(Array(inBatch).fill({ key: null, value: Buffer.alloc(bytes), timestamp: 1 }), {
     codec: 'zstd',
   });

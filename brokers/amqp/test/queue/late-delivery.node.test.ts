@@ -38,7 +38,7 @@ test.each([
     const two = await start(2);
     const successor = await two.declare('q', args);
 
-    // node 1 hears nothing of this, as if it were paused
+    // node 1 receives no updates, as if it were paused
     watch.hold();
     const topic = two.storage.topic('q');
     const owner = { key: OWNERS + shardName(topic.id, 0), value: ownerCodec.encode({ node: 2, epoch: 100 }) };
@@ -58,7 +58,7 @@ test.each([
   },
 );
 
-test('a queue waits only once for a Meta that does not answer, and counts as unconfirmed until it does', async () => {
+test('a queue waits only once for an unresponsive Meta, and its ownership is unconfirmed until Meta responds', async () => {
   const clock = new VirtualClock();
   const answer = Promise.withResolvers<void>();
   const confirm = vi.fn(() => answer.promise);

@@ -20,7 +20,7 @@ describe.each([
     return { ...at, dead: await at.declare('dead'), q: await at.declare('q', args, { ...where, ...more }) };
   };
 
-  test('takes turns among consumers with credit, those of a higher priority first', async () => {
+  test('delivers round-robin to consumers with credit, higher priorities first', async () => {
     const { q } = await open();
     const [a, b] = [await q.consume(), await q.consume({ limit: 1 })];
     const high = await q.consume({ limit: 2, args: { 'x-priority': 5 } });
@@ -29,7 +29,7 @@ describe.each([
     expect([high, a, b].map((each) => each.bodies().join(''))).toEqual(['12', '356', '4']);
   });
 
-  test('has one active or exclusive consumer where that is asked for', async () => {
+  test('supports single active and exclusive consumers', async () => {
     const { q, dead } = await open({ 'x-single-active-consumer': true });
     const [a, b] = [await q.consume({ limit: 1 }), await q.consume()];
     await q.putAll('12');
@@ -54,7 +54,7 @@ describe.each([
     expect(await dead.drain()).toEqual(['1', '2']);
   });
 
-  test('puts what comes back in its place, and marks it', async () => {
+  test('requeues a message at its original position and marks it redelivered', async () => {
     const { q } = await open();
     await q.putAll('1234');
     const got = [await q.get(), await q.get(), await q.get()];
@@ -65,7 +65,7 @@ describe.each([
       .toEqual([...['1 true', '2 true', '3 true', '4 false']]);
   });
 
-  test('counts what was published before, and purges only what is ready', async () => {
+  test('counts earlier publishes, and purges only ready messages', async () => {
     const { q } = await open();
     void q.putAll(numbers(5000));
     expect(await q.ready()).toBe(5000);
@@ -82,7 +82,7 @@ describe.each([
     expect(await q.drain()).toEqual(['9', '3', '2', '1', 'undefined']);
   });
 
-  test('dead-letters what expires without anybody asking', async () => {
+  test('dead-letters expired messages without any client activity', async () => {
     const { q, dead } = await open({ 'x-message-ttl': 40, ...deadTo('dead') });
     const { got } = await dead.consume();
     await q.put('a', { expiration: '1' });
@@ -106,14 +106,14 @@ describe.each([
     [{ 'x-max-length-bytes': 3 }, 'ssss', '234', '1'],
     [{ 'x-max-length': 2, 'x-overflow': 'reject-publish' }, 'ssrr', '12', ''],
     [{ 'x-max-length-bytes': 3, 'x-overflow': 'reject-publish-dlx' }, 'sssr', '123', '4'],
-  ])('keeps to %o', async (args, outcomes, kept, dropped) => {
+  ])('enforces %o', async (args, outcomes, kept, dropped) => {
     const { q, dead } = await open({ ...args, ...deadTo('dead') });
     expect((await q.putAll('1234')).map(([letter]) => letter).join('')).toBe(outcomes);
     await expect.poll(() => dead.ready()).toBe(dropped.length);
     expect([(await q.drain()).join(''), (await dead.drain()).join('')]).toEqual([kept, dropped]);
   });
 
-  test('ends a cycle of dead letters, unless a consumer rejects in it', async () => {
+  test('breaks a dead-letter cycle, unless it includes a rejection by a consumer', async () => {
     const { q, declare, dead } = await open(deadTo('wait'));
     await declare('wait', { 'x-message-ttl': 0, ...deadTo('q') }, where);
     const { got } = await q.consume({ each: (one) => got.length < 3 && one.settle('reject') });
@@ -126,7 +126,7 @@ describe.each([
     expect(await loop.queue.counts()).toMatchObject({ messages: 0, unacknowledged: 0 });
   });
 
-  test('says when it is unused, and cancels its consumers when it goes', async () => {
+  test('reports when it is unused, and cancels its consumers when deleted', async () => {
     const { q, declare, unused, store } = await open({}, { autoDelete: true });
     const [a, b] = [await q.consume(), await q.consume()];
     await a.cancel();
@@ -141,7 +141,7 @@ describe.each([
   });
 });
 
-test('a queue pauses between waits that end at once, as those for a shard that refuses do', async () => {
+test('a queue backs off when its waits return immediately, as they do for a shard that rejects requests', async () => {
   const { declare, storage } = await site();
   const waits = [];
   storage.wait = async () => void waits.push(performance.now());
@@ -150,7 +150,7 @@ test('a queue pauses between waits that end at once, as those for a shard that r
   expect(waits[4] - waits[0]).toBeGreaterThan(50);
 });
 
-test('queues in memory refuse what the node has no room for, until there is', async () => {
+test('in-memory queues refuse messages while the memory limit of the node is reached', async () => {
   const { declare } = await site({ config: { maxQueueMemoryBytes: 3000 } });
   const q = await declare('q', {}, { node: 1 });
   const large = 'x'.repeat(1000);
@@ -159,7 +159,7 @@ test('queues in memory refuse what the node has no room for, until there is', as
   expect(await q.putAll([large, large])).toEqual(['stored', 'stored']);
 });
 
-test('a message is given up for its deliveries only where a limit is set', async () => {
+test('a message is dead-lettered for too many deliveries only if a limit is set', async () => {
   const { declare, storage } = await site();
   const dead = await declare('dead');
   const deliveries = async (q) => {
@@ -181,7 +181,7 @@ test('a message is given up for its deliveries only where a limit is set', async
   expect(String((await dead.get()).message.properties.headers.get('robust.dead.deliveries').value)).toBe('4');
 });
 
-test('after a stop in good order only what was delivered is flagged; after a crash all that may have been', async () => {
+test('a clean shutdown flags only delivered messages as redelivered; a crash flags all that may have been delivered', async () => {
   let at = await site();
   const restart = async ({ isCrash }) => {
     if (isCrash) at.host.steps.crashed = true;
@@ -205,7 +205,7 @@ test('after a stop in good order only what was delivered is flagged; after a cra
   expect(await flags(await restart({ isCrash: false }), 4)).toEqual([true, true, true, false]);
 });
 
-test('positions in a deleted topic are forgotten, those in its successor are not', async () => {
+test('positions in a deleted topic are removed, and those in the recreated topic are kept', async () => {
   const { declare, storage } = await site();
   const q = await declare('q');
   await q.ready();
@@ -219,7 +219,7 @@ test('positions in a deleted topic are forgotten, those in its successor are not
   expect(await q.drain()).toEqual(['kept']);
 });
 
-test('a consumer may hold far more than a window of a share group, through a restart', async () => {
+test('a consumer may hold far more messages than a share group window, across a restart', async () => {
   const first = await site();
   const q = await first.declare('q');
   await q.putAll(numbers(40_000));
@@ -252,7 +252,7 @@ test('a topic is trimmed up to the oldest message that is not acknowledged', asy
   expect(topic.settings.retention).toEqual({ ms: -1, bytes: -1 });
 });
 
-test('a topic that was there before is read from then on, in all shards, and stays', async () => {
+test('a queue on an existing topic reads new records from all shards, and the topic outlives it', async () => {
   const { declare, storage, store } = await site();
   await storage.createTopic('orders', { overrides: { shards: 2 } });
   const write = (shard, text, timestamp) =>
@@ -270,7 +270,7 @@ test('a topic that was there before is read from then on, in all shards, and sta
   expect(storage.topic('orders')).toBeDefined();
 });
 
-test('a dead letter that its queue does not take stays, and holds up no other message', async () => {
+test('a dead letter refused by its target queue is kept and does not block other messages', async () => {
   const { declare, storage } = await site();
   const [q, dead] = [await declare('q', deadTo('dead')), await declare('dead')];
   await storage.alterTopic('dead', { maxMessageBytes: 2048 });
@@ -281,7 +281,7 @@ test('a dead letter that its queue does not take stays, and holds up no other me
   await expect.poll(() => dead.ready()).toBe(2);
 });
 
-test('neighbours in the log keep their own properties and bodies', async () => {
+test('adjacent messages in the log keep their own properties and bodies', async () => {
   const q = await (await site()).declare('q');
   const [a, b] = [{ type: 'a' }, { type: 'b' }];
   const sent = [
@@ -297,7 +297,7 @@ test('neighbours in the log keep their own properties and bodies', async () => {
   await expect.poll(() => got.map((one) => [bodyOf(one), one.message.properties])).toEqual(sent);
 });
 
-test('a queue whose state is ahead of its topic passes over nothing', async () => {
+test('a queue whose state is ahead of its topic skips no messages', async () => {
   const { declare, storage } = await site();
   (await declare('q')).queue.close();
   const queues = Queues.acquire({ storage });
@@ -310,7 +310,7 @@ test('a queue whose state is ahead of its topic passes over nothing', async () =
   expect(await q.drain()).toEqual(['a']);
 });
 
-test('each consumer of a stream reads from where it says', async () => {
+test('each stream consumer starts at its own x-stream-offset', async () => {
   const q = await (await site()).declare('s', { 'x-queue-type': 'stream' });
   await q.putAll('abc');
   const readers = [];
@@ -320,7 +320,7 @@ test('each consumer of a stream reads from where it says', async () => {
   await expect(q.consume({ args: { 'x-stream-offset': 'soon' } })).rejects.toThrow(/x-stream-offset/);
 });
 
-test('no two queues have one topic', () => {
+test('no two queues map to the same topic', () => {
   const names = [
     '/',
     'a',
@@ -343,7 +343,7 @@ test('no two queues have one topic', () => {
   expect([topicNameOf('/', 'a.b'), topicNameOf('shop', 'a.b')]).toEqual(['a.b', 'amqp-shop.a.b']);
 });
 
-test('a backlog in memory leaves room for other queues, and what is lost is counted and logged', async () => {
+test('an in-memory backlog leaves capacity for other queues, and lost messages are counted and logged', async () => {
   const counters = {};
   const lines = [];
   const log = ({ queue, reason }, text) => lines.push(`${queue}: ${reason ?? text}`);

@@ -18,7 +18,8 @@ export function fields(plain = {}) {
 }
 
 /**
- * A store on a node of the world. Dead letters go to the queues that their routing key names, with commas between them.
+ * Opens a queue store on a node of `world`. The routing key of a dead letter is a comma-separated list of target
+ * queues.
  */
 export async function site({ world = new World(), config = {}, ...options } = {}) {
   const host = await world.host(options);
@@ -28,7 +29,7 @@ export async function site({ world = new World(), config = {}, ...options } = {}
 export function storeOn(node, config = {}, steps = { crashed: false }) {
   const known = new Map();
   const unused = [];
-  // a node that has died does nothing more
+  // a crashed node runs no timers
   const timer = (ms, run) => systemClock.timer(ms, () => steps.crashed || run());
   const store = openQueueStore(
     {
@@ -48,7 +49,8 @@ export function storeOn(node, config = {}, steps = { crashed: false }) {
       unused: async ({ name }) => void unused.push(name),
     },
   );
-  // also a dead one is stopped, or its queues run on beside later tests; with its timers dead, that never ends
+  // close a crashed store too, or its queues keep running during later tests; do not await it, because it never
+  // finishes without timers
   stores.push(() => (steps.crashed ? void store.close().catch(() => {}) : store.close()));
   const declare = async (name, args = {}, more = {}) => {
     const identity = { name, id: name, vhost: '/', durable: true, exclusive: false, autoDelete: false, ...more };
@@ -88,7 +90,7 @@ class Client {
     return (await this.queue.counts()).messages;
   }
 
-  /** The bodies of all that is ready. */
+  /** Consumes all ready messages and returns their bodies. */
   async drain() {
     const all = [];
     for (let got = await this.get(); got !== undefined; got = await this.get()) {
@@ -98,7 +100,7 @@ class Client {
     return all;
   }
 
-  /** `limit`: of all its deliveries. */
+  /** `limit` caps the consumer's total number of deliveries. */
   async consume({ limit = Number.POSITIVE_INFINITY, args, each, ...more } = {}) {
     const got = [];
     const seen = { got, limit, isCancelled: false, bodies: () => got.map(bodyOf) };

@@ -1,4 +1,4 @@
-/** A queue's rules against its topic's settings and other writers. */
+/** Tests how a queue's rules interact with its topic's settings and with other writers. */
 import { DEFAULT_MESSAGE_BYTES, encodeBatch } from '@robustmq/core';
 import { holdOn } from '@robustmq/core/internal';
 import { afterEach, expect, test } from 'vitest';
@@ -19,7 +19,7 @@ const codeOf = (appended) =>
     ({ code }) => code,
   );
 
-test("an earlier topic's retention and expiry apply to acknowledged messages only, until the queue is deleted", async () => {
+test("an existing topic's retention and expiry apply only to acknowledged messages until the queue is deleted", async () => {
   const { declare, storage, store } = await site({
     config: { keepAcknowledgedMs: 0 },
     tuning: { maintenanceIntervalMs: 10 },
@@ -40,7 +40,7 @@ test("an earlier topic's retention and expiry apply to acknowledged messages onl
   await expect.poll(logStart).toBe(3);
 });
 
-test("a stream shows its messages whatever an earlier topic's settings say", async () => {
+test("a stream delivers its messages regardless of an existing topic's settings", async () => {
   const { declare, storage } = await site();
   await storage.createTopic('s', { overrides: { retention: { ms: 1000 }, messageTtlMs: 0 } });
   const stream = await declare('s', { 'x-queue-type': 'stream', 'x-max-age': '1h' });
@@ -96,7 +96,7 @@ test('a full queue counts open transactions, and answers a repeated batch as bef
   expect(await codeOf(shard.append(batchOf('de')))).toBe('stored');
 });
 
-test('the topic of a limited queue takes nothing before AMQP has started, and all once the queue is deleted', async () => {
+test('the topic of a length-limited queue rejects appends until AMQP has started, and has no limit once the queue is deleted', async () => {
   const first = await site();
   await first.storage.createTopic('q');
   const { identity } = await first.declare('q', { ...REJECT, 'x-max-length': 1 });
@@ -109,7 +109,7 @@ test('the topic of a limited queue takes nothing before AMQP has started, and al
   expect(await codeOf(shard.append(batchOf('ab')))).toBe('stored');
 });
 
-test('a record is taken only in the shard of its priority', async () => {
+test('a record is accepted only by the shard for its priority', async () => {
   const { declare, storage } = await site();
   const q = await declare('q', { 'x-max-priority': 2 });
   const send = (index, body, priority) => {

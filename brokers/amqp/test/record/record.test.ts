@@ -36,7 +36,7 @@ const plain = (value) =>
     }),
   );
 
-test('a message comes back from its record as it was, and only `expiration` lets it expire', () => {
+test('a message round-trips through its record, and only `expiration` makes it expire', () => {
   fc.assert(
     fc.property(messages, (message) => {
       const record = stored(toRecord(message, 'q', 1000));
@@ -58,7 +58,7 @@ test('string headers are ordinary headers both ways', () => {
   expect(toRecord(message, 'q', 1)).toEqual(record);
 });
 
-test('any record is a message', () => {
+test('any record can be converted to a message', () => {
   const header = fc.record({ key: reserved, value: fc.option(bytes) });
   fc.assert(
     fc.property(fc.array(header), (headers) => {
@@ -67,7 +67,7 @@ test('any record is a message', () => {
   );
 });
 
-test('a stored table with more values than clients may send is delivered; one without bounds is left out', () => {
+test('a stored table with more values than clients may send is delivered; a far larger one is omitted', () => {
   const stored = (count) => {
     const list = { type: 'A', value: Array(count).fill({ type: 'V', value: null }) };
     const message = {

@@ -8,7 +8,7 @@ import { openVirtualHosts } from '../../src/topology/virtual-hosts.ts';
 const QUEUE = { name: 'q', durable: true, exclusive: false, autoDelete: false, arguments: NO_FIELDS };
 const EXCHANGE = { ...QUEUE, name: 'x', type: 'fanout', internal: false };
 
-/** A node whose every write, to Meta or to topics, goes through `step`. */
+/** Opens a node that passes every write to Meta or to topics through `step`. */
 async function open(meta, topics, step = (write) => write()) {
   const store = {
     check: () => {},
@@ -41,7 +41,7 @@ async function kindsIn(meta) {
   return entries.flatMap(({ key }) => (key.includes('/') ? key.split('/')[0] : []));
 }
 
-test('whichever write is the last before a crash, the next start leaves a whole queue or nothing of it', async () => {
+test('after a crash at any write, a restart leaves either the complete queue or no trace of it', async () => {
   const outcomes = [];
   for (let writes = 0, isOver = false; !isOver; writes++) {
     const [meta, topics] = [new MemoryMeta(), new Set()];
@@ -81,7 +81,7 @@ test('whichever write is the last before a crash, the next start leaves a whole 
   ]);
 });
 
-test('a queue whose topic can never be made does not keep its name', async () => {
+test('a queue whose topic cannot be created releases its name', async () => {
   const meta = new MemoryMeta();
   const refusing = { add: () => Promise.reject(new AmqpError('PRECONDITION_FAILED', 'no')), delete: () => {} };
   const { hosts, session } = await open(meta, refusing);

@@ -13,14 +13,14 @@ function matched(router, key, headers = NO_FIELDS) {
   return [...found].sort();
 }
 
-/** Adds all, and takes every third away again. */
+/** Adds all routes, then removes every third one. */
 function fill(router, routes) {
   for (const route of routes) router.add(route);
   for (const route of routes.filter((_, i) => i % 3 === 2)) router.remove(route);
   return routes.filter((_, i) => i % 3 !== 2);
 }
 
-test('a topic exchange finds what trying each pattern finds', () => {
+test('a topic exchange routes the same as brute-force pattern matching', () => {
   const words = (key) => (key === '' ? [] : key.split('.'));
   const fits = ([first, ...rest], key) => {
     if (first === undefined) return key.length === 0;
@@ -49,7 +49,7 @@ test('many # in a pattern cost no backtracking', () => {
   expect(matched(router, `${'a.'.repeat(126)}b`)).toEqual(['q']);
 });
 
-test('a headers exchange finds what trying each binding finds', () => {
+test('a headers exchange routes the same as checking every binding', () => {
   const tables = fc.dictionary(fc.constantFrom('a', 'b', 'x-c'), fc.constantFrom(1, '1', true, null));
   const bindings = fc.tuple(fc.constantFrom('all', 'any', 'all-with-x', 'any-with-x'), tables);
   fc.assert(
@@ -74,7 +74,7 @@ test('a headers exchange finds what trying each binding finds', () => {
   );
 });
 
-/** Trying each binding for each message would not end within the test's time. */
+/** A linear scan of the bindings for each message would exceed the test timeout. */
 test.each([
   ['direct', DirectRouter, (i) => `k${i}`, (i) => `k${i}`],
   ['topic', TopicRouter, (i) => `all.*.${i}.#`, (i) => `all.x.${i}.y`],
@@ -88,7 +88,7 @@ test.each([
   expect(right).toBe(20_000);
 });
 
-test('arguments come back from a row with their types', () => {
+test('arguments keep their types when saved to and loaded from a row', () => {
   const table = new Map([
     [
       'a',

@@ -21,7 +21,7 @@ test('messages that are stored together are confirmed by one frame', async () =>
   expect(await peer.answers()).toEqual(['basic.ack 3+']);
 });
 
-test('a confirm of several spans neither a message on its way nor a nack', async () => {
+test('a multiple ack never covers an in-flight or nacked message', async () => {
   const { peer, answer } = await publishing(7);
   answer[1]?.('refused');
   answer[2]?.('stored');
@@ -40,7 +40,7 @@ test('tags count from confirm.select, and a return comes before its confirm', as
 });
 
 test.each(['channel', 'connection'] as const)(
-  '%s.close is answered when what was published is stored',
+  '%s.close is answered once published messages are stored',
   async (what) => {
     const { peer, answer } = await publishing(1);
     expect(await peer.send(what === 'channel' ? 1 : 0, { name: `${what}.close`, ...CLOSE }).answers()).toEqual([]);
@@ -58,7 +58,7 @@ test('a channel that both sides close at once can be opened again', async () => 
   expect(await peer.answers()).toEqual(['channel.open-ok']);
 });
 
-test('a channel that waits keeps its order, and holds up no other', async () => {
+test('a waiting channel preserves its order and does not block other channels', async () => {
   const peer = await Peer.open();
   const declared = Promise.withResolvers<void>();
   peer.host.declaring = declared.promise;
@@ -68,7 +68,7 @@ test('a channel that waits keeps its order, and holds up no other', async () => 
   expect(await peer.answers()).toEqual(['queue.declare-ok', 'basic.get-ok 1']);
 });
 
-test('an error gives back what the channel held, and what follows it is ignored', async () => {
+test('a channel error requeues unacknowledged messages, and later frames are ignored', async () => {
   const peer = await Peer.open();
   await peer.publish('a').send(1, CONSUME).answers();
   peer.send(1, { ...GET, queue: 'missing' }).publish('b');
@@ -77,7 +77,7 @@ test('an error gives back what the channel held, and what follows it is ignored'
   expect(peer.host).toMatchObject({ settled: ['requeue:a'], ready: [], consumers: new Set() });
 });
 
-test('an acknowledgement of several takes all up to its tag, once', async () => {
+test('a multiple ack settles every delivery up to its tag exactly once', async () => {
   const peer = await Peer.open();
   for (const body of 'abcdef') peer.publish(body);
   await peer.send(1, CONSUME).answers();
@@ -97,7 +97,7 @@ test('a commit acknowledges only when its messages are stored', async () => {
   expect(peer.host.settled).toEqual(['requeue:in']);
 });
 
-test('a transaction holds only so much', async () => {
+test('the size of a transaction is limited', async () => {
   const peer = await Peer.open({ settings: { ...SETTINGS, maxTransactionBytes: 3000 } });
   const body = Buffer.alloc(2000);
   peer.send(1, { name: 'tx.select' }).publish(body).send(1, { name: 'tx.commit' }).publish(body);
@@ -105,7 +105,7 @@ test('a transaction holds only so much', async () => {
   expect(await peer.publish(body).answers()).toEqual(['channel.close 406']);
 });
 
-test('so do the transactions of all connections, which give it back when they end', async () => {
+test('the transactions of all connections share a memory limit, and release memory when they end', async () => {
   const uncommitted = new MemoryShare('uncommitted', 3000);
   const [first, second] = [await Peer.open({ uncommitted }), await Peer.open({ uncommitted })];
   const begin = (peer: Peer) => peer.send(1, { name: 'tx.select' }).publish(Buffer.alloc(2000)).answers();
@@ -115,14 +115,14 @@ test('so do the transactions of all connections, which give it back when they en
   expect(uncommitted.used).toBe(0);
 });
 
-test('a message that is too large ends its channel and no other', async () => {
+test('an oversized message closes only its own channel', async () => {
   const peer = await Peer.open({ settings: { ...SETTINGS, maxMessageBytes: 5000 } });
   peer.publish(Buffer.alloc(10_000)).send(2, { name: 'channel.open' }).publish(Buffer.alloc(5000), {}, 2);
   expect(await peer.answers()).toEqual(['channel.close 406', 'channel.open-ok']);
   expect(peer.host.ready.map(({ body }) => body.length)).toEqual([5000]);
 });
 
-test('the frames of two messages may be mixed', async () => {
+test('the frames of two messages may be interleaved', async () => {
   const peer = await Peer.open();
   peer.send(2, { name: 'channel.open' });
   const bodies = [Buffer.alloc(5000, 'abc'), Buffer.alloc(5000, 'xyz')];
@@ -134,7 +134,7 @@ test('the frames of two messages may be mixed', async () => {
   expect(peer.host.ready.map(({ body }) => body)).toEqual(bodies);
 });
 
-test('a consumer that may no longer read loses its channel', async () => {
+test('revoking read permission closes the channel of a consumer', async () => {
   const peer = await Peer.open();
   await peer.send(1, CONSUME).answers();
   peer.host.mayRead = false;
@@ -142,7 +142,7 @@ test('a consumer that may no longer read loses its channel', async () => {
   expect(await peer.answers()).toEqual(['channel.close 403']);
 });
 
-test('a connection has only so many channels and consumers', async () => {
+test('the number of channels and consumers per connection is limited', async () => {
   const peer = await Peer.open({ settings: { ...SETTINGS, maxConsumers: 1 } });
   peer.send(1, CONSUME).send(1, { ...CONSUME, consumerTag: '' });
   expect(await peer.answers()).toEqual(['basic.consume-ok', 'connection.close 530']);
@@ -151,7 +151,7 @@ test('a connection has only so many channels and consumers', async () => {
   expect((await other.answers()).slice(8)).toEqual(['channel.open-ok', 'connection.close 530']);
 });
 
-test('the queues of a channel hear when another consumer has used its shared prefetch', async () => {
+test('the queues of a channel are notified when another consumer uses the shared prefetch', async () => {
   const peer = await Peer.open();
   peer.send(1, { name: 'basic.qos', prefetchSize: 0, prefetchCount: 2, global: true }).send(1, CONSUME);
   await peer.send(1, { ...CONSUME, consumerTag: 'other' }).answers();

@@ -8,10 +8,10 @@ import { decodeProperties, encodeProperties } from '../../src/v091/codec/propert
 import { framesOf, PUBLISH } from './peer.ts';
 import { EVERY_PROPERTY } from './samples.ts';
 
-/** Of Debian's package amqp-specs. */
+/** From the Debian package amqp-specs. */
 const XML = '/usr/share/amqp/specs/0-9-1-rabbit/amqp0-9-1.stripped.extended.xml';
 
-test.skipIf(!existsSync(XML))('the table of methods says what the specification says', () => {
+test.skipIf(!existsSync(XML))('the method table matches the specification', () => {
   const xml = readFileSync(XML, 'utf8');
   const elements = (name: string, text: string): Record<string, string | undefined>[] =>
     [...text.matchAll(new RegExp(`<${name}\\s([^>]*?)(?:/>|>(.*?)</${name}>)`, 'gs'))].map(
@@ -37,27 +37,27 @@ test.skipIf(!existsSync(XML))('the table of methods says what the specification 
   expect(ours).toEqual(specified);
 });
 
-test('each property, and each type of a field, comes back as it was', () => {
+test('every property and field type round-trips', () => {
   expect(decodeProperties(encodeProperties(EVERY_PROPERTY))).toEqual(EVERY_PROPERTY);
 });
 
-test('a correlation id that is no UTF-8 leaves as it came', () => {
+test('a correlation id that is not valid UTF-8 round-trips unchanged', () => {
   const bytes = Buffer.of(0x04, 0x00, 5, 0xff, 0x41, 0xc3, 0xbc, 0x80);
   expect(encodeProperties(decodeProperties(bytes))).toEqual(bytes);
 });
 
-test('a text that is too long for a short string is cut between characters', () => {
+test('an overlong short string is truncated at a character boundary', () => {
   expect(decodeProperties(encodeProperties({ type: 'ü'.repeat(200) })).type).toBe('ü'.repeat(127));
 });
 
-test('tables are nested only so deep', () => {
+test('table nesting depth is limited', () => {
   const nested = (depth: number): FieldTable =>
     new Map(depth > 1 ? [['', { type: 'F', value: nested(depth - 1) }]] : []);
   expect(decodeTable(encodeTable(nested(MAX_DEPTH)))).toEqual(nested(MAX_DEPTH));
   expect(() => decodeTable(encodeTable(nested(MAX_DEPTH + 1)))).toThrow(/nested/);
 });
 
-test('frames are the same however their bytes arrive', () => {
+test('frames parse the same however the bytes are split', () => {
   const bytes = framesOf(7, PUBLISH, { properties: EVERY_PROPERTY, body: Buffer.alloc(9000, 'abc') });
   const inPiecesOf = (size: number): string[] => {
     const framer = new Framer(4096);

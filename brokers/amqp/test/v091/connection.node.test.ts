@@ -50,14 +50,14 @@ test.each([
   expect((await peer.answers()).at(-1)).toBe(`connection.close ${code}`);
 });
 
-test('who does not open a virtual host in time is dropped', async () => {
+test('a client that does not open a virtual host in time is disconnected', async () => {
   const clock = new VirtualClock();
   const peer = new Peer({ clock }).send(0, START_OK);
   await after(peer, clock, 10_400);
   expect(peer.stream.destroyed).toBe(true);
 });
 
-test('heartbeats keep a connection, and two timeouts of silence end it', async () => {
+test('heartbeats keep a connection open, and two timeouts without traffic close it', async () => {
   const clock = new VirtualClock();
   const peer = await Peer.open({ clock }, 2);
   peer.publish('a').send(1, CONSUME);
@@ -70,7 +70,7 @@ test('heartbeats keep a connection, and two timeouts of silence end it', async (
   expect([peer.stream.destroyed, peer.host.isClosed, peer.host.settled]).toEqual([true, true, ['requeue:a']]);
 });
 
-test('a channel that holds a delivery for longer than the consumer time-out is closed, and gives back all', async () => {
+test('a channel that exceeds the consumer timeout is closed and its deliveries are requeued', async () => {
   const clock = new VirtualClock();
   const peer = await Peer.open({ clock, settings: { ...SETTINGS, consumerTimeoutMs: 5000 } });
   await peer.publish('a').send(1, CONSUME).answers();
@@ -90,7 +90,7 @@ test('a channel that holds a delivery for longer than the consumer time-out is c
   expect(await after(peer, clock, 1400)).toEqual(['channel.close 406']);
 });
 
-test('a publisher that is held back is told so, is not read, and is not taken for dead', async () => {
+test('a blocked publisher is notified, is not read from, and does not time out', async () => {
   const clock = new VirtualClock();
   const peer = await Peer.open({ clock }, 1);
   const room = Promise.withResolvers<void>();
@@ -104,7 +104,7 @@ test('a publisher that is held back is told so, is not read, and is not taken fo
   expect(peer.host.ready).toHaveLength(200);
 });
 
-test('a consumer that takes nothing is given nothing more, and its acknowledgements still count', async () => {
+test('deliveries to a consumer that does not read are paused, and its acknowledgements are still processed', async () => {
   const peer = await Peer.open();
   for (let i = 0; i < 1000; i++) peer.publish(Buffer.alloc(4000, 'm'));
   peer.stalled = [];
@@ -118,7 +118,7 @@ test('a consumer that takes nothing is given nothing more, and its acknowledgeme
   await expect.poll(() => peer.host.held, { timeout: 20_000 }).toBe(999);
 });
 
-test('what came before a hang-up still counts', async () => {
+test('frames received before a disconnect are still processed', async () => {
   const peer = await Peer.open();
   const declared = Promise.withResolvers<void>();
   peer.host.declaring = declared.promise;
@@ -129,7 +129,7 @@ test('what came before a hang-up still counts', async () => {
   expect([peer.host.ready.length, peer.host.isClosed]).toEqual([1, true]);
 });
 
-test('half a large message holds memory of the node only for a while', async () => {
+test('a partly received large message holds node memory only until a timeout', async () => {
   const [clock, memory] = [new VirtualClock(), new MemoryShare('inflight', 300_000)];
   const [slow, other] = [await Peer.open({ clock, memory }), await Peer.open({ clock, memory })];
   const bytes = framesOf(1, PUBLISH, { properties: {}, body: Buffer.alloc(200_000) });
@@ -141,7 +141,7 @@ test('half a large message holds memory of the node only for a while', async () 
   expect([other.host.ready.length, memory.used]).toEqual([1, 0]);
 });
 
-test('beyond its quota a publisher waits', async () => {
+test('a publisher that exceeds its quota is throttled', async () => {
   const clock = new VirtualClock();
   const peer = await Peer.open({ clock, meter: () => ({ take: () => 1000 }) });
   await peer.publish('a').publish('b').answers();
@@ -150,7 +150,7 @@ test('beyond its quota a publisher waits', async () => {
   expect(peer.host.ready).toHaveLength(2);
 });
 
-test('a connection ends with its token, unless it brings a new one', async () => {
+test('a connection closes when its token expires, unless the token is renewed', async () => {
   const clock = new VirtualClock();
   const peer = await Peer.open({ clock, identify: async () => ({ ...ANONYMOUS, until: clock.wall() + 3000 }) });
   await after(peer, clock, 2000);
@@ -159,7 +159,7 @@ test('a connection ends with its token, unless it brings a new one', async () =>
   expect(await after(peer, clock, 1400)).toEqual(['connection.close 320']);
 });
 
-test('after close-ok the socket stays open for the client to close, but not for ever', async () => {
+test('after close-ok the socket stays open until the client closes it or a timeout expires', async () => {
   const clock = new VirtualClock();
   const peer = await Peer.open({ clock });
   peer.send(0, { name: 'connection.close', ...CLOSE });

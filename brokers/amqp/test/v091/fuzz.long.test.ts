@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { fuzz } from './fuzz.ts';
 
-test('mutated frames are answered by the protocol, and leave nothing behind', async () => {
+test('mutated frames get valid protocol responses and leak nothing', async () => {
   const answers = Object.keys(await fuzz(1, 2000));
   for (const code of [501, 503, 505]) expect(answers).toContain(`connection.close ${code}`);
   expect(answers).toEqual(expect.arrayContaining(['no error', 'channel.close 406']));

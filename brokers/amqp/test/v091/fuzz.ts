@@ -1,6 +1,6 @@
 /**
- * Seeded conversations of AMQP 0-9-1 in which one frame after the other is mutated. Each mutated frame goes to a
- * connection that is still alive.
+ * Seeded AMQP 0-9-1 conversations in which frames are mutated one at a time. Each mutated frame is sent on a connection
+ * that is still open.
  */
 import { inspect } from 'node:util';
 import type { Random } from '@robustmq/core';
@@ -19,7 +19,7 @@ const ARGUMENTS: FieldTable = new Map([
   ['x-max-priority', { type: 'b', value: 2 }],
   ['x-dead-letter-exchange', { type: 'S', value: Buffer.from('amq.fanout') }],
 ]);
-/** What clients say all the time, so that there are consumers and deliveries for the rest to meet. */
+/** Common client commands, which create consumers and deliveries for the other commands to act on. */
 const USUAL: readonly Method[] = [
   ...[PUBLISH, PUBLISH, PUBLISH, CONSUME, DECLARE, { ...DECLARE, queue: '', exclusive: true, arguments: ARGUMENTS }],
   { name: 'basic.get', queue: 'q', noAck: false },
@@ -27,9 +27,9 @@ const USUAL: readonly Method[] = [
 ];
 
 /**
- * @returns how many mutated frames had which answer. `hosts`: in place of a scripted one for each connection
- * @throws where the broker logs an error of its own, writes what is no frame, or keeps something of a connection that
- * has ended
+ * `hosts` replaces the scripted host that each connection gets by default.
+ * @returns the number of mutated frames for each response
+ * @throws if the broker logs an internal error, writes an invalid frame, or leaks resources of a closed connection
  */
 export async function fuzz(seed: number, frames: number, hosts?: VirtualHosts): Promise<Record<string, number>> {
   const random = new SeededRandom(seed);
@@ -55,7 +55,7 @@ export async function fuzz(seed: number, frames: number, hosts?: VirtualHosts): 
       answer = await answerOf(peer);
       answers[answer] = (answers[answer] ?? 0) + 1;
       done++;
-      // else the next frame would only be taken for the rest of this one
+      // otherwise the next frame would be parsed as the rest of this one
       if (!isFramed || isEarly || peer.connection.session.assembler.arrivingBytes > 0) break;
       last = undefined;
     }
@@ -71,7 +71,7 @@ export async function fuzz(seed: number, frames: number, hosts?: VirtualHosts): 
   return answers;
 }
 
-/** A channel that was closed is opened again. */
+/** Returns the broker's response, and reopens the channel if the broker closed it. */
 async function answerOf(peer: Peer): Promise<string> {
   const heard = await peer.answers();
   const end = heard.find((answer) => answer.startsWith('connection.close'));
@@ -106,7 +106,7 @@ function anyMethod(random: Random): Method {
 
 const ALL = Object.entries(METHODS);
 
-/** One of the frames is changed. `isFramed`: its size still says where it ends. */
+/** Mutates one of the frames. `isFramed` is true if its size field is still correct. */
 function mutated(random: Random, command: Buffer): { readonly bytes: Buffer; readonly isFramed: boolean } {
   const frames: Buffer[] = [];
   for (let at = 0; at < command.length; at += frames.at(-1)?.length ?? 0)

@@ -85,7 +85,7 @@ export function framesOf(channel: number, method: Method, content?: Content): Bu
   return writer.written;
 }
 
-/** A client that says what it is told to, on a connection without a socket. */
+/** A scripted client on a connection without a socket. */
 export class Peer {
   readonly host: ScriptedHost = new ScriptedHost();
   readonly services: AmqpServices;
@@ -93,17 +93,17 @@ export class Peer {
   readonly stream: Duplex;
   readonly heard: (Method & { readonly channel: number })[] = [];
   readonly bodies: Buffer[] = [];
-  /** What the broker has logged as its own errors. */
+  /** Internal errors that the broker has logged. */
   readonly errors: object[] = [];
-  /** Resolves when the broker has let go of the connection. */
+  /** Resolves when the broker has released the connection. */
   readonly closed: Promise<unknown>;
   heartbeats = 0;
-  /** While there is a list, it takes nothing: the list has what goes on. */
+  /** While this is set, the peer stops reading. The array collects the callbacks that resume the writes. */
   stalled: (() => void)[] | undefined;
   readonly #framer = new Framer(SETTINGS.maxFrameBytes);
 
   constructor(services: Partial<AmqpServices> = {}) {
-    // while time stands still no turn budget runs out, so all answers come in one turn of the event loop
+    // with the clock stopped, the tick budget never runs out, so all responses arrive in one event loop iteration
     const { clock = new VirtualClock() } = services;
     const flow = { received: { value: 0 }, sent: { value: 0 } };
     const closed = Promise.withResolvers<unknown>();
@@ -140,7 +140,7 @@ export class Peer {
     this.connection = new Connection(this.stream, this.services, log, { ...ADDRESS, endpoint: ADDRESS, listener: '' });
   }
 
-  /** With channel 1. */
+  /** Opens a connection and channel 1. */
   static async open(services: Partial<AmqpServices> = {}, heartbeat = 0): Promise<Peer> {
     const peer = new Peer(services);
     for (const method of opening(heartbeat)) peer.send(0, method);
@@ -158,8 +158,8 @@ export class Peer {
   }
 
   /**
-   * What has come since the last call, once the broker has done what it can: names, with the reply code or delivery
-   * tag; `+` for `multiple`.
+   * Lets the broker finish its work, then returns the methods received since the last call: each name with its reply
+   * code or delivery tag, and `+` for `multiple`.
    */
   async answers(): Promise<string[]> {
     await setImmediate();

@@ -4,17 +4,17 @@ import type { Consumer, Delivery, HostSession, PublishSink, Queue } from '../../
 
 type Outcome = Parameters<PublishSink['published']>[1];
 
-/** A virtual host with one queue of any name but `missing`, whose answers a test can hold back. */
+/** A virtual host with a single queue, which has every name except `missing`. Tests can delay its responses. */
 export class ScriptedHost implements HostSession {
   readonly ready: Message[] = [];
   /** `outcome:body` */
   readonly settled: string[] = [];
   readonly consumers: Set<Consumer> = new Set();
-  /** Deliveries that are not settled. */
+  /** Number of unsettled deliveries. */
   held = 0;
   isClosed = false;
   mayRead = true;
-  /** While there is a list, messages wait in it for their outcome. */
+  /** While this is set, publishes wait in it until the test supplies their outcome. */
   unanswered: ((outcome: Outcome) => void)[] | undefined;
   backpressure: Promise<void> | undefined;
   declaring: Promise<void> | undefined;

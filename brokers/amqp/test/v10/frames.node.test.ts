@@ -1,4 +1,4 @@
-/** What no client library sends, or lets a test choose. */
+/** Tests frames that client libraries never send or do not let a test control. */
 import { once } from 'node:events';
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
@@ -73,7 +73,7 @@ test('a message may have 1,024 sections', async () => {
   expect(outcomes).toEqual([CODE.accepted, CODE.rejected]);
 });
 
-test('a message that grows too large ends its link before its last frame, and other links go on', async () => {
+test('an oversized message detaches its link before its last frame, and other links continue', async () => {
   const wire = new Wire({ maxMessageBytes: 1000 });
   const piece = transfer(0, 0, Buffer.alloc(600), { more: true });
   wire.send(AMQP_HEADER, open(), begin(), attach(0, 'sender'), attach(1, 'sender'), piece, piece, piece);
@@ -82,7 +82,7 @@ test('a message that grows too large ends its link before its last frame, and ot
   expect((await wire.frame(CODE.disposition)).performative?.fields(4).code).toBe(CODE.accepted);
 });
 
-test('an aborted delivery is forgotten, and a damaged message is rejected between accepted ones', async () => {
+test('an aborted delivery is discarded, and a malformed message is rejected between accepted ones', async () => {
   const wire = new Wire();
   wire.send(AMQP_HEADER, open(), begin(), attach(0, 'sender'));
   wire.send(transfer(0, 0, hex('0053'), { more: true }), transfer(0, 0, hex(''), { aborted: true }));
@@ -107,7 +107,7 @@ test('a disposition of four billion ids and a drain of four billion credits are 
   expect([wire.held.deliveries, wire.ready.length]).toEqual([0, 0]);
 });
 
-test("a message leaves in frames of the client's size, as many as its window takes", async () => {
+test("a message is sent in frames of the client's size, as many as its window allows", async () => {
   const wire = new Wire();
   wire.ready.push(stored(2000));
   wire.send(AMQP_HEADER, open(undefined, uint(512)), begin(2), attach(0, 'receiver'), credit(0, 1, { window: 2 }));
@@ -134,7 +134,7 @@ test('a receiver that does not read is sent a megabyte whatever its credit, and 
   await wire.frame(CODE.transfer, 100);
 });
 
-test('while the queues take no more, the socket is not read', async () => {
+test('the socket is not read while the queues apply backpressure', async () => {
   const wire = new Wire();
   let goOn = (): void => {};
   wire.backpressure = new Promise((resolve) => {
@@ -147,7 +147,7 @@ test('while the queues take no more, the socket is not read', async () => {
   await wire.frame(CODE.disposition, 2);
 });
 
-test('a silent client gets heartbeats, then a close, and its deliveries go back', async () => {
+test('a silent client gets heartbeats, then a close, and its deliveries are requeued', async () => {
   const wire = new Wire({ heartbeatMs: 400 });
   wire.ready.push(stored(1));
   wire.send(

@@ -26,7 +26,7 @@ import {
 const SEED = Number(process.env.SEED ?? 1);
 const FRAMES = Number(process.env.FUZZ_FRAMES ?? 800);
 const LIMIT_MS = 60_000 + 10 * FRAMES;
-/** Codes of types, and the ends of ranges. */
+/** Type codes and boundary values. */
 const TELLING = [
   0, 1, 0x40, 0x41, 0x45, 0x53, 0x70, 0x7f, 0x80, 0x83, 0xa1, 0xb0, 0xc0, 0xc1, 0xd0, 0xd1, 0xe0, 0xf0, 0xff,
 ];
@@ -83,7 +83,7 @@ function mutated(bytes: Buffer, random: SeededRandom): Buffer {
   return below(20) === 0 ? copy.subarray(0, below(copy.length)) : copy;
 }
 
-test(`whatever a client sends, its connection ends, gives all back and finds no fault of the broker (seed ${SEED})`, {
+test(`any client input ends in a closed connection, with no leak and no broker error (seed ${SEED})`, {
   timeout: LIMIT_MS,
 }, async () => {
   const printed = [vi.spyOn(console, 'error'), vi.spyOn(console, 'warn')];
@@ -132,7 +132,7 @@ test(`a damaged message is refused, or comes back with its bare message unchange
     }
     const message = { ...read, exchange: '', routingKey: 'q' };
     expect(bare(Buffer.concat(writeMessage({ message, redelivered: false })))).toBe(bare(bytes));
-    // a client of Kafka can write any bytes as the sections of a record
+    // a Kafka client can write arbitrary bytes as the sections of a record
     const forged = { ...message, sections: mutated(Buffer.from(read.sections ?? []), random) };
     expect(writeMessage({ message: forged, redelivered: false }).length).toBeGreaterThan(0);
     taken++;

@@ -1,4 +1,6 @@
-/** A connection of AMQP 1.0 without a socket, before a virtual host of one queue that counts what is done to it. */
+/**
+ * An AMQP 1.0 connection without a socket, backed by a virtual host with one queue that counts the operations on it.
+ */
 import { Duplex } from 'node:stream';
 import { ClientLog, DeadlineSweep, FewATurn, LogLimit } from '@robustmq/broker-common';
 import { type Logger, MemoryShare, systemClock, systemRandom } from '@robustmq/core';
@@ -50,9 +52,9 @@ export function disposition(first: number, last: number, outcome: number): Buffe
 
 export class Wire {
   readonly ready: Message[] = [];
-  /** What was logged as a fault of the broker. */
+  /** Warnings and errors that the broker has logged. */
   readonly faults: unknown[] = [];
-  /** What is open of deliveries, consumers and sessions of the host. */
+  /** Numbers of open deliveries, consumers and host sessions. */
   readonly held = { deliveries: 0, consumers: 0, hosts: 0 };
   readonly memory: MemoryShare = new MemoryShare('test', 2 ** 20);
   readonly frames: Frame[] = [];
@@ -134,7 +136,7 @@ export class Wire {
       try {
         bytes = this.#received.takeFrame(2 ** 24);
       } catch {
-        // as a size, a protocol header is too large
+        // a protocol header, read as a frame size, exceeds the limit
         if (this.#received.take(8)?.toString('latin1', 0, 4) === 'AMQP') continue;
         this.faults.push('the broker has written what is no frame');
       }

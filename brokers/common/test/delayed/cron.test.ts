@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { cronTimes } from '../../src/delayed/cron.ts';
 import { TimeZone } from '../../src/delayed/time-zone.ts';
 
-/** The next times, as day and time in UTC. */
+/** Returns the next `count` occurrences as day and time in UTC. */
 function timesAfter(start, cron, zone, count) {
   const next = cronTimes(cron, zone);
   let at = Date.parse(start);
@@ -26,15 +26,15 @@ test.each([
   ['@hourly', 'Europe/Berlin', '2031-10-25T23:00Z', ['26T00:00', '26T01:00', '26T02:00']],
   // midnight is skipped
   ['@daily', 'America/Santiago', '2024-09-07T12:00Z', ['08T04:00', '09T03:00']],
-  // by half an hour
+  // the clocks shift by half an hour
   ['15 2,4 * * *', 'Australia/Lord_Howe', '2024-10-05T12:00Z', ['05T15:30', '05T17:15']],
-  // 30 December was skipped, which is no daylight saving
+  // 30 December was skipped, which is not a daylight saving change
   ['0 12 * * *', 'Pacific/Apia', '2011-12-29T00:00Z', ['29T22:00', '30T22:00', '31T22:00']],
 ])('"%s" in %s after %s', (cron, zone, start, times) => {
   expect(timesAfter(start, cron, zone, times.length)).toEqual(times);
 });
 
-test('expressions keep the times that croner, which earlier releases asked, gives them', () => {
+test('expressions give the same times as croner, which earlier releases used', () => {
   const random = new SeededRandom(1);
   const pick = (list) => list[Math.floor(random.next() * list.length)];
   const times = ['30 2', '0 0', '59 59 23', '*/20 5 8', '*/7 9-17/4', '5,50 6,22'];
@@ -47,7 +47,7 @@ test('expressions keep the times that croner, which earlier releases asked, give
     const after = Date.UTC(2030, 0) + Math.floor(random.next() * 3e11);
     const croner = new Cron(cron, timezone ? { timezone } : { utcOffset: 0 });
     const [ours, theirs] = [cronTimes(cron, timezone)(after), croner.nextRun(new Date(after))?.getTime()];
-    // from a 30 or 31 February croner's search runs over the first days of March, although they match
+    // starting from 30 or 31 February, croner's search skips the first days of March although they match
     const isOverlooked =
       ours < theirs && new Date(ours + 21_600_000).getUTCMonth() === 2 && croner.match(new Date(ours));
     expect([cron, timezone, after, ours]).toEqual([cron, timezone, after, isOverlooked ? ours : theirs]);

@@ -8,7 +8,7 @@ const SOON = { timeout: 30_000, interval: 2 };
 const DAY = 86_400_000;
 const opened = [];
 let wall = Date.now();
-/** Its time is what the test says, and its timers are quick. */
+/** A clock whose wall time is set by the test and whose timers run fast. */
 const clock = {
   monotonic: () => systemClock.monotonic() * 50,
   wall: () => wall,
@@ -43,7 +43,7 @@ async function committed(shard) {
   }
 }
 
-test('wherever a node dies while it copies and delivers, the next one delivers each message once', async () => {
+test('after a crash at any step of copying and delivering, the next node delivers each message once', async () => {
   let crashes = 0;
   for (let isCrashed = true; isCrashed; crashes++) {
     const world = new World();
@@ -76,7 +76,7 @@ test('wherever a node dies while it copies and delivers, the next one delivers e
   expect(crashes).toBeGreaterThan(20);
 });
 
-test('a message in a transaction waits once that is committed, and never when it is aborted, also over a restart', async () => {
+test('a transactional message is scheduled on commit and never on abort, even across a restart', async () => {
   const world = new World();
   const first = await start(world);
   const ends = [];
@@ -89,7 +89,7 @@ test('a message in a transaction waits once that is committed, and never when it
     else await shard.endTransaction(end);
   }
   await first.later.schedule([first.message('behind them', { delayMs: DAY })]);
-  // its deletion lies behind the open transactions
+  // its tombstone is written after the open transactions
   const [{ id }] = (await first.later.list({ limit: 10 })).messages;
   expect(await first.later.cancel(id, () => true)).toBe(true);
   await first.later.close();
@@ -101,7 +101,7 @@ test('a message in a transaction waits once that is committed, and never when it
   await expect.poll(next.delivered, SOON).toEqual(['committed later', 'behind them']);
 });
 
-test('messages of one key come in the order of their times, however large they are', async () => {
+test('messages with the same key are delivered in order of due time, whatever their size', async () => {
   const { later, message, delivered } = await start(new World());
   const order = Array.from({ length: 1500 }, (_, index) => (index * 7) % 1500);
   await later.schedule(order.map((at) => message(`${at}`.padEnd(at % 100 === 0 ? 500_000 : 0), { delayMs: 1 + at })));
@@ -110,7 +110,7 @@ test('messages of one key come in the order of their times, however large they a
   await expect.poll(delivered, SOON).toEqual(order.map((_, at) => `${at}`));
 });
 
-test('what its topic takes no more waits until it does, and holds up no other; a deleted topic takes its messages along', async () => {
+test('a message that its topic rejects is retried without blocking others; deleting a topic drops its messages', async () => {
   const { later, storage, message, delivered, waiting } = await start(new World());
   const gone = { ...message('gone', { delayMs: 1 }), topic: await storage.ensureTopic('gone') };
   await later.schedule([gone, message('large'.padEnd(5000), { delayMs: 1 }), message('small', { delayMs: 2 })]);
@@ -126,7 +126,7 @@ test('what its topic takes no more waits until it does, and holds up no other; a
   expect(await committed(storage.shard(again, 0))).toEqual([]);
 });
 
-test('one that repeats comes once for all the times that were missed, and keeps its id until it is cancelled', async () => {
+test('a repeating message is delivered once for all missed occurrences, and keeps its id until cancelled', async () => {
   const world = new World();
   const first = await start(world);
   const [{ id }] = await first.later.schedule([first.message('tick'.padEnd(100_000), { cron: '@hourly' })]);
@@ -141,13 +141,13 @@ test('one that repeats comes once for all the times that were missed, and keeps 
   expect([await later.cancel(id, () => true), await later.cancel(id, () => true)]).toEqual([true, false]);
 });
 
-test('messages of a user without the right are held, also after a crash, and delivered once when it returns', async () => {
+test('messages of an unauthorized user are held, even after a crash, and delivered once when permission returns', async () => {
   const world = new World();
   let isAllowed = false;
   const authorizer = { authorize: vi.fn(() => isAllowed), wouldAllow: () => isAllowed };
   const first = await start(world, { authorizer });
   const author = { name: 'ann', tenant: 'default' };
-  const count = 12_000; // more than one tick releases
+  const count = 12_000; // more than a single tick releases
   const own = Array.from({ length: count }, (_, at) => ({ ...first.message(`${at}`, { delayMs: 1 }), author }));
   const [cancelled] = await first.later.schedule([...own, first.message('of a release', { delayMs: 2 })]);
   wall += 2;

@@ -10,12 +10,12 @@ const DAY = 86_400_000;
 const YEAR = 365 * DAY;
 const RECORD = { key: null, value: null };
 
-/** The machine over a log in memory, with what its host does: no clock but `now`. */
+/** Runs the state machine over an in-memory log and acts as its host. `now` is the only clock. */
 class Shard {
   log = [];
   now = START;
   delivered = [];
-  /** Published, and not decided. */
+  /** Publications whose outcome is not decided yet. */
   open = [];
   #end = 0;
   #messages = new Map();
@@ -63,7 +63,7 @@ class Shard {
       }
   }
 
-  /** Keeps the newest record of each key; deletions, if it is said. */
+  /** Keeps the newest record of each key. Tombstones are kept only if `keepsDeletions` is set. */
   compact(keepsDeletions) {
     const newest = new Map(this.log.map((record) => [record.key, record]));
     this.log = this.log.filter((one) => newest.get(one.key) === one && (keepsDeletions || one.value !== null));
@@ -90,58 +90,55 @@ class Shard {
   }
 }
 
-test.each([1, 2, 3])(
-  'over a year each message comes once, at its time, and none that was cancelled; seed %i',
-  (seed) => {
-    const random = new SeededRandom(seed);
-    const chance = (share) => random.next() < share;
-    const shard = new Shard();
-    const wanted = new Map();
-    const add = () => {
-      const dueAt = shard.now + Math.ceil(random.next() * (START + YEAR - shard.now));
-      wanted.set(shard.add(dueAt), dueAt);
-    };
-    for (let i = 0; i < 3000; i++) add();
-    const daily = shard.add(START + DAY / 2, '0 12 * * *');
-    const refusedAt = new Set();
-    const seen = { restarts: 0, cancelled: 0, busy: 0 };
-    while (machine.due(shard.state) <= START + YEAR) {
-      shard.now = Math.max(shard.now, machine.due(shard.state));
-      shard.tick();
-      if (chance(0.1)) add();
-      if (chance(0.1)) {
-        const offset = chance(0.3)
-          ? shard.open[0]?.messages[0].shard
-          : [...wanted.keys()][Math.floor(random.next() * wanted.size)];
-        const answer = wanted.has(offset) && shard.cancel(offset);
-        if (answer === 'cancelled') wanted.delete(offset);
-        if (answer in seen) seen[answer]++;
-      }
-      if (chance(0.005)) shard.compact(chance(0.5));
-      if (chance(0.01)) {
-        seen.restarts++;
-        shard.restart();
-      }
-      shard.decide(() => chance(0.02) && refusedAt.add(shard.now));
+test.each([1, 2, 3])('over a year each message is delivered once and on time, unless cancelled; seed %i', (seed) => {
+  const random = new SeededRandom(seed);
+  const chance = (share) => random.next() < share;
+  const shard = new Shard();
+  const wanted = new Map();
+  const add = () => {
+    const dueAt = shard.now + Math.ceil(random.next() * (START + YEAR - shard.now));
+    wanted.set(shard.add(dueAt), dueAt);
+  };
+  for (let i = 0; i < 3000; i++) add();
+  const daily = shard.add(START + DAY / 2, '0 12 * * *');
+  const refusedAt = new Set();
+  const seen = { restarts: 0, cancelled: 0, busy: 0 };
+  while (machine.due(shard.state) <= START + YEAR) {
+    shard.now = Math.max(shard.now, machine.due(shard.state));
+    shard.tick();
+    if (chance(0.1)) add();
+    if (chance(0.1)) {
+      const offset = chance(0.3)
+        ? shard.open[0]?.messages[0].shard
+        : [...wanted.keys()][Math.floor(random.next() * wanted.size)];
+      const answer = wanted.has(offset) && shard.cancel(offset);
+      if (answer === 'cancelled') wanted.delete(offset);
+      if (answer in seen) seen[answer]++;
     }
-    const once = shard.delivered.filter(({ offset }) => offset !== daily);
-    expect(once.map(({ offset }) => offset).sort()).toEqual([...wanted.keys()].sort());
-    for (const { offset, at } of once) {
-      const dueAt = wanted.get(offset);
-      if (refusedAt.has(dueAt)) expect(at - dueAt).toSatisfy((late) => late >= 0 && late < 2000);
-      else expect(at).toBe(dueAt);
+    if (chance(0.005)) shard.compact(chance(0.5));
+    if (chance(0.01)) {
+      seen.restarts++;
+      shard.restart();
     }
-    const noons = shard.delivered
-      .filter(({ offset }) => offset === daily)
-      .map(({ at }) => Math.floor((at - START) / 2000));
-    expect(noons).toEqual(Array.from({ length: 365 }, (_, day) => (day * DAY + DAY / 2) / 2000));
-    expect(Math.min(...Object.values(seen), refusedAt.size)).toBeGreaterThan(10);
+    shard.decide(() => chance(0.02) && refusedAt.add(shard.now));
+  }
+  const once = shard.delivered.filter(({ offset }) => offset !== daily);
+  expect(once.map(({ offset }) => offset).sort()).toEqual([...wanted.keys()].sort());
+  for (const { offset, at } of once) {
+    const dueAt = wanted.get(offset);
+    if (refusedAt.has(dueAt)) expect(at - dueAt).toSatisfy((late) => late >= 0 && late < 2000);
+    else expect(at).toBe(dueAt);
+  }
+  const noons = shard.delivered
+    .filter(({ offset }) => offset === daily)
+    .map(({ at }) => Math.floor((at - START) / 2000));
+  expect(noons).toEqual(Array.from({ length: 365 }, (_, day) => (day * DAY + DAY / 2) / 2000));
+  expect(Math.min(...Object.values(seen), refusedAt.size)).toBeGreaterThan(10);
 
-    expect(shard.cancel(daily)).toBe('cancelled');
-    shard.compact(false);
-    expect(shard.log).toEqual([]);
-  },
-);
+  expect(shard.cancel(daily)).toBe('cancelled');
+  shard.compact(false);
+  expect(shard.log).toEqual([]);
+});
 
 test('a message that is cancelled while it is read is not published', () => {
   const shard = new Shard();
@@ -152,7 +149,7 @@ test('a message that is cancelled while it is read is not published', () => {
   expect([shard.open, shard.state.size]).toEqual([[], 0]);
 });
 
-test('pages list each message once, by time and then in the order of their arrival', () => {
+test('pages list each message once, by due time and then by arrival', () => {
   const random = new SeededRandom(4);
   const shard = new Shard();
   const all = Array.from({ length: 500 }, (_, index) => {
@@ -171,7 +168,7 @@ test('pages list each message once, by time and then in the order of their arriv
   expect(shard.list({ limit: 37, onlyRepeating: true })).toEqual(all.filter(({ offset }) => offset % 50 === 0));
 });
 
-test('the heap gives what a sorted list gives, across its pages', () => {
+test('the heap returns the same order as a sorted list, across its pages', () => {
   const random = new SeededRandom(5);
   const heap = new DueHeap();
   const all = Array.from({ length: 5000 }, (_, offset) => ({ dueAt: Math.floor(random.next() * 1000), offset }));

@@ -40,7 +40,7 @@ test.each([
   [{ cron: '@daily', timeZone: 'Mars/Olympus' }, 'not a known time zone'],
 ])('%j is refused: %s', (texts, why) => expect(() => due(texts)).toThrow(why));
 
-test('a daily time comes once a day, also where clocks skip it or have it twice', () => {
+test('a daily time occurs once a day, even when a clock change skips or repeats it', () => {
   const days = [];
   const end = Date.parse('2032-01-01T00:00Z');
   for (let at = Date.parse('2031-01-01T00:00Z'); at < end; at = cronTimes('30 2 * * *', 'Europe/Berlin')(at))
@@ -48,7 +48,7 @@ test('a daily time comes once a day, also where clocks skip it or have it twice'
   expect([days.length - 1, new Set(days).size]).toEqual([365, 365]);
 });
 
-test('any text gives a time that is not over, or a typed error', () => {
+test('any string gives either a time that is not in the past or a typed error', () => {
   const random = new SeededRandom(1);
   const pick = (list) => list[Math.floor(random.next() * list.length)];
   const parts = [
@@ -85,7 +85,7 @@ test('any text gives a time that is not over, or a typed error', () => {
   expect(taken).toBeGreaterThan(10);
 });
 
-test('a stored message comes back as it was; cut short or of a newer version it is refused', () => {
+test('a stored message round-trips; a truncated one or one of a newer version is rejected', () => {
   const record = { key: Buffer.from([0xff]), value: null, headers: [{ key: 'a', value: Buffer.from('b') }] };
   const message = { dueAt: NOW, address: { topic: 'orders', cron: '@daily' }, record };
   const value = encodeMessage(message);

@@ -41,9 +41,9 @@ it('knows the newest record of each key, whichever shard its producer chose', as
   expect(found.toSorted()).toEqual(['new', 'x']);
 });
 
-it('gives what counts now when compaction has removed what it knew, before it has read on', async () => {
+it('returns the current value when compaction removes an indexed record before the index has caught up', async () => {
   const [shard] = await topicOf(1, { segment: { bytes: 16 * 1024, ms: 3_600_000 } });
-  // the index reads on when it is let; records are read back at any time
+  // the index's tail reads are gated; lookups of single records are not
   const { promise: opened, resolve: open } = Promise.withResolvers();
   const held = new Proxy(shard, {
     get: (_, name) => {

@@ -19,7 +19,7 @@ async function found(names, filter, most = 3) {
 }
 
 describe('Ordered names', () => {
-  it('find by filter what a look at each name finds, in order, all entries of a name together', async () => {
+  it('match a filter like a full scan, in order, with all entries of a name together', async () => {
     const changes = fc.array(fc.tuple(entry, fc.boolean()), { maxLength: 60 });
     await fc.assert(
       fc.asyncProperty(changes, filter, async (steps, filter) => {
@@ -42,7 +42,7 @@ describe('Ordered names', () => {
     );
   });
 
-  it('keep their order over any number of blocks, however they come and go', async () => {
+  it('stay sorted across many blocks through insertions and deletions', async () => {
     const names = new OrderedNames();
     const numbers = Array.from({ length: 20_000 }, (_, i) => (i * 7919) % 20_000);
     for (const i of numbers) names.set(`n/${i}`, i);

@@ -6,14 +6,14 @@ import { hasty, Retained } from './retained-world.ts';
 
 afterEach(closeWorlds);
 
-/** Every so many-th step is one to crash at. */
+/** The test crashes at every STRIDE-th step. */
 const STRIDE = isWhole ? 4 : 12;
 const NAMES = ['a', 'b/1', 'b/2', 'c/ü'];
 const rules = [{ match: 'b/#', topic: 'b', shards: 2 }];
-/** Of messages: with more shards a name has another one, and then the later message counts. */
+/** The last message timestamp. Adding shards can move a name to another shard, and then the later message wins. */
 let now = Date.now();
 
-/** What clients know: of each name what was published last and acknowledged, and what may have been published since. */
+/** The clients' view of each name: the last acknowledged value, and the values that may have been published since. */
 class Known {
   readonly #names = new Map(NAMES.map((name) => [name, { acknowledged: '', tried: [] }]));
 
@@ -21,7 +21,7 @@ class Known {
     return this.#names.get(name);
   }
 
-  /** What a new node has is what counts from now on. */
+  /** Checks the values found on a node, and makes them the new baseline. */
   check(found, where) {
     for (const [name, known] of this.#names) {
       const value = found[name] ?? '';
@@ -32,7 +32,8 @@ class Known {
 }
 
 /**
- * Clients publish until it is enough, or the node is dead; another one never sees an older value behind a newer one.
+ * One client publishes until it is done or the node crashes. Another checks that it never sees an older value after a
+ * newer one.
  */
 async function play(host, retained, known, random, where) {
   let number = 0;
@@ -60,7 +61,7 @@ async function play(host, retained, known, random, where) {
         expect(Number(text), `${name}, ${where}`).toBeGreaterThanOrEqual(newest[name] ?? 0);
         newest[name] = Number(text);
       }
-      // what is in memory is found without one
+      // yield explicitly, because lookups served from memory never yield to the event loop
       await new Promise((resolve) => setImmediate(resolve));
     }
   };
@@ -78,7 +79,7 @@ async function play(host, retained, known, random, where) {
   await Promise.all([orDead(publish()).finally(end), orDead(watch())]);
 }
 
-it('a crash at any step loses no retained message, brings none back, and none is older than one that was seen', async () => {
+it('a crash at any step never loses, resurrects or rolls back a retained message', async () => {
   let crashes = 0;
   for (const applied of [false, true])
     for (let step = 1, crashed = true; crashed; step += STRIDE) {

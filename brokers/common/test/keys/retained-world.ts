@@ -4,10 +4,10 @@ import { TopicRouter } from '../../src/mqtt/mapping/router.ts';
 import { toRecord } from '../../src/mqtt/message/record.ts';
 import { RetainedMessages } from '../../src/mqtt/retained/retained-messages.ts';
 
-/** What is done once a minute is done all the time. */
+/** A clock that caps timers at 20 ms, so that work scheduled once a minute runs constantly. */
 export const hasty = { ...systemClock, timer: (ms, run) => systemClock.timer(Math.min(ms, 20), run) };
 
-/** Publishes and finds as a broker does. */
+/** Publishes and looks up retained messages as a broker does. */
 export class Retained {
   readonly storage;
   readonly messages;
@@ -33,7 +33,7 @@ export class Retained {
     await this.#router.shard(route, record).append([encodeBatch([record])]);
   }
 
-  /** By name. */
+  /** Returns the payloads by topic name. */
   async find(filter = '#') {
     const found = {};
     for await (const messages of this.messages.find(filter))

@@ -10,7 +10,7 @@ async function open(options) {
   return Retained.open((await new World().host()).node.storage, options);
 }
 
-/** How many keys are stored. */
+/** Counts the stored keys. */
 async function stored({ storage }) {
   const shards = storage.shards(await storage.internalTopic('__retained'));
   const index = new KeyIndex(shards, { clock: systemClock, logger: silentLogger });
@@ -20,7 +20,7 @@ async function stored({ storage }) {
 }
 
 describe('A retained message', () => {
-  it('is found by every filter that matches its name, once it is published, until an empty one takes its place', async () => {
+  it('is found by every matching filter until an empty message replaces it', async () => {
     const retained = await open();
     await retained.publish('house/kitchen', '20');
     await retained.publish('house/kitchen', '21');
@@ -49,7 +49,7 @@ describe('A retained message', () => {
     await retained.messages.close();
   });
 
-  it('goes with its topic', async () => {
+  it('is deleted with its topic', async () => {
     const retained = await open({ clock: hasty, rules: [{ match: 'a/#', topic: 'a', shards: 3 }] });
     for (const name of ['a/1', 'a/2', 'a/3', 'b']) await retained.publish(name, 'here');
     await retained.find();
@@ -91,18 +91,18 @@ describe('A retained message', () => {
     await retained.messages.close();
   });
 
-  it('is looked for from when the topic took part, not in all that it had before', async () => {
+  it('is searched for only in records written since the topic began retaining', async () => {
     const retained = await open();
     const day = 86_400_000;
     await retained.storage.createTopic('mqtt');
-    // as another cluster's copy of a topic would have it
+    // as in a topic copied from another cluster
     await retained.publish('old', 'x', { timestamp: Date.now() - 2 * day, takePart: false });
     await retained.publish('new', 'x');
     expect(await retained.find()).toEqual({ new: 'x' });
     await retained.messages.close();
   });
 
-  it('is refused when too many names have one, and what is there can change', async () => {
+  it('is refused for a new name at the limit on names, while existing ones can still change', async () => {
     const retained = await open({ maxNames: 100 });
     for (let i = 0; i < 100; i++) await retained.publish(`n/${i}`, 'here');
     await retained.find();
@@ -110,7 +110,7 @@ describe('A retained message', () => {
     await expect(retained.publish('one/more', 'x')).rejects.toEqual(refused);
     await retained.publish('n/1', 'changed');
     await retained.publish('n/2', '');
-    // as Kafka's producers can, which nobody asks
+    // bypass the limit check, as Kafka producers do
     for (let i = 0; i < 50; i++) await retained.publish(`more/${i}`, 'x', { takePart: false });
     const found = await retained.find();
     expect([found['n/1'], found['n/2'], found['n/3']]).toEqual(['changed', undefined, 'here']);

@@ -5,7 +5,7 @@ import { WINDOW_SIZE } from '../../src/queue/window.ts';
 
 const SOURCE = { topicId: 't', shard: 0 };
 
-/** A machine with its log, and what it has published and not decided. */
+/** A state machine with its log and its undecided publications. */
 class Run {
   now = 1000;
   readonly log = new Map();
@@ -36,7 +36,7 @@ class Run {
     while (this.machine.due(this.state) <= this.now) this.step(this.machine.tick(this.state, this.now));
   }
 
-  /** What a new owner makes of the compacted log. */
+  /** The state that a new owner rebuilds from the compacted log. */
   replayed() {
     const state = this.machine.create();
     for (const [key, value] of this.log) this.machine.apply(state, { key, value });
@@ -69,72 +69,69 @@ const sorted = (entry) =>
     .filter(([, value]) => value !== undefined)
     .sort();
 
-test.each([1, 2, 3, 4, 5])(
-  'seed %i: each message is accepted or a dead letter, once, in the order of its key',
-  (seed) => {
-    let bits = seed;
-    const below = (limit) => {
-      bits = (Math.imul(bits, 1664525) + 1013904223) >>> 0;
-      return Math.floor((bits / 2 ** 32) * limit);
-    };
-    const all = Array.from({ length: 500 }, (_, offset) => ({ offset, key: below(40), isExpired: below(30) === 0 }));
-    const messages = all.filter(() => below(10) > 0);
-    const open = new Map(messages.filter(({ isExpired }) => !isExpired).map(({ offset, key }) => [offset, key]));
-    const deliveries = new Map();
-    const run = begun();
-    let held = [];
-    let letters = 0;
-    for (let steps = 0; open.size > 0; steps++) {
-      expect(steps).toBeLessThan(50_000);
-      const what = below(100);
-      const consumer = `c${below(4)}`;
-      if (what < 30)
-        for (const taken of run.take(consumer, 1 + below(20), messages)) {
-          const [oldestOfKey] = [...open].find(([, key]) => key === open.get(taken.offset)) ?? [];
-          expect(oldestOfKey).toBe(taken.offset);
-          expect(taken.deliveries).toBe((deliveries.get(taken.offset) ?? 0) + 1);
-          expect(taken.deliveries).toBeLessThanOrEqual(3);
-          deliveries.set(taken.offset, taken.deliveries);
-          held.push({ consumer, offset: taken.offset });
-        }
-      else if (what < 75) {
-        const [one] = held.splice(below(held.length), 1);
-        if (one === undefined) continue;
-        const outcome = ['accept', 'accept', 'accept', 'release', 'release', 'reject', 'renew'][below(7)];
-        const settlements = [{ offset: one.offset, outcome, delayMs: below(3) === 0 ? 500 : undefined }];
-        const isHeld = run.ask('settle', { consumer: one.consumer, settlements }).length === 0;
-        if (isHeld && outcome === 'accept') expect(open.delete(one.offset)).toBe(true);
-      } else if (what < 76) {
-        run.ask('release', { consumer });
-        held = held.filter((one) => one.consumer !== consumer);
-      } else if (what < 82) run.pass(below(6000));
-      else if (what < 89)
-        for (const { offset } of run.dying.shift()?.messages ?? [])
-          run.ask('bury', { offset, letter: { ...SOURCE, record: { offset } } });
-      else if (what < 99) {
-        const publication = run.publications.shift();
-        if (publication === undefined) continue;
-        if (below(5) === 0) run.step(publication.refused(new RobustError('TIMEOUT', 'away'), run.now));
-        else {
-          run.step(publication.published(run.now));
-          expect(open.delete(publication.messages[0].record.offset)).toBe(true);
-          letters++;
-        }
-      } else {
-        const replayed = run.replayed();
-        expect(stored(replayed)).toEqual(stored(run.state));
-        Object.assign(run, { state: replayed, publications: [] });
+test.each([1, 2, 3, 4, 5])('seed %i: each message is accepted or dead-lettered once, in order per key', (seed) => {
+  let bits = seed;
+  const below = (limit) => {
+    bits = (Math.imul(bits, 1664525) + 1013904223) >>> 0;
+    return Math.floor((bits / 2 ** 32) * limit);
+  };
+  const all = Array.from({ length: 500 }, (_, offset) => ({ offset, key: below(40), isExpired: below(30) === 0 }));
+  const messages = all.filter(() => below(10) > 0);
+  const open = new Map(messages.filter(({ isExpired }) => !isExpired).map(({ offset, key }) => [offset, key]));
+  const deliveries = new Map();
+  const run = begun();
+  let held = [];
+  let letters = 0;
+  for (let steps = 0; open.size > 0; steps++) {
+    expect(steps).toBeLessThan(50_000);
+    const what = below(100);
+    const consumer = `c${below(4)}`;
+    if (what < 30)
+      for (const taken of run.take(consumer, 1 + below(20), messages)) {
+        const [oldestOfKey] = [...open].find(([, key]) => key === open.get(taken.offset)) ?? [];
+        expect(oldestOfKey).toBe(taken.offset);
+        expect(taken.deliveries).toBe((deliveries.get(taken.offset) ?? 0) + 1);
+        expect(taken.deliveries).toBeLessThanOrEqual(3);
+        deliveries.set(taken.offset, taken.deliveries);
+        held.push({ consumer, offset: taken.offset });
       }
+    else if (what < 75) {
+      const [one] = held.splice(below(held.length), 1);
+      if (one === undefined) continue;
+      const outcome = ['accept', 'accept', 'accept', 'release', 'release', 'reject', 'renew'][below(7)];
+      const settlements = [{ offset: one.offset, outcome, delayMs: below(3) === 0 ? 500 : undefined }];
+      const isHeld = run.ask('settle', { consumer: one.consumer, settlements }).length === 0;
+      if (isHeld && outcome === 'accept') expect(open.delete(one.offset)).toBe(true);
+    } else if (what < 76) {
+      run.ask('release', { consumer });
+      held = held.filter((one) => one.consumer !== consumer);
+    } else if (what < 82) run.pass(below(6000));
+    else if (what < 89)
+      for (const { offset } of run.dying.shift()?.messages ?? [])
+        run.ask('bury', { offset, letter: { ...SOURCE, record: { offset } } });
+    else if (what < 99) {
+      const publication = run.publications.shift();
+      if (publication === undefined) continue;
+      if (below(5) === 0) run.step(publication.refused(new RobustError('TIMEOUT', 'away'), run.now));
+      else {
+        run.step(publication.published(run.now));
+        expect(open.delete(publication.messages[0].record.offset)).toBe(true);
+        letters++;
+      }
+    } else {
+      const replayed = run.replayed();
+      expect(stored(replayed)).toEqual(stored(run.state));
+      Object.assign(run, { state: replayed, publications: [] });
     }
-    expect(letters).toBeGreaterThan(20);
-    while (run.ask('describe').positions[0].floor <= messages.at(-1).offset)
-      expect(run.take('c', 9, messages)).toEqual([]);
-    expect(run.ask('delete', { topicId: undefined })).toBe('done');
-    expect([run.log.size, run.state.queues.size]).toEqual([0, 0]);
-  },
-);
+  }
+  expect(letters).toBeGreaterThan(20);
+  while (run.ask('describe').positions[0].floor <= messages.at(-1).offset)
+    expect(run.take('c', 9, messages)).toEqual([]);
+  expect(run.ask('delete', { topicId: undefined })).toBe('done');
+  expect([run.log.size, run.state.queues.size]).toEqual([0, 0]);
+});
 
-test('a stuck message holds back nothing, and a full window hands out no more', () => {
+test('a stuck message blocks no others, and a full window stops deliveries', () => {
   const messages = Array.from({ length: 3 * WINDOW_SIZE }, (_, offset) => ({ offset }));
   const run = begun();
   run.take('stuck', 1, messages);
@@ -146,7 +143,7 @@ test('a stuck message holds back nothing, and a full window hands out no more', 
   expect(run.ask('describe').positions).toMatchObject([{ taken: WINDOW_SIZE }]);
 });
 
-test('what a consumer group gives back is counted through a restart, gets one dead letter, and is forgotten', () => {
+test('a message released by a consumer group is counted across a restart, dead-lettered once, then forgotten', () => {
   const run = new Run();
   const count = () => run.ask('count', { offset: 70, reason: 'released', maxDeliveries: 2 }, 'group:g');
   expect(count()).toBe(false);
@@ -161,7 +158,7 @@ test('what a consumer group gives back is counted through a restart, gets one de
   expect([run.dying.length, run.log.size, run.state.queues.size]).toEqual([1, 0, 0]);
 });
 
-test('a rejection that there is no room for is refused, and taken when a letter has been written', () => {
+test('a rejection is refused while the window is full, and accepted once a dead letter is written', () => {
   const run = new Run();
   const reject = (offset) => run.ask('count', { offset, reason: 'rejected', maxDeliveries: 2 }, 'group:g');
   for (let offset = 0; offset < WINDOW_SIZE; offset++) reject(offset);
@@ -170,7 +167,7 @@ test('a rejection that there is no room for is refused, and taken when a letter 
   expect(reject(WINDOW_SIZE)).toBe(true);
 });
 
-test('what dispatchers say twice or late brings back nothing that is done, and leaves nothing behind', () => {
+test('duplicate or late dispatcher updates neither revive finished messages nor leave state behind', () => {
   const run = begun();
   const late = {
     from: 0,
@@ -182,7 +179,7 @@ test('what dispatchers say twice or late brings back nothing that is done, and l
     ],
   };
   expect(run.ask('advance', late)).toBe(2);
-  // its successor began before that was stored, and has finished 2 itself
+  // the next dispatcher started before that update was stored, and has finished offset 2 itself
   run.ask('advance', {
     from: 0,
     next: 6,
@@ -202,7 +199,7 @@ test('what dispatchers say twice or late brings back nothing that is done, and l
   expect(stored(run.replayed())).toEqual(stored(run.state));
 });
 
-test('how far a dispatcher came is told to the next one only, and not if that had begun already', () => {
+test('the final position of a dispatcher is passed only to the next one, and only if that has not started yet', () => {
   const run = begun();
   expect(run.ask('takeTurn')).toEqual({ number: 1 });
   run.ask('endTurn', { turn: { number: 1, untouched: [7] } });
@@ -213,7 +210,7 @@ test('how far a dispatcher came is told to the next one only, and not if that ha
   expect(run.ask('takeTurn')).toEqual({ number: 4 });
 });
 
-test('of a deleted topic nothing stays, and of others all', () => {
+test('deleting a topic removes all of its state and none of other topics', () => {
   const run = new Run();
   const use = (topicId) => {
     for (let at = 0; at < 150; at++) {

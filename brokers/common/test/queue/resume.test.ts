@@ -4,7 +4,7 @@ import { expect, test, vi } from 'vitest';
 import { Queues } from '../../src/queue/queues.ts';
 import { FakeStorage } from '../fake-storage.ts';
 
-test('a dispatcher waits for a state that is slow to be read, and need not ask again each second', async () => {
+test('a dispatcher waits for slow-loading state without having to retry every second', async () => {
   const [storage, clock] = [new FakeStorage(), new VirtualClock()];
   const isRead = Promise.withResolvers<void>();
   for (const shard of storage.shards(await storage.internalTopic('__queues'))) {

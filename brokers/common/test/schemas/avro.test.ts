@@ -30,12 +30,12 @@ test.each([
   ['a default symbol', symbols(['A', 'B']), symbols(['A', 'C'], { default: 'A' }), /lacks C/],
   ['a promotion in a recursive type', list('int'), list('long'), /^value: /],
   ['a promotion in a map', { type: 'map', values: 'float' }, { type: 'map', values: 'double' }, /^\[\]: /],
-])('%s reads the old records, but not the other way round', (_, old, wider, why) => {
+])('%s is backward but not forward compatible', (_, old, wider, why) => {
   expect(conflicts(old, wider)).toEqual([]);
   expect(conflicts(wider, old)).toEqual([expect.stringMatching(why)]);
 });
 
-test('a default lets a field come and go; it may be of any branch, and must be of one', () => {
+test('a field with a default can be added or removed; the default must match some union branch', () => {
   for (const field of [
     { type: ['string', 'null'], default: null },
     { type: 'long', default: 2 ** 62 },
@@ -45,12 +45,12 @@ test('a default lets a field come and go; it may be of any branch, and must be o
   expect(() => compile(record({ ...a, default: 'x' }))).toThrow(/default of the field a/);
 });
 
-test('a name is looked for among the references, and never taken for a file', () => {
+test('a name is resolved among the references and never treated as a file', () => {
   expect(() => compile('package.json')).toThrow(/undefined type name/);
   expect(() => compile('constructor')).toThrow(/undefined type name/);
 });
 
-test('what a payload declares is not believed', () => {
+test('lengths and counts declared in a payload are not trusted', () => {
   const huge = [0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0x0f];
   const nulls = compile({ type: 'array', items: 'null' });
   expect(misfit(nulls, [...huge, 0])).toMatch(/items in 1 bytes/);
@@ -63,7 +63,7 @@ test('what a payload declares is not believed', () => {
   expect(misfit(compile('long'), [...Array(9).fill(0xff), 1])).toBeUndefined();
 });
 
-test('what avsc writes fits; a damaged payload that still fits, avsc can read', () => {
+test('payloads written by avsc validate, and avsc can read any corrupted payload that still validates', () => {
   const types = ['boolean', 'int', 'float', 'double', 'bytes', 'string', ['null', 'string'], symbols(['A', 'B'])];
   const more = [
     { type: 'fixed', name: 'F', size: 2 },

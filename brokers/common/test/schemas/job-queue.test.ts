@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { JobQueue } from '../../src/schemas/job-queue.ts';
 
-test('clients take turns, and one that arrives during a job is served before that client again', () => {
+test('clients are served round-robin, and one that arrives during a job goes before the current client', () => {
   const queue = new JobQueue();
   for (const job of ['a1', 'a2', 'a3']) queue.add('a', job);
   expect(queue.take()).toBe('a1');

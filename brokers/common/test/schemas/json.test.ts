@@ -38,17 +38,17 @@ test.each([
   ['a wider recursive type', list(integer), list(number), /#\/value/],
   ['a part less', { allOf: [open({ a: string }), { required: ['a'] }] }, open({ a: string }), /requires a/],
   ['wider patterns', { patternProperties: { '^x': integer } }, { patternProperties: { '^x': number } }, /\^x/],
-])('%s reads the old documents, but not the other way round', (_, old, wider, why) => {
+])('%s is backward but not forward compatible', (_, old, wider, why) => {
   expect(conflict(old, wider)).toBeUndefined();
   expect(conflict(wider, old)).toMatch(why);
 });
 
-test('the same words are no proof where they refer to something that has changed', () => {
+test('identical keywords are not compatible if the definition they refer to has changed', () => {
   expect(conflict(not(string), not(string))).toBeUndefined();
   expect(conflict(not(string), not(number))).toMatch(/not is new or has changed/);
 });
 
-test('a reader that is called compatible takes every document that the writer takes', () => {
+test('a reader reported as compatible accepts every document that the writer accepts', () => {
   const values = [null, true, 0, 1, 1.5, -2, '', 'a', 'ab', [], [1], ['a', 1], [1, 1], {}, { a: 1 }, { b: 'a' }];
   const documents = [...values, ...values.flatMap((value) => [{ a: value }, { xa: value, b: 1 }, [value]])];
   const { schema } = fc.letrec((tie) => {
@@ -118,7 +118,7 @@ test.each([
   expect(format.conflicts({ reader: schema, writer: compile({ $schema, ...keywords }) })).toEqual([]);
 });
 
-test('a $ref finds references, also from an $id, and nothing else', () => {
+test('a $ref resolves only to references, including relative to an $id', () => {
   const root = { $id: 'https://shop.invalid/order.json', properties: { at: { $ref: 'place.json#/definitions/name' } } };
   const [narrow, wide] = [integer, number].map((name) => compile(root, { 'place.json': { definitions: { name } } }));
   expect(misfit(narrow, { at: 1.5 })).toBe('/at must be integer');
@@ -128,7 +128,7 @@ test('a $ref finds references, also from an $id, and nothing else', () => {
   expect(() => compile({ $ref: import.meta.resolve('../../package.json') })).toThrow(/can't resolve reference/);
 });
 
-test('what is no schema, or no document within the limits, is said', () => {
+test('invalid schemas and documents over the limits are reported', () => {
   expect(() => compile({ type: 'text' })).toThrow(/#\/type must be/);
   expect(() => compile({ $async: true, type: 'string' })).toThrow(/\$async/);
   expect(() => compile({ $ref: '#' })).toThrow(/call stack/);

@@ -37,7 +37,7 @@ test.each([
   ['types of the same encoding', 'int32 a = 1; string s = 2;', 'bool a = 1; repeated bytes s = 2;'],
   ['a renamed oneof', 'oneof o { int32 a = 1; int32 b = 2; }', 'oneof p { int32 a = 1; int32 b = 2; }'],
   ['one field put into a oneof', 'int32 a = 1;', 'oneof o { int32 a = 1; }'],
-])('%s: both read each other', (_, one, other) => {
+])('%s: compatible in both directions', (_, one, other) => {
   expect([conflicts(three(one), three(other)), conflicts(three(other), three(one))]).toEqual([[], []]);
 });
 
@@ -53,11 +53,11 @@ test.each([
   [two('required int32 a = 1;'), two(''), /lacks the required field a/],
   [two('optional int32 a = 1;'), two('required int32 a = 1;'), /requires a/],
   [three(''), 'syntax = "proto3"; package p; message M {}', /package/],
-])('%s is not read by %s', (writer, reader, why) => {
+])('%s cannot be read by %s', (writer, reader, why) => {
   expect(conflicts(writer, reader)).toEqual([expect.stringMatching(why)]);
 });
 
-test('a change in an imported message counts', () => {
+test('a change in an imported message affects compatibility', () => {
   const root = 'syntax = "proto3"; import "in.proto"; message Out { M m = 1; }';
   const [writer, reader] = ['int32', 'string'].map((type) => compile(root, { 'in.proto': three(`${type} a = 1;`) }));
   expect(format.conflicts({ reader, writer })).toEqual([expect.stringMatching(/^M: field 1/)]);
@@ -67,7 +67,7 @@ test.each([
   RICH,
   two('optional string s = 1 [default = "a"]; required float f = 2 [default = inf]; extensions 9 to max;'),
   'syntax = "proto3"; import public "google/protobuf/any.proto"; message M { google.protobuf.Any a = 1; }',
-])('text and descriptor are made from each other, and have one normal form', (text) => {
+])('text and descriptor convert to each other and share one normal form', (text) => {
   const descriptor = compile(format.render(compile(text), 'serialized'));
   const printed = compile(format.render(descriptor, 'text'));
   expect(format.forms(descriptor).normal).toBe(format.forms(compile(text)).normal);
@@ -88,7 +88,7 @@ test.each([
   expect(() => compile(text)).toThrow(why);
 });
 
-test('a payload is held against the message that its indexes name', () => {
+test('a payload is validated against the message that its indexes select', () => {
   const schema = compile(RICH);
   const double = [0x09, ...Array(8).fill(0)];
   expect(misfit(schema, [4, 0, 0, ...double], true)).toBeUndefined();
@@ -104,7 +104,7 @@ test('a payload is held against the message that its indexes name', () => {
   expect(misfit(compile(three('M m = 1;')), nested)).toMatch(/deeper than 200/);
 });
 
-test('what protobufjs writes fits; a damaged payload that still fits, protobufjs can read', () => {
+test('payloads written by protobufjs validate, and protobufjs can read any corrupted payload that still validates', () => {
   const [ours, theirs] = [compile(RICH), protobuf.parse(RICH).root.lookupType('a.b.M')];
   const inner = fc.record({ d: fc.array(fc.double()) });
   const values = fc.record({

@@ -10,7 +10,7 @@ const topic = (settings) => ({ name: 't', settings });
 const framed = (id, ...body) => Buffer.from([0, 0, 0, 0, id, ...body]);
 const codeOf = (promise) => promise.then(() => 'ok').catch(({ code }) => code);
 
-/** A node's registry. `gate` is waited for by each event of its watch. */
+/** Opens a node's registry. Each event of its watch waits for `gate`. */
 async function open(meta, { gate = () => {}, ...changed } = {}) {
   const own = {
     get: (key) => meta.get(key),
@@ -34,7 +34,7 @@ async function open(meta, { gate = () => {}, ...changed } = {}) {
   return registry;
 }
 
-test('nodes that register at once, with late watches and lost answers, agree on ids and versions', async () => {
+test('nodes that register concurrently, with lagging watches and lost responses, agree on ids and versions', async () => {
   const meta = new MemoryMeta();
   let commits = 0;
   const commit = async (change) => {
@@ -66,12 +66,12 @@ test('nodes that register at once, with late watches and lost answers, agree on 
   }
   expect(new Set(told.map(({ id }) => id)).size).toBe(new Set(wishes.map(({ schema }) => schema.schema)).size);
 
-  // each fits the empty subject, and none fits another
+  // each is compatible with the empty subject, but not with the others
   const rivals = await Promise.all(['int', 'string', 'null'].map((type, at) => register(nodes[at], 'one', avro(type))));
   expect(rivals.filter((answer) => answer === 'SCHEMA_INCOMPATIBLE')).toHaveLength(2);
 });
 
-test('a node whose watch is late takes a record with a new id; without Meta it takes what fits, and refuses nothing for good', async () => {
+test('a node with a lagging watch accepts a new schema id; without Meta it accepts valid records and rejects none permanently', async () => {
   const meta = new MemoryMeta();
   const asked = Promise.withResolvers();
   let isAway = false;
@@ -135,7 +135,7 @@ test('rules, references and deletion', async () => {
   expect((await meta.list({ prefix: 'schema/' })).entries.map(({ key }) => key)).toEqual(['schema/head']);
   expect(await codeOf(registry.register('outer', outer))).toBe('SCHEMA_INVALID');
 
-  // more than one commit can delete; and a schema stays while any subject has it
+  // more versions than one commit can delete; a schema is kept while any subject uses it
   await registry.setCompatibility(undefined, 'NONE');
   for (let size = 1; size <= 130; size++) await registry.register('many', avro({ type: 'fixed', name: 'F', size }));
   expect(await registry.register('other', avro({ type: 'fixed', name: 'F', size: 1 }))).toEqual({
@@ -147,7 +147,7 @@ test('rules, references and deletion', async () => {
   expect((await meta.list({ prefix: 'schema/id/' })).entries.map(({ key }) => key)).toEqual([`schema/id/${id + 1}`]);
 });
 
-test('a pattern that never ends is a time-out, and its client does not hold up others', async () => {
+test('a runaway pattern times out, and its client does not block others', async () => {
   const registry = await open(new MemoryMeta());
   await registry.register('s', { type: 'JSON', schema: '{"pattern":"^(a+)+$"}', references: [] });
   const check = (name, text) =>
@@ -159,7 +159,7 @@ test('a pattern that never ends is a time-out, and its client does not hold up o
   for (let round = 0; round < 60; round++) await check('other', 'aaa');
   expect(await first).toMatchObject({ code: 'TIMEOUT', retryable: true, outcome: 'none' });
   await registry.close();
-  // taking turns alone would have run all 50 by now
+  // round-robin alone would have run all 50 by now
   expect((await Promise.all(queued)).filter(({ code }) => code === 'CLOSED').length).toBeGreaterThan(25);
 });
 

@@ -6,14 +6,14 @@ import { publishing } from './publishing.ts';
 import { seen } from './seen.ts';
 import { closeWorlds, World } from './world.ts';
 
-/** Every so many-th step is one to die at. */
+/** The test crashes at every STRIDE-th step. */
 const STRIDE = isWhole ? 1 : 2;
 const SEEDS = Number(process.env.CHAOS_SEEDS ?? 4);
 const FIRST_SEED = Number(process.env.CHAOS_SEED ?? 1);
 
 afterEach(closeWorlds);
 
-/** A node with a topic of three shards for users. */
+/** Starts a node with a three-shard user topic. */
 async function hostIn(world, options) {
   const host = await world.host({ machine: publishing, defaults: { shards: 3 }, ...options });
   const { storage } = host.node;
@@ -21,7 +21,10 @@ async function hostIn(world, options) {
   return { host, to: topic && storage.shards(topic) };
 }
 
-/** Each message is in all shards that it was for, once, and so is its state; or it is nowhere. */
+/**
+ * Asserts that each message is either stored once in all its target shards together with its state, or not stored at
+ * all.
+ */
 async function expectWhole(host, shards, commands, where) {
   const { all = '0', ...state } = await host.state();
   const stored = commands.filter(({ id }) => id in state);
@@ -34,7 +37,7 @@ async function expectWhole(host, shards, commands, where) {
   return stored.map(({ id }) => id);
 }
 
-/** Messages for one shard or more each. */
+/** Generates messages that each target one or more shards. */
 function script(random, length, from = 0) {
   return Array.from({ length }, (_, i) => {
     const indexes = [0, 1, 2].filter(() => random.next() < 0.5);
@@ -44,8 +47,8 @@ function script(random, length, from = 0) {
 
 const run = (host, to, { id, indexes }) => host.run({ id, to: indexes.map((index) => to[index]) });
 
-describe('A message and the state that goes with it', () => {
-  it('are both there when the answer is, and messages of one moment share a transaction', async () => {
+describe('A message and its state change', () => {
+  it('are both stored before the response, and concurrent messages share a transaction', async () => {
     const { host, to } = await hostIn(new World());
     const commands = script(new SeededRandom(1), 30);
     for (const command of commands) await run(host, to, command);
@@ -54,7 +57,7 @@ describe('A message and the state that goes with it', () => {
     expect((await to[0].offsets()).committed).toBeLessThan(commands.length);
   });
 
-  it('are both there or neither, whatever step the process dies at; and the next goes on', async () => {
+  it('are stored atomically across a crash at any step, and the next process continues', async () => {
     let crashes = 0;
     for (const applied of [false, true])
       for (let step = 1, crashed = true; crashed; step += STRIDE) {
@@ -74,7 +77,7 @@ describe('A message and the state that goes with it', () => {
         const answered = first.host.answers.map(({ id }) => id);
 
         if (step % 3 === 0) {
-          // the next one dies over what this one left
+          // the next process crashes while recovering from this crash
           const crashAt = { step: 1 + Math.floor(12 * random.next()), applied };
           const second = await hostIn(world, { crashAt });
           await second.host.state();
@@ -90,7 +93,7 @@ describe('A message and the state that goes with it', () => {
     expect(crashes).toBeGreaterThan(20 / STRIDE);
   }, 120_000);
 
-  it('are refused where a topic takes no such message or is gone; what came with them goes its way', async () => {
+  it('are refused if a topic rejects the message or is deleted, without affecting concurrent messages', async () => {
     const { host, to } = await hostIn(new World());
     const { storage } = host.node;
     const topicOf = async (name, overrides) => storage.shards(await storage.createTopic(name, { overrides }));
@@ -115,7 +118,7 @@ describe('A message and the state that goes with it', () => {
     expect(await seen([...to, small[0], other[0]])).toEqual([['a', 'c'], ['a', 'b'], ['a'], ['b'], ['c']]);
   });
 
-  it('are both there or neither when another node takes over, whatever the old one has on its way then', async () => {
+  it('are stored atomically when another node takes over, whatever the old owner has in flight', async () => {
     for (let moment = 1; moment <= 12; moment++) {
       const world = new World();
       const { promise: opened, resolve: open } = Promise.withResolvers();
@@ -143,7 +146,7 @@ describe('A message and the state that goes with it', () => {
   }, 60_000);
 
   it(
-    'are both there or neither when appends fail, get lost or come late, and the state is dropped and read again',
+    'are stored atomically when appends fail, are lost or are late, and the state is reloaded',
     async () => {
       const count = { refused: 0, dropped: 0 };
       for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {

@@ -5,7 +5,7 @@ import { closeWorlds, World } from './world.ts';
 
 afterEach(closeWorlds);
 
-/** Commands by chance, on a few counters, some of them with long records. */
+/** Generates random commands on a few counters, some with large records. */
 function script(random, length) {
   return Array.from({ length }, () => {
     const id = `c${Math.floor(random.next() * 5)}`;
@@ -15,7 +15,7 @@ function script(random, length) {
   });
 }
 
-/** The state after each command, from none on. */
+/** Returns the initial state and the state after each command. */
 function statesOf(commands) {
   const state = counters.create();
   return [
@@ -28,7 +28,7 @@ function statesOf(commands) {
 }
 
 describe('A crash', () => {
-  it('at any step takes back nothing that was answered, and leaves nothing in part', async () => {
+  it('at any step loses no acknowledged change and applies none partially', async () => {
     const commands = script(new SeededRandom(1), 40);
     const states = statesOf(commands).map((state) => JSON.stringify(state));
     let crashes = 0;
@@ -50,7 +50,7 @@ describe('A crash', () => {
     expect(crashes).toBeGreaterThan(20);
   });
 
-  it('at any step of a load leaves the next one all there is to read', async () => {
+  it('at any step of a load leaves the full state for the next load', async () => {
     const world = new World();
     const commands = script(new SeededRandom(2), 60);
     // each start leaves a segment
@@ -74,7 +74,7 @@ describe('A crash', () => {
   });
 });
 
-it('what a log is read to is what was in memory, whatever was done', async () => {
+it('replaying the log reproduces the in-memory state after any commands', async () => {
   for (let seed = 1; seed <= 10; seed++) {
     const random = new SeededRandom(seed);
     const world = new World();

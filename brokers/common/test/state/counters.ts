@@ -1,11 +1,11 @@
-/** The machine that the coordinator is tried with: counters by name. */
+/** The state machine used to test the coordinator: named counters. */
 export const counters = {
   create: () => ({ values: new Map(), waiting: [] }),
   apply: ({ values }, { key, value }) => {
     if (value === null) values.delete(key);
     else values.set(key, Buffer.from(value).toString());
   },
-  /** `add` 0 asks; `pad` makes the record so long; `wait` is answered by the next `remove`. */
+  /** `add: 0` only reads. `pad` pads the record to that length. `wait` is answered by the next `remove`. */
   handle: (state, { id, add = 0, pad = 0, remove = false, wait = false, all = false }) => {
     if (wait) {
       state.waiting.push({ id, waited: true });
@@ -22,7 +22,7 @@ export const counters = {
   owed: ({ waiting }) => waiting,
 };
 
-/** What is stored, in an order of its own. */
+/** Returns the stored values, sorted by key. */
 export function dump({ values }) {
   return Object.fromEntries([...values].toSorted(([a], [b]) => (a < b ? -1 : 1)));
 }

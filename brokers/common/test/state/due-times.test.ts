@@ -7,7 +7,7 @@ import { FakeStorage } from '../fake-storage.ts';
 
 const DAY = 86_400_000;
 
-it('DueTimes gives keys in the order of their times, whatever was set, moved and deleted', () => {
+it('DueTimes returns keys in time order after any sets, moves and deletes', () => {
   const random = new SeededRandom(1);
   const due = new DueTimes();
   const model = new Map();
@@ -34,7 +34,7 @@ it('DueTimes gives keys in the order of their times, whatever was set, moved and
   expect(due.size).toBe(model.size);
 });
 
-/** Tells each id when its time has come; at most three at once. */
+/** Emits each id when it is due, at most three per tick. */
 const alarms = {
   create: () => new DueTimes(),
   apply: () => {},
@@ -74,7 +74,7 @@ describe('A machine', () => {
     return { coordinator, rung };
   }
 
-  it('is asked when something is due, and one timer does for all shards', async () => {
+  it('is ticked when something is due, with one timer for all shards', async () => {
     const clock = new VirtualClock();
     const { coordinator, rung } = await alarmClock(clock);
     const start = clock.wall();
@@ -93,7 +93,7 @@ describe('A machine', () => {
     expect(rung.at(-1)).toEqual({ id: 'year', nowMs: start + 365 * DAY });
   });
 
-  it('that leaves something due is asked again', async () => {
+  it('is ticked again if something is still due', async () => {
     const clock = new VirtualClock();
     const { coordinator, rung } = await alarmClock(clock);
     for (let id = 0; id < 10; id++) coordinator.runOn(0, { id, after: 100 });
@@ -101,7 +101,7 @@ describe('A machine', () => {
     expect(rung).toHaveLength(10);
   });
 
-  it('lives in a time that does not jump with the clock on the wall', async () => {
+  it('is unaffected by wall clock jumps', async () => {
     const clock = new VirtualClock();
     const wall = clock.wall.bind(clock);
     const { coordinator, rung } = await alarmClock(clock);

@@ -6,7 +6,7 @@ afterEach(closeWorlds);
 
 const add = { id: 'a', add: 1 };
 
-describe('An answer', () => {
+describe('A response', () => {
   it('waits for all writes it has seen, its own and those before', async () => {
     const { promise: opened, resolve: open } = Promise.withResolvers();
     let shut = false;
@@ -22,7 +22,7 @@ describe('An answer', () => {
     expect(host.answers.map(({ now }) => now)).toEqual([1, 2, 2, 0, 3, 3]);
   });
 
-  it('is not given for what could not be appended: whoever waits hears so, and the state is what the log has', async () => {
+  it('fails for all waiters when the append fails, and the state is reloaded from the log', async () => {
     for (const applied of [false, true]) {
       let failing = false;
       const failure = (code) => Promise.reject(new StorageError(code, 'the disk does not answer', { retryable: true }));
@@ -54,7 +54,7 @@ describe('An answer', () => {
     }
   });
 
-  it('comes late when there was no room for a while', async () => {
+  it('is delayed while the disk is full', async () => {
     let full = true;
     let refusals = 0;
     const append = (call) => {
@@ -73,7 +73,7 @@ describe('An answer', () => {
 });
 
 describe('A command', () => {
-  it('is refused when too many wait for the log, and those that were taken are answered', async () => {
+  it('is refused when too many are waiting for the log, and accepted ones are still answered', async () => {
     const { promise: opened, resolve: open } = Promise.withResolvers();
     const host = await new World().host({ faults: { append: (call) => opened.then(call) } });
     await host.run(add);
@@ -87,7 +87,7 @@ describe('A command', () => {
     expect(await host.state()).toEqual({ a: String(taken) });
   });
 
-  it('may wait until the state has been read, in the order of the calls, or not for so long', async () => {
+  it('can wait for the state to load, in call order and with a timeout', async () => {
     const world = new World();
     const first = await world.host();
     await first.run(add);
@@ -105,7 +105,7 @@ describe('A command', () => {
     coordinator.runOn(0, add);
   });
 
-  it('whose records no batch can hold changes nothing', async () => {
+  it('whose records exceed the batch limit changes nothing', async () => {
     const host = await new World().host();
     await host.run(add);
     expect(() => host.coordinator.runOn(0, { id: 'b', add: 1, pad: 1024 * 1024 })).toThrow(
@@ -116,8 +116,8 @@ describe('A command', () => {
   });
 });
 
-describe('A shard that another node takes', () => {
-  it('goes on there with everything that was answered, and the former owner answers no more', async () => {
+describe('A shard that another node takes over', () => {
+  it('keeps every acknowledged change, and the former owner stops serving it', async () => {
     const world = new World();
     const first = await world.host();
     for (let i = 0; i < 5; i++) await first.run(add);
@@ -140,7 +140,7 @@ describe('A shard that another node takes', () => {
     expect(await second.state()).toEqual({ a: '6' });
   });
 
-  it('at any moment loses no answered change and counts none twice', async () => {
+  it('at any moment loses no acknowledged change and applies none twice', async () => {
     for (let moment = 0; moment < 12; moment++) {
       const world = new World();
       const first = await world.host();

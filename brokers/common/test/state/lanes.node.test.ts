@@ -4,8 +4,7 @@ import { expect, test } from 'vitest';
 import { Lanes } from '../../src/state/lanes.ts';
 
 /**
- * Two nodes; the one that is the owner runs what it is given, and notes it. Answers get lost on the way as `isLost`
- * says.
+ * Creates two nodes. The owner runs and records the commands it receives. `isLost` decides which responses are lost.
  */
 function twoNodes(isLost = () => false) {
   const world = { owner: 2, ran: [], isLoading: false };
@@ -47,7 +46,7 @@ function twoNodes(isLost = () => false) {
 
 const ask = (lane, text) => new Promise((answered, failed) => lane.run({ text, to: { answered, failed } }));
 
-test('A lane runs each command once and in order on the owner, also when answers get lost', async () => {
+test('A lane runs each command once and in order on the owner, even when responses are lost', async () => {
   let count = 0;
   const { world, lanes } = twoNodes(() => ++count % 2 === 1);
   const lane = lanes[0].open('id');
@@ -62,7 +61,7 @@ test('A lane runs each command once and in order on the owner, also when answers
   expect(world.ran).toEqual(texts.map((text) => `2 id ${text}`));
 });
 
-test('A lane goes on with the next owner, here or elsewhere, and tells of what no owner takes', async () => {
+test('A lane continues with the next owner, local or remote, and reports rejected commands', async () => {
   const { world, lanes } = twoNodes();
   const lane = lanes[0].open('id');
   await ask(lane, 'a');

@@ -19,7 +19,7 @@ async function shardWith(...batches) {
 
 const options = (clock) => ({ clock, signal: new AbortController().signal, counted: () => {} });
 
-it('a key stays deleted when compaction takes the deletion away before a slow load has come to it', async () => {
+it('a key stays deleted when compaction removes its tombstone before a slow load reaches it', async () => {
   const clock = new VirtualClock();
   const shard = await shardWith([['a', '1'.padEnd(1_048_576)]], [['a', null]], [['b', '2']]);
   shard.segments = async () =>
@@ -32,7 +32,7 @@ it('a key stays deleted when compaction takes the deletion away before a slow lo
   expect(dump(await load(shard, counters, options(clock)))).toEqual({ b: '2' });
 });
 
-it('a load gives way to the event loop whenever its slice is over', async () => {
+it('a load yields to the event loop after each time slice', async () => {
   const records = Array.from({ length: 5000 }, (_, i) => [`k${i}`, 'v']);
   const shard = await shardWith(records);
   let now = 0;

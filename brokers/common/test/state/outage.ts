@@ -1,6 +1,6 @@
 import { isTransactional, readHeader, StorageError, systemClock } from '@robustmq/core';
 
-/** Its seconds are short. */
+/** A clock that runs 100 times faster. */
 export const hasty = {
   ...systemClock,
   monotonic: () => 100 * systemClock.monotonic(),
@@ -8,8 +8,8 @@ export const hasty = {
 };
 
 /**
- * A time in which appends to the users' topic, to the coordinator's or to both fail, some after they were applied and
- * some late.
+ * A period in which appends to the user topic, the coordinator's topic or both fail, some after being applied and some
+ * after a delay.
  */
 export class Outage {
   #random;

@@ -1,8 +1,8 @@
 import { counters } from './counters.ts';
 
 /**
- * Counters whose every change goes with a message to each of some shards: `{ id, to }` counts one for `id`, and one for
- * all.
+ * Counters that publish a message with every change. `{ id, to }` increments `id` and `all`, and publishes to each
+ * shard in `to`.
  */
 export const publishing = {
   ...counters,

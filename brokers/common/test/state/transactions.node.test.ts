@@ -9,7 +9,7 @@ import { seen } from './seen.ts';
 let node = null;
 afterEach(() => node.close());
 
-/** What an owner writes into the log, as the next one reads it. */
+/** The records that an owner writes to the log, as the next owner reads them. */
 class Log {
   #state = withNotes({ create: () => undefined, apply: () => {} });
   #read = this.#state.create();
@@ -23,7 +23,7 @@ class Log {
   }
 }
 
-/** `decided` are the messages whose state is in the log. */
+/** `decided` collects the messages whose state is in the log. */
 function ownerOf(log, decided, clock = systemClock) {
   const failures = [];
   const refused = [];
@@ -45,7 +45,7 @@ function ownerOf(log, decided, clock = systemClock) {
   return { across, failures, refused };
 }
 
-/** The shard, but what is called `name` waits for `gate`. */
+/** Wraps the shard so that the methods in `names` wait for `gate`. */
 const held = (shard, gate, ...names) =>
   new Proxy(shard, {
     get: (target, name) =>
@@ -59,13 +59,13 @@ const message = (id, shard) => ({
   messages: [{ shard, record: { timestamp: 1, key: Buffer.from(id), value: null } }],
 });
 
-it('what an owner had on its way when another took over is in no shard, and it can write no more', async () => {
+it('after a takeover, in-flight messages of the old owner reach no shard, and it is fenced', async () => {
   node = await openNode();
   const shard = node.storage.shard(await node.storage.createTopic('users'), 0);
   const log = new Log();
   const decided = [];
 
-  // the old one falls asleep with its messages on their way, and wakes up when the next has begun
+  // the old owner pauses with messages in flight, and resumes after the new owner has started
   const { promise: asleep, resolve: wake } = Promise.withResolvers();
   const old = ownerOf(log, decided);
   old.across.add(message('first', shard));
@@ -84,7 +84,7 @@ it('what an owner had on its way when another took over is in no shard, and it c
   expect(await seen([shard])).toEqual([decided]);
 });
 
-it('a shard that takes nothing holds up the others once, and is written again when it works', async () => {
+it('an unresponsive shard delays the others only once, and is written again after it recovers', async () => {
   node = await openNode({ defaults: { shards: 2 } });
   const [good, bad] = node.storage.shards(await node.storage.createTopic('users'));
   const { promise: works, resolve: repair } = Promise.withResolvers();
@@ -114,7 +114,7 @@ it('a shard that takes nothing holds up the others once, and is written again wh
   expect(await seen([good, bad])).toEqual([['b', 'd'], ['e']]);
 });
 
-it('the log knows a hundred shards at most, and none when all was ended before a stop', async () => {
+it('the log tracks at most 100 shards, and none after all transactions have ended before a stop', async () => {
   node = await openNode({ defaults: { shards: 120 } });
   const shards = node.storage.shards(await node.storage.createTopic('users'));
   const log = new Log();

@@ -12,7 +12,7 @@ export async function closeWorlds() {
   for (const world of worlds.splice(0)) await world.close();
 }
 
-/** Meta and an engine, which outlive the nodes above them. */
+/** A Meta and an engine that outlive the nodes using them. */
 export class World {
   readonly meta = new MemoryMeta();
   readonly #hosts = [];
@@ -23,7 +23,8 @@ export class World {
   }
 
   /**
-   * A node with a coordinator. It dies at the step that `crashAt` names, of those it takes outside of its own memory.
+   * Starts a node with a coordinator. It crashes at the step given by `crashAt`; only calls to the engine or Meta count
+   * as steps.
    */
   async host({ crashAt, machine = counters, clock = systemClock, faults = {}, ...options } = {}) {
     this.#instance ??= await openInstanceOf(lastingMemory(), 'memory', this.meta);
@@ -55,7 +56,7 @@ class Host {
   readonly steps;
   node;
   coordinator;
-  /** As they were delivered while it lived; what failed has the code of its `failure`. */
+  /** Responses delivered before the crash, in order. A failed one has its error code in `failure`. */
   readonly answers = [];
 
   constructor(steps) {
@@ -76,7 +77,7 @@ class Host {
     });
   }
 
-  /** Gives a command to shard 0, again and again as clients do while it is refused for now. */
+  /** Sends a command to shard 0, retrying on retryable errors as clients do. */
   async run(command) {
     await this.until(() => {
       try {
@@ -89,10 +90,7 @@ class Host {
     });
   }
 
-  /**
-   * What is stored, as the machine answers it when all that was given before is durable; undefined when the process
-   * dies over it.
-   */
+  /** Returns the stored state once all earlier commands are durable, or undefined if the process crashes first. */
   async state() {
     const from = this.answers.length;
     await this.run({ all: true });
@@ -101,7 +99,7 @@ class Host {
     return this.answers.slice(from).find(isState)?.all;
   }
 
-  /** Until it is so, or the process is dead. */
+  /** Waits until `isSo` is true or the process has crashed. */
   async until(isSo) {
     while (!this.steps.crashed && !isSo()) await new Promise((resolve) => setTimeout(resolve, 1));
   }
@@ -112,7 +110,10 @@ class Host {
   }
 }
 
-/** `append` and `recover` are called in place of the engine's, with what calls that; `append` also with the batches. */
+/**
+ * Wraps the engine's `append` and `recover`. Each hook receives a function that makes the real call; `append` also
+ * receives the batches.
+ */
 function withFaults(engine, { append = (call) => call(), recover = (call) => call() }) {
   return withMethods(engine, {
     recover: (...args) => recover(() => engine.recover(...args)),
@@ -127,12 +128,9 @@ function withMethods(target, methods) {
   return new Proxy(target, { get: (_, name) => methods[name] ?? target[name] });
 }
 
-/**
- * What an engine, or Meta, does for a shard; each may be the last thing that happens. Other calls fail after the crash,
- * if they could.
- */
+/** The engine and Meta calls at which a crash can be injected. Other calls that can fail do so after the crash. */
 const STEPS = new Set(['commit', 'create', 'recover', 'openReader', 'append', 'seal', 'read']);
-/** These give something that is taken in steps, too. */
+/** These return objects whose calls count as steps too. */
 const MAKES = new Set(['create', 'openReader']);
 const IMMEDIATE = new Set(['ready', 'offsets', 'watch']);
 

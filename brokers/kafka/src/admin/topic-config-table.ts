@@ -304,7 +304,8 @@ function anyInteger(always: string, type: 'int' | 'long', least: number, most = 
     const value = parseInteger(type, text, least);
     return typeof value === 'number' && value <= most;
   };
-  return { always, takes, because: `expected a whole number of at least ${least}` };
+  const range = Number.isFinite(most) ? `from ${least} to ${most}` : `of at least ${least}`;
+  return { always, takes, because: `expected a whole number ${range}` };
 }
 
 function level(name: string, always: string, [least, most]: readonly [number, number]): TopicConfig {

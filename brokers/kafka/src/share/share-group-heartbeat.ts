@@ -44,7 +44,7 @@ async function handleHeartbeat(
   if (named !== null && (named.length > MAX_TOPICS || named.some(({ length }) => length > MAX_TEXT)))
     return failure(
       'INVALID_REQUEST',
-      `a member can subscribe to at most ${MAX_TOPICS} topics, of up to 249 characters each`,
+      `a member can subscribe to at most ${MAX_TOPICS} topics, of up to ${MAX_TEXT} characters each`,
     );
   // otherwise the member would wait forever, as for a topic that does not exist yet
   const filtered = named?.find((name) => filteredName(name) !== undefined);

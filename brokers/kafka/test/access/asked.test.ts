@@ -5,10 +5,10 @@ import { fieldOf, inRange } from '../../src/schema/table.ts';
 import { ZERO_UUID } from '../../src/wire/uuid.ts';
 import { CoreClient } from '../support/core-client.ts';
 
-/** They say how to talk, and find out who the client is: nobody could log in without them. */
+/** These APIs negotiate versions and authenticate the client, so they must work before login. */
 const BEFORE_LOGIN = ['ApiVersions', 'SaslHandshake', 'SaslAuthenticate'];
 
-/** Where one of everything makes a request that is wrong whoever sends it. */
+/** Overrides for APIs whose generated request would be invalid for any client. */
 const RIGHT = {
   Produce: { transactionalId: null, acks: -1 },
   InitProducerId: { transactionalId: null },
@@ -17,7 +17,7 @@ const RIGHT = {
   FindCoordinator: { keyType: 0 },
 };
 
-test.each([...apis.values()])('$api.name asks whether the client may, and does nothing else', async (entry) => {
+test.each([...apis.values()])('$api.name checks authorization and has no effect when denied', async (entry) => {
   const { api, min, max } = entry;
   const storage = new FakeStorage();
   const topic = await storage.createTopic('t');
@@ -34,12 +34,12 @@ test.each([...apis.values()])('$api.name asks whether the client may, and does n
   expect([...storage.topics()]).toEqual([topic]);
 });
 
-test('a client without any right learns the id of the cluster, and that it may do nothing', async () => {
+test('a client without permissions gets the cluster id and no authorized operations', async () => {
   const answer = await new CoreClient({ authorize: () => false }).call(60, 1, RIGHT.DescribeCluster);
   expect(answer).toMatchObject({ errorCode: 0, clusterId: 'core-test', clusterAuthorizedOperations: 0 });
 });
 
-/** A request by the API's own table, so that a new one needs no word here. */
+/** Builds a request from the API's field table, so that new APIs are covered automatically. */
 function oneOfEach(fields, version, topic) {
   const told = Object.entries(fields).map(([name, spec]) => [name, fieldOf(spec)]);
   const there = told.filter(([, { versions }]) => inRange(version, versions));
@@ -52,5 +52,5 @@ function one(type, version, topic) {
   if (Array.isArray(type)) return [one(type[0], version, topic)];
   if (typeof type === 'object') return oneOfEach(type, version, topic);
   const values = { string: topic.name, uuid: topic.id, bool: false, bytes: Buffer.alloc(0), records: [] };
-  return values[type] ?? 2; // a topic, where it stands for a kind of resource
+  return values[type] ?? 2; // 2 means topic when the field is a resource type
 }

@@ -51,7 +51,7 @@ const alice = (mechanism, password = 'pencil') => ({ mechanism, username: 'alice
 
 describe('SASL', () => {
   test.each(['plain', 'scram-sha-256', 'scram-sha-512'])(
-    'lets kafkajs in by %s, and nobody else',
+    'authenticates kafkajs with %s, and rejects bad credentials',
     async (mechanism) => {
       const { topicsOf } = await brokerWithUsers();
       expect(await topicsOf(alice(mechanism))).toEqual(['orders']);
@@ -61,14 +61,14 @@ describe('SASL', () => {
     },
   );
 
-  test('works over TLS, where clients are told the name that the certificate is for', async () => {
+  test('works over TLS, and advertises the host name in the certificate', async () => {
     const files = { certificate: pem('server').pathname, key: pem('server-key').pathname };
     const { topicsOf, port } = await brokerWithUsers({ listeners: [{ host: '127.0.0.1', port: 0, tls: files }] });
     const ssl = { ca: [await readFile(pem('authority'))] };
     expect(await topicsOf(alice('scram-sha-256'), { brokers: [`localhost:${port}`], ssl })).toEqual(['orders']);
   });
 
-  test('answers what comes before a login only where it helps to log in', async () => {
+  test('answers only requests needed for login before a client has logged in', async () => {
     const { port } = await brokerWithUsers();
     const client = await RawClient.connect(port);
     const errorOf = async (apiKey, version, message) => {
@@ -93,7 +93,7 @@ async function loggedIn(port) {
   return client;
 }
 
-test('a client above its quota of records is told to wait, as producer and as consumer', async () => {
+test('a client over its record quota is throttled, as producer and as consumer', async () => {
   const { access, port, storage } = await brokerWithUsers();
   await storage.createTopic('orders');
   await access.setQuota({ user: 'alice', messagesIn: 1000, messagesOut: 1000 });
@@ -107,7 +107,7 @@ test('a client above its quota of records is told to wait, as producer and as co
   expect(await throttled(1, 11, fetchOne('orders', 0))).toBeGreaterThan(50);
 });
 
-describe('redpanda-data/redpanda#1270: after version 0 of the handshake, tokens come bare', () => {
+describe('redpanda-data/redpanda#1270: after handshake version 0, tokens are sent without a request header', () => {
   async function begin(mechanism, token) {
     const client = await RawClient.connect((await brokerWithUsers()).port);
     client.send(17, 0, { mechanism });
@@ -116,7 +116,7 @@ describe('redpanda-data/redpanda#1270: after version 0 of the handshake, tokens 
     return client;
   }
 
-  test('requests follow a right password', async () => {
+  test('requests are served after a correct password', async () => {
     const client = await begin('PLAIN', '\0alice\0pencil');
     client.send(3, 1, { topics: null });
     expect(await client.frame()).toEqual(Buffer.alloc(4));
@@ -135,7 +135,7 @@ describe('redpanda-data/redpanda#1270: after version 0 of the handshake, tokens 
   });
 });
 
-test('confluentinc/confluent-kafka-python#1485: an expired token ends the connection, without an error of authorization', async () => {
+test('confluentinc/confluent-kafka-python#1485: an expired token closes the connection without an authorization error', async () => {
   const until = systemClock.wall() + 3_600_000;
   const { port } = await brokerWithUsers({}, [{ authenticate: async () => ({ name: 'alice', until }) }]);
   const client = await loggedIn(port);
@@ -145,7 +145,7 @@ test('confluentinc/confluent-kafka-python#1485: an expired token ends the connec
   await expect(client.frame()).rejects.toThrow('closed');
 });
 
-test('a large request before the login gets no memory', async () => {
+test('no memory is reserved for a large request before login', async () => {
   const { port, memory } = await brokerWithUsers();
   const taken = vi.spyOn(memory, 'tryTake');
   const client = await RawClient.connect(port);
@@ -154,15 +154,15 @@ test('a large request before the login gets no memory', async () => {
   expect(taken).not.toHaveBeenCalled();
 });
 
-test('a client whose user is deleted is sent away', async () => {
+test('a client whose user is deleted is disconnected', async () => {
   const { access, port } = await brokerWithUsers();
   const client = await loggedIn(port);
   await access.deleteUser('alice');
   await client.closed;
 });
 
-describe('ACLs of Kafka', () => {
-  test('are the rules of the cluster, as its clients make, list and delete them', async () => {
+describe('Kafka ACLs', () => {
+  test('map to cluster rules that clients can create, list and delete', async () => {
     const { access, address, topicsOf } = await brokerWithUsers();
     await access.setUser('root', { password: 'root', role: 'admin' });
     await access.setUser('bob', { password: 'bob', role: 'none' });
@@ -197,7 +197,7 @@ describe('ACLs of Kafka', () => {
   });
 });
 
-describe('what is accepted is read back the same', () => {
+describe('accepted settings are read back unchanged', () => {
   async function asAdmin() {
     const { access, port } = await brokerWithUsers();
     await access.setUser('alice', { password: 'pencil', role: 'admin' });

@@ -18,7 +18,7 @@ const KEYS = {
 const NO_ID = '00000000-0000-0000-0000-000000000000';
 
 describe('ApiVersions', () => {
-  it('lists what is served', async () => {
+  it('lists the supported APIs', async () => {
     const answer = await new CoreClient().call(KEYS.ApiVersions, 4, {
       clientSoftwareName: 'x',
       clientSoftwareVersion: '1',
@@ -27,7 +27,7 @@ describe('ApiVersions', () => {
     expect(answer.apiKeys).toContainEqual({ apiKey: 1, minVersion: 4, maxVersion: 17 });
   });
 
-  it('answers a version from the future in version 0, and the connection stays', async () => {
+  it('answers an unknown newer version in version 0, and keeps the connection open', async () => {
     const client = new CoreClient();
     const frame = client.frame(KEYS.ApiVersions, 0, {});
     frame.writeInt16BE(99, 6);
@@ -39,7 +39,7 @@ describe('ApiVersions', () => {
     expect(client.closed).toBeUndefined();
   });
 
-  it('refuses a client that calls itself nothing', async () => {
+  it('refuses an invalid client software name or version', async () => {
     const answer = await new CoreClient().call(KEYS.ApiVersions, 3, {
       clientSoftwareName: '',
       clientSoftwareVersion: '-',
@@ -74,7 +74,7 @@ describe('Metadata', () => {
     });
   });
 
-  it('gives all topics for none named in version 0 and for null later, and none for none', async () => {
+  it('returns all topics for an empty list in version 0 and for null later, and none for an empty list later', async () => {
     const client = new CoreClient();
     await client.storage.createTopic('a');
     await client.storage.createTopic('b');
@@ -87,7 +87,7 @@ describe('Metadata', () => {
     expect(await names(5, [])).toEqual([]);
   });
 
-  it('creates a topic only for who allows and may', async () => {
+  it('auto-creates a topic only if both the request and the broker allow it', async () => {
     const client = new CoreClient();
     const code = async (names: readonly string[], allow: boolean) =>
       ((await client.call(KEYS.Metadata, 5, request(names, allow))).topics as { errorCode: number }[])[0]?.errorCode;
@@ -98,7 +98,7 @@ describe('Metadata', () => {
     expect(await code(['other'], true)).toBe(ERRORS.UNKNOWN_TOPIC_OR_PARTITION);
   });
 
-  it('finds topics by id, and tells what may be done with them', async () => {
+  it('finds topics by id, and returns their authorized operations', async () => {
     const client = new CoreClient({ authorize: (_, operation) => operation !== 'delete' });
     const topic = await client.storage.createTopic('t');
     const unknown = '12345678-1234-4234-8234-123456789012';
@@ -117,7 +117,7 @@ describe('Metadata', () => {
     expect((await client.call(KEYS.Metadata, 9, request(['t', 't']))).topics).toHaveLength(1);
   });
 
-  it('hides from a list what may not be described', async () => {
+  it('omits topics that the client may not describe from the list', async () => {
     const client = new CoreClient({
       authorize: (_, __, resource) => resource.type !== 'topic' || resource.name !== 'secret',
     });
@@ -174,7 +174,7 @@ describe('CreateTopics and DeleteTopics', () => {
     expect([...client.storage.topics()]).toEqual([]);
   });
 
-  it('answers also to the longest name there can be', async () => {
+  it('responds to a topic name of maximum string length', async () => {
     const client = new CoreClient();
     const name = 'é'.repeat(16_383);
     expect(await client.call(KEYS.CreateTopics, 4, wanted({ name }))).toMatchObject({
@@ -185,7 +185,7 @@ describe('CreateTopics and DeleteTopics', () => {
     });
   });
 
-  it('takes assignments to this node, both policies, and null for the default', async () => {
+  it('accepts assignments to this node, both cleanup policies, and null for the default', async () => {
     const client = new CoreClient();
     const assignments = [1, 0].map((partitionIndex) => ({ partitionIndex, brokerIds: [1] }));
     const configs = [
@@ -201,7 +201,7 @@ describe('CreateTopics and DeleteTopics', () => {
     });
   });
 
-  it('only checks when asked to', async () => {
+  it('creates nothing with validateOnly', async () => {
     const client = new CoreClient();
     expect(await client.call(KEYS.CreateTopics, 5, { ...wanted({}), validateOnly: true })).toMatchObject({
       topics: [{ errorCode: 0, numPartitions: 1 }],
@@ -221,7 +221,7 @@ describe('CreateTopics and DeleteTopics', () => {
     expect(client.storage.topic('a')).toBeDefined();
   });
 
-  it('deletes by name and by id, and not what the system needs', async () => {
+  it('deletes by name and by id, but not internal topics', async () => {
     const client = new CoreClient();
     const { id } = await client.storage.createTopic('a');
     await client.storage.createTopic('b');
@@ -244,7 +244,7 @@ describe('CreateTopics and DeleteTopics', () => {
   });
 });
 
-describe('the small ones', () => {
+describe('other admin APIs', () => {
   it('InitProducerId gives out a new id each time, and none for an empty transactional id', async () => {
     const client = new CoreClient();
     const ask = (transactionalId: string | null) =>
@@ -266,7 +266,7 @@ describe('the small ones', () => {
     expect(wrong).toMatchObject({
       coordinators: [
         { errorCode: ERRORS.INVALID_GROUP_ID, errorMessage: 'a group id cannot contain U+0000' },
-        { errorCode: ERRORS.INVALID_GROUP_ID, errorMessage: 'a group id has up to 500 bytes, not 502' },
+        { errorCode: ERRORS.INVALID_GROUP_ID, errorMessage: 'a group id can have up to 500 bytes, not 502' },
       ],
     });
     expect(await client.call(KEYS.FindCoordinator, 4, { keyType: 1, coordinatorKeys: ['tx'] })).toMatchObject({
@@ -274,7 +274,7 @@ describe('the small ones', () => {
     });
   });
 
-  it('DescribeConfigs shows topics under Kafka’s names, and where a value comes from', async () => {
+  it('DescribeConfigs shows topic configs under Kafka’s names, with the source of each value', async () => {
     const client = new CoreClient();
     await client.storage.createTopic('t', { overrides: { retention: { ms: 77 } } });
     const resources = [
@@ -319,9 +319,9 @@ describe('the small ones', () => {
   });
 });
 
-describe('errors of the store', () => {
-  it('each have their code, and those that may heal one that clients retry', () => {
-    /** As kafkajs, librdkafka and the Java client agree. */
+describe('storage errors', () => {
+  it('each map to a Kafka error code, and retryable ones to a code that clients retry', () => {
+    /** The codes that kafkajs, librdkafka and the Java client all retry. */
     const retried = new Set([
       ...['CORRUPT_MESSAGE', 'UNKNOWN_TOPIC_OR_PARTITION', 'LEADER_NOT_AVAILABLE', 'NOT_LEADER_OR_FOLLOWER'],
       ...['REQUEST_TIMED_OUT', 'NOT_ENOUGH_REPLICAS', 'KAFKA_STORAGE_ERROR'],

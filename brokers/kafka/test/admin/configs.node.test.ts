@@ -49,7 +49,7 @@ async function described(keys, { name = 't', type = TOPIC, version = 4 } = {}) {
 
 const values = async (...keys) => (await described(keys)).map(({ name, value }) => `${name}=${value}`);
 
-describe('what well-known programs send when they create topics is taken', () => {
+describe('topic configs sent by well-known programs are accepted', () => {
   it.each([
     ['Kafka Streams, repartition', { 'cleanup.policy': 'delete', 'segment.bytes': '52428800', 'retention.ms': '-1' }],
     [
@@ -86,7 +86,7 @@ describe('what well-known programs send when they create topics is taken', () =>
     ],
   ])('%s', async (_, configs) => {
     expect(await create('new', configs)).toMatchObject({ errorCode: 0, errorMessage: null });
-    // and is shown as it was set, for tools that compare
+    // the configs are returned as they were set, for tools that compare them
     const shown = await described(Object.keys(configs), { name: 'new' });
     expect(Object.fromEntries(shown.map(({ name, value }) => [name, value]))).toEqual(configs);
     expect(shown.map(({ configSource }) => configSource)).toEqual(shown.map(() => 1));
@@ -107,7 +107,7 @@ it.each([
 });
 
 describe('IncrementalAlterConfigs', () => {
-  it.each([0, 1])('version %i changes what it names and leaves the rest', async (version) => {
+  it.each([0, 1])('version %i changes only the named configs', async (version) => {
     await incremental([['retention.bytes', SET, '5000']], { version });
     const changes = [
       ['retention.ms', SET, '1000'],
@@ -125,7 +125,7 @@ describe('IncrementalAlterConfigs', () => {
     ]);
   });
 
-  it('adds to a list and takes from it', async () => {
+  it('appends to and subtracts from a list', async () => {
     await incremental([['cleanup.policy', APPEND, 'compact']]);
     expect(client.storage.topic('t').settings.cleanup).toBe('compact,delete');
     expect(await values('cleanup.policy')).toEqual(['cleanup.policy=delete,compact']);
@@ -133,7 +133,7 @@ describe('IncrementalAlterConfigs', () => {
     expect(await values('cleanup.policy')).toEqual(['cleanup.policy=compact']);
   });
 
-  it('changes all of a resource or nothing, and nothing when asked to validate', async () => {
+  it('changes a resource atomically, and changes nothing with validateOnly', async () => {
     const half = [
       ['retention.ms', SET, '1000'],
       ['retention.bytes', SET, 'many'],
@@ -170,7 +170,7 @@ describe('IncrementalAlterConfigs', () => {
   });
 });
 
-it('ListConfigResources names what has configs', async () => {
+it('ListConfigResources lists the resources that have configs', async () => {
   const list = async (version, resourceTypes) => (await client.call(74, version, { resourceTypes })).configResources;
   const topic = { resourceName: 't', resourceType: TOPIC };
   const broker = { resourceName: '1', resourceType: BROKER };
@@ -180,7 +180,7 @@ it('ListConfigResources names what has configs', async () => {
   expect(await client.call(74, 1, { resourceTypes: [99] })).toMatchObject({ errorCode: ERRORS.UNSUPPORTED_VERSION });
 });
 
-it('AlterConfigs takes back what it does not name, but leaves a topic on its engine', async () => {
+it('AlterConfigs resets omitted configs, but leaves a topic on its engine', async () => {
   await client.storage.createTopic('moved', { overrides: { engine: 'memory', retention: { bytes: 5000 } } });
   await incremental([['min.insync.replicas', SET, '1']], { name: 'moved' });
   for (const version of [0, 1, 2])
@@ -191,7 +191,7 @@ it('AlterConfigs takes back what it does not name, but leaves a topic on its eng
   expect(annotations).toBeUndefined();
 });
 
-it('nobody alters what the broker keeps its own state in, nor what he may not', async () => {
+it('altering an internal topic or altering without permission is refused', async () => {
   await client.storage.internalTopic('__groups');
   const change = [['retention.ms', SET, '1']];
   expect((await incremental(change, { name: '__groups' })).errorCode).toBe(ERRORS.INVALID_TOPIC_EXCEPTION);
@@ -201,7 +201,7 @@ it('nobody alters what the broker keeps its own state in, nor what he may not', 
 });
 
 describe('DescribeConfigs', () => {
-  it('gives all for an empty list as for none, each with type, source, synonyms and documentation', async () => {
+  it('returns all configs for an empty or null list, each with type, source, synonyms and documentation', async () => {
     const all = await described(null);
     expect(await described([])).toEqual(all);
     expect(all.map(({ name }) => name)).toEqual(TOPIC_CONFIGS.filter((one) => !one.retired).map(({ name }) => name));
@@ -228,7 +228,7 @@ describe('DescribeConfigs', () => {
     ]);
   });
 
-  it('shows what this broker is set to', async () => {
+  it('shows the settings of this broker', async () => {
     const shown = await described(null, { type: BROKER, name: '1' });
     const byName = Object.fromEntries(shown.map(({ name, value }) => [name, value]));
     expect(byName).toMatchObject({

@@ -25,7 +25,7 @@ describe('CreatePartitions', () => {
     return (await client.call(CREATE_PARTITIONS, version, request)).results[0].errorCode;
   }
 
-  it.each([0, 1, 2, 3])('version %i adds partitions, which take records at once', async (version) => {
+  it.each([0, 1, 2, 3])('version %i adds partitions, which accept records immediately', async (version) => {
     expect(await grow(4, { version })).toBe(0);
     const grown = client.storage.topic('t');
     expect(grown).toMatchObject({ id: topic.id, shards: 4 });
@@ -51,7 +51,7 @@ describe('CreatePartitions', () => {
     expect(await grow(count, request)).toBe(ERRORS[error]);
   });
 
-  it('an internal topic keeps its number', async () => {
+  it('an internal topic keeps its partition count', async () => {
     await client.storage.internalTopic('__groups');
     expect(await grow(17, { name: '__groups' })).toBe(ERRORS.INVALID_TOPIC_EXCEPTION);
   });
@@ -63,13 +63,16 @@ describe('DeleteRecords', () => {
     return (await client.call(DELETE_RECORDS, version, request)).topics[0].partitions[0];
   }
 
-  it.each([0, 1, 2])('version %i moves the beginning up, to the end for -1, and never back', async (version) => {
-    await client.storage.shard(topic, 0).append([makeBatch({ records: 5 })]);
-    expect(await trim(3, { version })).toMatchObject({ errorCode: 0, lowWatermark: 3 });
-    expect(await trim(1, { version })).toMatchObject({ errorCode: 0, lowWatermark: 3 });
-    expect(await trim(-1, { version })).toMatchObject({ errorCode: 0, lowWatermark: 5 });
-    expect(await client.storage.shard(topic, 0).offsets()).toMatchObject({ logStart: 5, committed: 5 });
-  });
+  it.each([0, 1, 2])(
+    'version %i advances the log start offset, to the end for -1, and never moves it back',
+    async (version) => {
+      await client.storage.shard(topic, 0).append([makeBatch({ records: 5 })]);
+      expect(await trim(3, { version })).toMatchObject({ errorCode: 0, lowWatermark: 3 });
+      expect(await trim(1, { version })).toMatchObject({ errorCode: 0, lowWatermark: 3 });
+      expect(await trim(-1, { version })).toMatchObject({ errorCode: 0, lowWatermark: 5 });
+      expect(await client.storage.shard(topic, 0).offsets()).toMatchObject({ logStart: 5, committed: 5 });
+    },
+  );
 
   it.each([
     ['beyond the end', 1, {}, 'OFFSET_OUT_OF_RANGE'],
@@ -97,7 +100,7 @@ describe('DeleteRecords', () => {
 describe('DescribeLogDirs', () => {
   const ask = (topics, version = 4) => client.call(LOG_DIRS, version, { topics });
 
-  it.each([0, 1, 2, 3, 4])('version %i tells how many bytes of a partition lie on which engine', async (version) => {
+  it.each([0, 1, 2, 3, 4])('version %i reports the bytes of a partition on each engine', async (version) => {
     const batch = makeBatch({ payload: 1000 });
     const { length } = batch;
     await client.storage.shard(topic, 1).append([batch]);
@@ -114,7 +117,7 @@ describe('DescribeLogDirs', () => {
     });
   });
 
-  it('opens nothing to tell of all', async () => {
+  it('describes all partitions without opening any', async () => {
     await client.storage.createTopic('many', { overrides: { shards: 3000 } });
     const shard = vi.spyOn(client.storage, 'shard');
     const { results } = await ask(null);

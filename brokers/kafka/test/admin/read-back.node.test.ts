@@ -40,7 +40,7 @@ async function alter(configs) {
   return (await client.call(44, 1, { resources, validateOnly: false })).responses[0].errorCode;
 }
 
-/** Those that are set on the topic. */
+/** Returns the configs that are set on the topic itself. */
 async function ownConfigs() {
   const resources = [{ resourceType: 2, resourceName: 't', configurationKeys: null }];
   const { configs } = (await client.call(32, 1, { resources, includeSynonyms: false })).results[0];
@@ -73,7 +73,7 @@ describe('the replication factor', () => {
     expect((await replicas()).map(({ length }) => length)).toEqual(Array(3).fill(replicationFactor));
   });
 
-  it('is the engine’s where none was requested, and no less than min.insync.replicas', async () => {
+  it('defaults to the engine’s, and to at least min.insync.replicas', async () => {
     expect(await create({ name: 'a', configs: { 'min.insync.replicas': '2' } })).toMatchObject({
       replicationFactor: 2,
     });
@@ -100,7 +100,7 @@ describe('the replication factor', () => {
     expect((await replicas()).map(({ length }) => length)).toEqual([2, 2, 2]);
   });
 
-  it('holds for new partitions', async () => {
+  it('applies to new partitions', async () => {
     await create({ replicationFactor: 2 });
     const grow = async (brokerIds) =>
       (await client.call(37, 1, { topics: [{ name: 't', count: 4, assignments: [{ brokerIds }] }], timeoutMs: 1 }))
@@ -108,7 +108,7 @@ describe('the replication factor', () => {
     expect([await grow([1]), await grow([1, 2])]).toEqual([ERRORS.INVALID_REPLICA_ASSIGNMENT, 0]);
   });
 
-  it('keeps its ids when a broker fails, which is the first to drop out of sync', () => {
+  it('keeps its replica ids when a broker fails, and that broker leaves the ISR first', () => {
     const storage = {
       replicationOf: () => ({ brokers: [1, 2, 3], copies: 3, healthyCopies: 2 }),
       nodes: () => [{ id: 1 }, { id: 3 }],
@@ -120,7 +120,7 @@ describe('the replication factor', () => {
   });
 });
 
-it('an election is not needed where there is a leader, and not possible where there is none', async () => {
+it('an election is not needed for a partition with a leader, and fails for one without', async () => {
   await create();
   const elect = async (electionType, topicPartitions) =>
     (await client.call(43, 2, { electionType, topicPartitions })).replicaElectionResults.flatMap(

@@ -6,7 +6,7 @@ import { type RunningBroker, runBrokerOver, STORAGES } from '../support/run-brok
 
 const TOPIC = 2;
 
-describe.each(STORAGES)('administration by clients as they are, over $over', ({ open }) => {
+describe.each(STORAGES)('administration with unmodified clients, over $over', ({ open }) => {
   let running: RunningBroker<StorageAdapter>;
   let kafka: Kafka;
   let kafkajs: KafkajsAdmin;
@@ -68,7 +68,7 @@ describe.each(STORAGES)('administration by clients as they are, over $over', ({ 
     expect(sizes).toMatchObject([{ partitionIndex: 0, partitionSize: expect.toSatisfy((size) => size > 60n) }]);
   });
 
-  it('a consumer that waits goes on when its topic gets more partitions, and reads those from their beginning', async () => {
+  it('a waiting consumer continues when partitions are added, and reads them from the beginning', async () => {
     const topic = 'js-grown';
     await kafkajs.createTopics({ topics: [{ topic, numPartitions: 1 }] });
     const consumer = kafka.consumer({ groupId: 'grown', metadataMaxAge: 200, maxWaitTimeInMs: 100 });
@@ -92,7 +92,7 @@ describe.each(STORAGES)('administration by clients as they are, over $over', ({ 
     await until(1);
     await kafkajs.createPartitions({ topicPartitions: [{ topic, count: 2 }] });
     await kafkajs.fetchTopicMetadata({ topics: [topic] });
-    const other = kafka.producer(); // one that has not seen the topic smaller
+    const other = kafka.producer(); // a new producer, which has not cached the old partition count
     await other.connect();
     await other.send({
       topic,

@@ -1,8 +1,8 @@
 import { Kafka, type KafkaMessage, logLevel } from 'kafkajs';
 
 /**
- * kafkajs reads in groups only; its own broker class underneath reads a partition just as well. This is what its
- * consumer does once it has an assignment: the same fetch, the same decoder.
+ * kafkajs only consumes in groups, but its internal broker class can read a single partition. This uses the same fetch
+ * and decoder as its consumer does once it has an assignment.
  */
 export async function kafkajsFetch(
   address: string,
@@ -46,7 +46,7 @@ interface Fetcher {
   fetch(request: object): Promise<{ responses: { partitions: { messages: KafkaMessage[] }[] }[] }>;
 }
 
-/** The cluster object that kafkajs makes for each of its clients, behind a symbol of its own. */
+/** Creates the cluster object that kafkajs uses for each client, through a private symbol. */
 function clusterOf(kafka: Kafka): Cluster {
   const symbol = Object.getOwnPropertySymbols(kafka).find((one) => one.description === 'private:Kafka:createCluster');
   if (symbol === undefined) throw new Error('kafkajs makes its clusters in another way now');

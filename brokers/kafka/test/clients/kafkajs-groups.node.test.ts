@@ -19,7 +19,7 @@ describe.each(STORAGES)('kafkajs 2.2 in consumer groups, over $over', ({ open })
 
   afterAll(() => running.broker.close());
 
-  it('reads a topic from the beginning, and goes on from what was committed', async () => {
+  it('reads a topic from the beginning, and resumes from the committed offset', async () => {
     await send('js-resume', ['one', 'two']);
     const first = await read('resumed', 'js-resume');
     await first.until(({ values }) => values.length === 2);
@@ -31,7 +31,7 @@ describe.each(STORAGES)('kafkajs 2.2 in consumer groups, over $over', ({ open })
     expect([first.values, second.values]).toEqual([['one', 'two'], ['three']]);
   });
 
-  it('shares partitions with one that joins, and takes them back when it leaves', async () => {
+  it('shares partitions with a joining member, and takes them back when it leaves', async () => {
     await running.storage.createTopic('js-shared', { overrides: { shards: 4 } });
     const first = await read('sharing', 'js-shared');
     await first.until(({ partitions }) => partitions.length === 4);
@@ -44,7 +44,7 @@ describe.each(STORAGES)('kafkajs 2.2 in consumer groups, over $over', ({ open })
     await first.consumer.disconnect();
   });
 
-  it('goes on where it was after the node was restarted', async () => {
+  it('resumes from its position after a node restart', async () => {
     await send('js-restart', ['before']);
     const reader = await read('restarted', 'js-restart');
     await reader.until(({ values }) => values.length === 1);
@@ -87,7 +87,7 @@ async function send(topic: string, values: string[]): Promise<void> {
 interface Reader {
   readonly consumer: Consumer;
   readonly values: string[];
-  /** Those it has been given last. */
+  /** The most recently assigned partitions. */
   partitions: number[];
   until(isSo: (reader: Reader) => boolean): Promise<void>;
 }

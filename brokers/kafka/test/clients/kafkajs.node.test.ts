@@ -102,7 +102,7 @@ describe.each(STORAGES)('kafkajs 2.2, unmodified, over $over', ({ open }) => {
     await admin.disconnect();
   });
 
-  it('is told what is wrong with a topic it wants to create', async () => {
+  it('gets the specific error for an invalid topic creation', async () => {
     const admin = kafka.admin();
     await admin.connect();
     const create = (topic: object) => admin.createTopics({ topics: [{ topic: 'js-bad', ...topic }] });

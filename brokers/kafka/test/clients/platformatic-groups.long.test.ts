@@ -20,7 +20,7 @@ describe.each(STORAGES)('@platformatic/kafka 2.12 in consumer groups, over $over
 
   afterAll(() => running.broker.close());
 
-  it('reads a topic, and goes on from what was committed, also after the node was restarted', async () => {
+  it('reads a topic, and resumes from the committed offset, even after a node restart', async () => {
     await send('pf-resume', ['one', 'two']);
     expect(await take('resumed', 'pf-resume', 2)).toEqual(['one', 'two']);
     await send('pf-resume', ['three']);
@@ -31,7 +31,7 @@ describe.each(STORAGES)('@platformatic/kafka 2.12 in consumer groups, over $over
     expect(await take('resumed', 'pf-resume', 1)).toEqual(['four']);
   });
 
-  it('shares partitions with one that joins', async () => {
+  it('shares partitions with a joining member', async () => {
     await running.storage.createTopic('pf-shared', { overrides: { shards: 4 } });
     const [first, second] = [consumerOf('sharing'), consumerOf('sharing')];
     await first.topics.trackAll('pf-shared');

@@ -24,7 +24,7 @@ async function stop(id) {
   await nodes.stop(id);
 }
 
-it('a Kafka client finds the owner of each partition and its group on two nodes, and goes on when one of them stops', async () => {
+it('a Kafka client finds partition leaders and its coordinator on two nodes, and continues when one stops', async () => {
   const [one, two] = [await start(1), await start(2)];
   await expect.poll(() => one.storage.nodes().flatMap(({ listeners }) => Object.keys(listeners))).toHaveLength(2);
   const kafka = new Kafka({

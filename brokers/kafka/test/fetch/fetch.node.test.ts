@@ -28,12 +28,15 @@ function only(answer: Message): Partition {
 }
 
 describe('Fetch', () => {
-  it.each([4, 7, 11, 12])('version %i gives stored batches from the one that holds the offset', async (version) => {
-    const { client, shard } = await withBatches(3);
-    const partition = only(await client.call(FETCH, version, fetchOne('t', 3)));
-    expect(partition).toMatchObject({ errorCode: 0, highWatermark: 6 });
-    expect(partition.records).toEqual(Buffer.concat(shard.batches.slice(1)));
-  });
+  it.each([4, 7, 11, 12])(
+    'version %i returns stored batches, starting with the one that contains the offset',
+    async (version) => {
+      const { client, shard } = await withBatches(3);
+      const partition = only(await client.call(FETCH, version, fetchOne('t', 3)));
+      expect(partition).toMatchObject({ errorCode: 0, highWatermark: 6 });
+      expect(partition.records).toEqual(Buffer.concat(shard.batches.slice(1)));
+    },
+  );
 
   it.each([13, 17])('version %i names topics by id', async (version) => {
     const { client, topic } = await withBatches(1);
@@ -50,7 +53,7 @@ describe('Fetch', () => {
     expect(client.writes.at(-1)).toContain(shard.batches[1]);
   });
 
-  it('keeps to the limits of partition and request, but the first batch always passes', async () => {
+  it('respects partition and request limits, but always returns the first batch', async () => {
     const { client } = await withBatches(5);
     const read = async (limits: object) => only(await client.call(FETCH, 11, fetchOne('t', 0, limits))).records.length;
     expect(await read({ partitionMaxBytes: 2500 })).toBe(2000);
@@ -70,7 +73,7 @@ describe('Fetch', () => {
     expect(answer.responses[0]?.partitions.map(({ records }) => records.length)).toEqual([3000, 0]);
   });
 
-  it('waits without an answer until enough bytes are there', async () => {
+  it('waits until minBytes are available', async () => {
     const { client, shard } = await withBatches(1);
     client.send(FETCH, 11, fetchOne('t', 0, { minBytes: 2500, maxWaitMs: 60_000 }));
     await settled();
@@ -84,7 +87,7 @@ describe('Fetch', () => {
     expect(client.storage.waiting).toBe(0);
   });
 
-  it('answers with nothing when the time is up', async () => {
+  it('returns no records when maxWaitMs expires', async () => {
     const { client } = await withBatches(1);
     const partition = only(await client.call(FETCH, 11, fetchOne('t', 2, { maxWaitMs: 5 })));
     expect(partition).toMatchObject({ errorCode: 0, highWatermark: 2 });
@@ -97,13 +100,13 @@ describe('Fetch', () => {
     expect(await client.call(FETCH, 11, request)).toMatchObject({ errorCode: 0, responses: [] });
   });
 
-  it('answers at once when there is an error to tell', async () => {
+  it('answers immediately when a partition has an error', async () => {
     const { client } = await withBatches(1);
     const answer = await client.call(FETCH, 11, fetchOne('t', 0, { partition: 5, minBytes: 9000, maxWaitMs: 60_000 }));
     expect(only(answer).errorCode).toBe(ERRORS.UNKNOWN_TOPIC_OR_PARTITION);
   });
 
-  it('says where the log begins and ends to who asks outside of it', async () => {
+  it('returns the log start and end for an out-of-range offset', async () => {
     const { client, shard } = await withBatches(3);
     shard.logStart = 2;
     const out = { errorCode: ERRORS.OFFSET_OUT_OF_RANGE, logStartOffset: 2, highWatermark: 6 };
@@ -112,7 +115,7 @@ describe('Fetch', () => {
     expect(only(await client.call(FETCH, 11, fetchOne('t', -5))).errorCode).toBe(ERRORS.OFFSET_OUT_OF_RANGE);
   });
 
-  it('fences leaders’ epochs', async () => {
+  it('rejects stale and unknown leader epochs', async () => {
     const { client, shard } = await withBatches(1);
     const codeAt = async (currentLeaderEpoch: number) =>
       only(await client.call(FETCH, 11, fetchOne('t', 0, { currentLeaderEpoch }))).errorCode;
@@ -121,7 +124,7 @@ describe('Fetch', () => {
     expect(await codeAt(shard.epoch + 1)).toBe(ERRORS.UNKNOWN_LEADER_EPOCH);
   });
 
-  it('tells a client whose history is not ours where it parts from it', async () => {
+  it('returns the diverging epoch to a client whose history differs', async () => {
     const { client, shard } = await withBatches(1);
     const request = fetchOne('t', 2, { lastFetchedEpoch: shard.epoch + 3, maxWaitMs: 60_000 });
     expect(only(await client.call(FETCH, 12, request))).toMatchObject({
@@ -137,13 +140,13 @@ describe('Fetch', () => {
       errorCode: ERRORS.FETCH_SESSION_ID_NOT_FOUND,
       responses: [],
     });
-    // what ends a session asks for everything, too
+    // a request that closes a session is also a full fetch
     expect(await client.call(FETCH, 11, { ...fetchOne('t', 0), sessionId: 5, sessionEpoch: -1 })).toMatchObject({
       errorCode: 0,
     });
   });
 
-  it('takes read_committed, and lists aborted transactions then: none', async () => {
+  it('accepts read_committed, and then returns an empty list of aborted transactions', async () => {
     const { client } = await withBatches(1);
     const abortedOf = async (isolationLevel: number) =>
       only(await client.call(FETCH, 11, fetchOne('t', 0, { isolationLevel })));
@@ -151,7 +154,7 @@ describe('Fetch', () => {
     expect(await abortedOf(0)).toMatchObject({ abortedTransactions: null });
   });
 
-  it('lists more aborted transactions than a call takes arguments', async () => {
+  it('lists more aborted transactions than the argument limit of a function call', async () => {
     const { client, shard } = await withBatches(1);
     const read = await shard.read(0, { maxBytes: 10_000 });
     shard.read = async () => ({ ...read, aborted: Array(150_000).fill({ producerId: 1, first: 0, last: 1 }) });
@@ -159,7 +162,7 @@ describe('Fetch', () => {
     expect([answer.errorCode, answer.abortedTransactions.length]).toEqual([0, 150_000]);
   });
 
-  it('asks who may read, and says why a shard is down', async () => {
+  it('checks read permission, and reports why a shard is unavailable', async () => {
     const refused = await withBatches(1, { authorize: (_: object, operation: string) => operation !== 'read' });
     expect(only(await refused.client.call(FETCH, 11, fetchOne('t', 0))).errorCode).toBe(
       ERRORS.TOPIC_AUTHORIZATION_FAILED,
@@ -169,16 +172,16 @@ describe('Fetch', () => {
     expect(only(await client.call(FETCH, 11, fetchOne('t', 0))).errorCode).toBe(ERRORS.KAFKA_STORAGE_ERROR);
   });
 
-  it('reads less as the record bytes on their way to clients add up, and never nothing', async () => {
+  it('reads less as unsent record bytes accumulate, but always something', async () => {
     const { client } = await withBatches(300, { settings: { maxResponseBytes: 400_000 } });
     const sizes: number[] = [];
     for (let i = 0; i < 5; i++) sizes.push(only(await client.call(FETCH, 11, fetchOne('t', 0))).records.length);
-    // nothing leaves this client's socket: half of what is left each time, down to the least
+    // this client's socket never drains, so each fetch gets half of the remaining budget, down to the minimum
     expect(sizes).toEqual([200_000, 100_000, 65_000, 65_000, 65_000]);
   });
 
-  describe('of what is archived', () => {
-    /** Partitions of two batches each; those of which everything is archived take a second to read. */
+  describe('of archived data', () => {
+    /** Creates partitions of two batches each. Archived partitions take one second to read. */
     async function withArchived(partitions: readonly ('archived' | 'near')[]) {
       const client = new CoreClient();
       const clock = client.clock as VirtualClock;
@@ -208,7 +211,7 @@ describe('Fetch', () => {
       return { client, clock, order, shards, ask };
     }
 
-    it('comes behind what is near, in an answer in the order of the request', async () => {
+    it('reads local partitions first, and responds in request order', async () => {
       const { order, ask } = await withArchived(['archived', 'near', 'archived', 'near']);
       const answer = await ask({ maxWaitMs: 10_000 });
       expect(order).toEqual([1, 3, 0, 2]);
@@ -216,25 +219,25 @@ describe('Fetch', () => {
       expect(partitions.map(({ records }) => records.length)).toEqual([2000, 2000, 2000, 2000]);
     });
 
-    it('waits for no more of it than the client waits, once there is something to say', async () => {
+    it('stops reading at maxWaitMs once it has records to return', async () => {
       const { order, ask } = await withArchived(Array.from({ length: 50 }, () => 'archived'));
       const answer = await ask({ maxWaitMs: 2500 });
-      // one a second
+      // one read per second
       expect(order).toEqual([0, 1, 2]);
       const { partitions } = answer.responses[0] ?? { partitions: [] };
       expect(partitions.map(({ records }) => records.length)).toEqual([2000, 2000, 2000, ...Array(47).fill(0)]);
-      // where each log ends is told all the same
+      // the high watermark is still reported for every partition
       expect(partitions.every(({ errorCode, highWatermark }) => errorCode === 0 && highWatermark === 4)).toBe(true);
     });
 
-    it('gives a client that does not wait what there is within half a second', async () => {
+    it('with maxWaitMs 0 returns what it can read within half a second', async () => {
       const { order, ask } = await withArchived(['near', 'near', 'archived', 'archived']);
       const answer = await ask({ maxWaitMs: 0 });
       expect(order).toEqual([0, 1, 2]);
       expect(answer.responses[0]?.partitions.map(({ records }) => records.length)).toEqual([2000, 2000, 2000, 0]);
     });
 
-    it('still says of a partition that there is no such offset', async () => {
+    it('still reports an out-of-range offset', async () => {
       const { shards, ask } = await withArchived(['archived', 'archived']);
       const last = shards[1];
       if (last === undefined) throw new Error('it was made');

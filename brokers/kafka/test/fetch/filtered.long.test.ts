@@ -55,7 +55,7 @@ async function fetched(name, offset, { version = 12, from = client, ...options }
   return { ...partition, records, bytes: partition.records.length };
 }
 
-it('a consumer gets just what matches and reaches the end, whatever the codecs, transactions, start and size of a fetch', async () => {
+it('a consumer gets exactly the matching records and reaches the end, for any codec, transaction, offset and fetch size', async () => {
   const batch = fc.record({
     regions: fc.array(fc.constantFrom('eu', 'us', 'us'), { minLength: 1, maxLength: 6 }),
     codec: fc.constantFrom(...CODECS),
@@ -94,7 +94,7 @@ it('a consumer gets just what matches and reaches the end, whatever the codecs, 
   await fc.assert(property, { numRuns: 60 });
 });
 
-it('what is left of a compressed batch is no larger than needed', async () => {
+it('a filtered compressed batch stays small', async () => {
   const large = 'x'.repeat(100_000);
   await append([record('eu', large), record('us', large)], { codec: 'gzip' });
   const { records, bytes } = await fetched(EU, 0);
@@ -102,7 +102,7 @@ it('what is left of a compressed batch is no larger than needed', async () => {
   expect(bytes).toBeLessThan(1000);
 });
 
-it('a fetch waits on for a match while others come, and stops at an open transaction', async () => {
+it('a fetch keeps waiting for a match while other records arrive, and stops at an open transaction', async () => {
   const waiting = fetched(EU, 0, { maxWaitMs: 60_000, partitionMaxBytes: 1, isolationLevel: 1 });
   for (const region of ['us', 'us', 'eu']) await append([record(region)]);
   expect((await waiting).records).toEqual(['2:eu@1']);
@@ -110,7 +110,7 @@ it('a fetch waits on for a match while others come, and stops at an open transac
   expect(await fetched(EU, 3, { isolationLevel: 1 })).toMatchObject({ records: [], lastStableOffset: 3 });
 });
 
-it('a client of an older version gets no marker, and the node goes on where it has looked last', async () => {
+it('an older client gets no marker, and the node resumes where its last scan ended', async () => {
   for (const region of ['us', 'us', 'eu', 'us', 'eu']) await append([record(region)]);
   const answers = [];
   for (const offset of [0, 0, 0, 3, 3])
@@ -118,10 +118,10 @@ it('a client of an older version gets no marker, and the node goes on where it h
   expect(answers).toEqual([[], [], ['2:eu@1'], [], ['4:eu@1']]);
 });
 
-it('others have their turn while one large batch is looked through', async () => {
+it('filtering a large batch yields to the event loop', async () => {
   await append(Array(40_000).fill(record('us', '')));
   let steps = 0;
-  // a millisecond passes at each look at the clock
+  // each clock reading advances time by one millisecond
   const from = connect({}, { clock: { ...systemClock, monotonic: () => steps++ } });
   const seen = new Set();
   let look = setImmediate(function again() {
@@ -133,7 +133,7 @@ it('others have their turn while one large batch is looked through', async () =>
   expect(seen.size).toBeGreaterThan(50);
 });
 
-it('has an id of its own that ends with its topic, and that a node which has not given it asks the others for', async () => {
+it('a filtered topic has its own id, valid until its topic is deleted, which other nodes resolve by asking their peers', async () => {
   await append([record('us'), record('eu')]);
   const { topicId, name, partitions } = await metadata(EU);
   expect([name, partitions]).toEqual([EU, (await metadata('t')).partitions]);
@@ -166,7 +166,7 @@ it('has an id of its own that ends with its topic, and that a node which has not
   await nodes.close();
 });
 
-it('is not written, created, deleted or listed, and a real topic of its name comes first', async () => {
+it('a filtered topic cannot be written, created, deleted or listed, and a real topic of that name takes precedence', async () => {
   const words = 't__where__region__is__eu';
   const { topicId } = await metadata(EU);
   for (const [version, request] of [
@@ -196,7 +196,7 @@ it('needs the permission of its topic, by name and by id', async () => {
   expect((await fetched(EU, 0, { from: only })).errorCode).toBe(ERRORS.NONE);
 });
 
-it('a group has offsets of its own for each filter, which an operator sees with their lag and can reset', async () => {
+it('a group has separate offsets for each filter, which an operator can see with their lag and reset', async () => {
   await append(Array(9).fill(record('eu')));
   const names = ['t', EU, 't__where__region__is__us'];
   const topics = names.map((name, at) => ({

@@ -17,7 +17,7 @@ test.each([
     3,
     { topic: 't', partitions: [{ partition: 0, currentLeaderEpoch: -1, leaderEpoch: 1 }] },
   ],
-])('a former owner that has not heard yet tells no end in %s', async (_, key, version, asked) => {
+])('a former owner that is unaware of the takeover returns no end offset in %s', async (_, key, version, asked) => {
   const nodes = new Nodes();
   const watch = heldWatch(nodes.meta, OWNERS);
   const { storage } = await nodes.start(1, { meta: watch.meta, tuning: { maintenanceIntervalMs: 3_600_000 } });
@@ -43,7 +43,7 @@ test.each([
   expect(await code()).toBe(ERRORS.NOT_LEADER_OR_FOLLOWER);
 });
 
-test('one that cannot ask sends the client away, after one wait for the whole request', async () => {
+test('an owner that cannot confirm its ownership fails with NOT_OWNER, after one wait for the whole request', async () => {
   const timer = vi.fn((_, run) => systemClock.timer(0, run));
   const offsetsOf = confirmedOffsets({ services: { clock: { timer } } });
   const shard = { offsets: async () => ({}), confirm: () => new Promise(() => {}) };

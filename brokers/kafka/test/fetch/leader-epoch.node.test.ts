@@ -199,7 +199,7 @@ async function write(storage: Storage): Promise<number> {
   return (await shard.offsets()).epoch;
 }
 
-/** Asks one node about partition 0 of `t`. */
+/** Queries one node about partition 0 of `t`. */
 class Client {
   readonly storage: Storage;
   readonly id: number;
@@ -256,7 +256,7 @@ class SingleNode {
   }
 }
 
-/** They keep their own rows apart, since a snapshot is restored only into an empty Meta. */
+/** The engines use a separate Meta for their own rows, because a snapshot is restored only into an empty Meta. */
 async function lastingEngines(...names: string[]): Promise<Map<string, EngineInstance>> {
   const meta = new MemoryMeta();
   const engine = lastingMemory({ durability: 'object-store', placement: 'cluster' });

@@ -24,7 +24,7 @@ describe('ListOffsets', () => {
     expect(await offsets(6000)).toMatchObject({ errorCode: 0, offset: -1, timestamp: -1 });
   });
 
-  it('knows the names of places from the version on that has them', async () => {
+  it('accepts each special timestamp only from the version that introduced it', async () => {
     const unsupported = { errorCode: ERRORS.UNSUPPORTED_VERSION };
     expect(await offsets(-9)).toMatchObject(unsupported);
     expect(await offsets(-3, [], 5)).toMatchObject(unsupported);
@@ -41,7 +41,7 @@ describe('ListOffsets', () => {
     expect(await offsets(-3, [])).toMatchObject({ errorCode: 0, offset: -1, timestamp: -1 });
   });
 
-  it('finds nothing at the end of time, which some clients ask for as the largest int64', async () => {
+  it('finds nothing for the largest int64 timestamp, which some clients send', async () => {
     const client = new CoreClient();
     const topic = await client.storage.createTopic('t');
     await client.storage.shard(topic, 0).append([makeBatch()]);

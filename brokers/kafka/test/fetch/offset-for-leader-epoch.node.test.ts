@@ -11,7 +11,7 @@ const UNDEFINED = { errorCode: 0, leaderEpoch: -1, endOffset: -1 };
 let storage: Storage;
 let client: CoreClient<Storage>;
 
-/** Epochs 1 and 4, of two records each: nobody wrote in 2 and 3. */
+/** Creates epochs 1 and 4 with two records each. Epochs 2 and 3 have no writes. */
 beforeEach(async () => {
   const first = await openNode();
   await first.storage.createTopic('t');
@@ -41,24 +41,24 @@ async function endOf(leaderEpoch: number, version = 4): Promise<Message | undefi
 }
 
 describe('OffsetForLeaderEpoch', () => {
-  it('tells where an epoch ended, for one in which nobody wrote where the one before it did', async () => {
+  it('returns the end of an epoch, or of the previous one if it had no writes', async () => {
     expect(await endOf(1)).toMatchObject({ leaderEpoch: 1, endOffset: 2 });
     expect(await endOf(2)).toMatchObject({ leaderEpoch: 1, endOffset: 2 });
     expect(await endOf(3)).toMatchObject({ leaderEpoch: 1, endOffset: 2 });
     expect(await endOf(4)).toMatchObject({ leaderEpoch: 4, endOffset: 4 });
   });
 
-  it('knows nothing of an epoch that never was', async () => {
+  it('returns -1 for an epoch that never existed', async () => {
     expect(await endOf(5)).toMatchObject(UNDEFINED);
     expect(await endOf(2 ** 31 - 1)).toMatchObject(UNDEFINED);
     expect(await endOf(-1)).toMatchObject(UNDEFINED);
   });
 
-  it('ends one that is older than the log where the log begins', async () => {
+  it('returns the log start for an epoch older than the log', async () => {
     expect(await endOf(0)).toMatchObject({ leaderEpoch: 0, endOffset: 0 });
   });
 
-  it('refuses a partition that is not there, and a client that knows another leader', async () => {
+  it('refuses an unknown partition and a stale leader epoch', async () => {
     const partitions = [
       { partition: 3, leaderEpoch: 1 },
       { partition: 0, leaderEpoch: 1, currentLeaderEpoch: 2 },

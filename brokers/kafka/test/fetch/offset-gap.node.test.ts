@@ -8,7 +8,7 @@ import { fetchOne } from '../support/requests.ts';
 const FETCH = 1;
 
 test('a consumer gets past an offset gap at the end of the log', async () => {
-  // an open segment goes with the memory of its node, and a segment that is left stands before it
+  // the open segment is lost with its node's memory, while the segment before it survives
   const meta = new MemoryMeta();
   const kept = await openMemoryInstance('kept', meta);
   const engines = async () =>
@@ -35,6 +35,6 @@ test('a consumer gets past an offset gap at the end of the log', async () => {
     expect(highWatermark).toBeGreaterThan(2);
     expect(nextOffset(readHeader(records))).toBe(highWatermark);
   }
-  // it would hand the marker to its application
+  // a client of this version would pass the marker to its application
   expect(await fetched(10)).toMatchObject({ errorCode: 0, records: Buffer.alloc(0) });
 });

@@ -10,7 +10,7 @@ import { fetchOne } from '../support/requests.ts';
 
 const BATCHES = 12;
 const BATCH = makeBatch({ payload: 1000 });
-/** Three of them in an answer. */
+/** Three batches fit in one response. */
 const ASKED = { partitionMaxBytes: 3500 };
 
 let storage: Storage;
@@ -36,7 +36,7 @@ async function fetched(offset: number): Promise<Message & { records: Buffer }> {
   return responses[0]?.partitions[0] ?? { records: Buffer.of() };
 }
 
-it('what a consumer asks for next is read before it asks, and says where the log ends now', async () => {
+it('the next fetch is read ahead, and still returns the current high watermark', async () => {
   const read = vi.spyOn(shard, 'read');
   const offsets: number[] = [];
   const asked: number[] = [];
@@ -48,18 +48,18 @@ it('what a consumer asks for next is read before it asks, and says where the log
     await shard.append([Buffer.from(BATCH)]);
   }
   expect(offsets).toEqual(offsets.map((_, i) => i));
-  // each was read once: the first when it was asked for, the others, and one more, ahead
+  // each offset was read once: the first on request, the others and one extra by read-ahead
   expect(read.mock.calls.map(([from]) => from)).toEqual([...asked, offsets.length]);
 });
 
-it('what was deleted after it was read ahead is not given out', async () => {
+it('records deleted after being read ahead are not returned', async () => {
   await fetched(0);
   await settled();
   await shard.trim(6);
   expect(await fetched(3)).toMatchObject({ errorCode: ERRORS.OFFSET_OUT_OF_RANGE, logStartOffset: 6 });
 });
 
-it('no more than 16 MiB are read ahead, and what nobody asks for is dropped after a second', async () => {
+it('read-ahead is limited to 16 MiB, and unused data is dropped after a second', async () => {
   const clock = new VirtualClock();
   const ahead = new FetchReadAhead(clock);
   const read = vi.spyOn(shard, 'read');

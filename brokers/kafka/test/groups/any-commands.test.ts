@@ -8,10 +8,10 @@ import { DEFAULT_SETTINGS } from '../../src/settings.ts';
 import { speaks, storedIn } from './group-script.ts';
 
 const group = fc.constantFrom('g', 'g', 'h');
-/** One of those that the group knows by then, by number; nobody else. */
+/** An index into the members that the group knows at that point. Any other index means no member. */
 const memberId = fc.constantFrom(0, 1, 1, 1, 2, 2, 3, 9);
 const instanceId = fc.constantFrom(null, null, null, 'A', 'B');
-/** How far from that of the group. */
+/** The difference from the group's current generation. */
 const generation = fc.constantFrom(0, 0, 0, 0, -1);
 const protocols = fc.constantFrom(speaks('range'), speaks('range'), speaks('range', 'sticky'), []);
 const position = { topicId: fc.constantFrom('t', 'u'), partition: fc.nat(2) };
@@ -52,7 +52,7 @@ const commit = fc.record({
 });
 const leaving = fc.array(fc.record({ memberId, instanceId }), { maxLength: 2 });
 const topics = fc.constant({ nameOf: (id: string) => (id === 't' ? 't' : undefined) });
-/** Everything but who asks. */
+/** Any command, without its reply target. */
 const command = fc.oneof(
   { weight: 6, arbitrary: join },
   { weight: 4, arbitrary: sync },
@@ -77,7 +77,7 @@ const happening = fc.oneof(
   { weight: 1, arbitrary: fc.record({ type: fc.constant('owner') }) },
 );
 
-it('whatever is asked, in any order: each request has one answer, and the log holds all that is stored', () => {
+it('for any command sequence, each request gets one response and the log holds all stored state', () => {
   fc.assert(
     fc.property(
       fc.array(happening, { minLength: 40, maxLength: 80 }),
@@ -88,7 +88,7 @@ it('whatever is asked, in any order: each request has one answer, and the log ho
         let state = machine.create();
         let now = 1_000_000;
         let fresh = 0;
-        /** Requests that have no answer yet, by which command. */
+        /** Unanswered requests and their commands. */
         const asked = new Map<Reply<never>, GroupCommand>();
         const replay = () => {
           const read = machine.create();

@@ -9,7 +9,7 @@ import { churn } from './churn.ts';
 const COMMIT_RETRIED_AFTER_JOIN = 621_321_435;
 
 it.each([...new Set([seed, COMMIT_RETRIED_AFTER_JOIN])])(
-  '1,000 members in 200 groups come and go: each rebalance ends, no partition has two readers, no offset goes back (seed %i)',
+  '1,000 members churn in 200 groups: each rebalance ends, no partition has two readers, no offset regresses (seed %i)',
   (one) => {
     const report = churn({ seed: one, members: 1000, groups: 200, forMs: 60_000 });
     expect(report.problems.slice(0, 10)).toEqual([]);

@@ -1,7 +1,7 @@
 /**
- * Members that come, crash, leave, come back and dawdle, on a clock of their own: the machine of groups behind a host
- * that takes a moment to make things durable and is now and then replaced by another. What clients may rely on is
- * checked all the while.
+ * Simulates members that join, crash, leave, rejoin and respond slowly, on a virtual clock. The group state machine
+ * runs behind a host that takes a moment to make records durable and is occasionally replaced. The guarantees that
+ * clients rely on are checked throughout.
  */
 import type { Step } from '@robustmq/broker-common';
 import { SeededRandom } from '@robustmq/core/testing';
@@ -22,7 +22,10 @@ export interface ChurnReport {
   readonly rebalances: number;
   readonly commits: number;
   readonly owners: number;
-  /** From the last answer of a live member, or the time-out of a dead one, to the end of the rebalance it held up. */
+  /**
+   * The longest time from a live member's last response, or a dead member's timeout, to the end of the rebalance that
+   * it delayed.
+   */
   readonly longestEndMs: number;
   readonly problems: readonly string[];
 }
@@ -41,11 +44,11 @@ export function churn(options: { seed: number; members: number; groups: number; 
 }
 
 interface Watched {
-  /** Until when its rebalance may last, less the grace. */
+  /** The time by which its rebalance should end, excluding the grace period. */
   cause: number;
   isRebalancing: boolean;
   readonly clients: Set<Client>;
-  /** When the coordinator must have given up all members whose client is gone. */
+  /** The time by which the coordinator must have expired all members whose client is gone. */
   givenUpAt: number;
   readonly acknowledged: number[];
 }
@@ -64,10 +67,10 @@ class World implements ChurnReport {
   readonly #machine = groupMachine({ ...DEFAULT_SETTINGS, groupInitialRebalanceDelayMs: 500 });
   #state: Groups = this.#machine.create();
   readonly #log = new Map<string, Uint8Array>();
-  /** Not durable yet. */
+  /** Steps that are not durable yet. */
   #steps: Step<Out>[] = [];
   readonly #groups = new Map<string, Watched>();
-  /** Who had which partition, by group and generation. */
+  /** The owner of each partition, by group and generation. */
   readonly #owners = new Map<string, string>();
 
   constructor(seed: number) {
@@ -120,7 +123,7 @@ class World implements ChurnReport {
     return known;
   }
 
-  /** A member of that generation begins to read a partition. */
+  /** Records that a member of that generation starts reading a partition. */
   owns(group: string, generation: number, partition: number, who: string): void {
     const key = `${group} ${generation} ${partition}`;
     const other = this.#owners.get(key) ?? who;
@@ -128,7 +131,7 @@ class World implements ChurnReport {
     this.#owners.set(key, who);
   }
 
-  /** Everybody who lives is in, and every partition is read. */
+  /** Checks that every live client is a member and every partition is being read. */
   checkCalm(): void {
     for (const [id, { clients }] of this.#groups) {
       const group = this.#state.get(id);
@@ -145,7 +148,7 @@ class World implements ChurnReport {
     for (const id of group === undefined ? this.#groups.keys() : [group]) this.#watch(id);
     if (step.records.length + step.out.length === 0) return;
     this.#steps.push(step);
-    // the log takes what has come in one go
+    // the log writes all pending steps in one batch
     if (this.#steps.length === 1) this.after(1 + this.upTo(5), () => this.#durable());
   }
 
@@ -158,7 +161,7 @@ class World implements ChurnReport {
     for (const { to, answer } of steps.flatMap(({ out }) => out)) to.answered(answer);
   }
 
-  /** Another node takes over, with what had become durable; some of that was never answered. */
+  /** Another node takes over with the durable state, which includes some changes that were never acknowledged. */
   #changeOwner(): void {
     if (this.isCalm) return;
     const owed = this.#machine.owed(this.#state);
@@ -171,7 +174,7 @@ class World implements ChurnReport {
     this.#durable();
     this.#state = this.#replayed();
     this.#machine.loaded?.(this.#state, this.now);
-    // whoever died unnoticed has a whole session time-out again
+    // members that died unnoticed get a full session timeout again
     for (const [id, watched] of this.#groups) {
       watched.isRebalancing = false;
       const alive = new Set([...watched.clients].map(({ memberId }) => memberId));
@@ -189,7 +192,7 @@ class World implements ChurnReport {
     return state;
   }
 
-  /** What a replay gives is what is in memory. */
+  /** Checks that replaying the log gives the in-memory state. */
   #compare(): void {
     const [memory, replayed] = [this.#state, this.#replayed()].map(storedIn);
     if (memory !== replayed) this.problems.push(`at ${this.now} the state in memory is not the one in the log`);
@@ -210,7 +213,7 @@ class World implements ChurnReport {
   }
 }
 
-/** As much of a consumer as the coordinator can tell from a real one. */
+/** A simulated consumer that behaves like a real one from the coordinator's point of view. */
 class Client {
   isUp = false;
   partitions: number[] = [];
@@ -218,7 +221,7 @@ class Client {
   readonly #name: string;
   readonly #group: string;
   readonly #instanceId: string | null;
-  /** Counts its lives: what an earlier one asked for does not concern it. */
+  /** Counts restarts, so that responses to requests from an earlier run are ignored. */
   #life = 0;
   memberId = '';
   #generation = -1;
@@ -255,7 +258,7 @@ class Client {
       world.give({ type: 'leave', group: this.#group, members, to: NOBODY });
     } else {
       watched.givenUpAt = world.now + SESSION_MS;
-      // a process that ends closes its sockets, a machine without power does not
+      // a process that exits closes its sockets; a machine that loses power does not
       if (this.#waiting !== undefined && world.chance(0.7))
         world.give({ type: 'hangUp', group: this.#group, to: this.#waiting });
     }
@@ -358,7 +361,7 @@ class Client {
         (error) => {
           if (joins !== this.#joins) return;
           if (error === 'NONE') this.#beat();
-          // it has some records left to finish
+          // it still has records to process
           else this.#later(this.#world.upTo(this.#world.chance(0.1) ? 5000 : 100), () => this.#again(error));
         },
       );
@@ -391,7 +394,7 @@ class Client {
     return { memberId: this.memberId, generation: this.#generation, instanceId: this.#instanceId };
   }
 
-  /** What every client does about these errors. */
+  /** Handles these errors as real clients do. */
   #again(error: ErrorName): void {
     this.#generation = -1;
     if (error === 'UNKNOWN_MEMBER_ID') this.memberId = '';
@@ -399,7 +402,7 @@ class Client {
     this.#join();
   }
 
-  /** A live member has done its part. */
+  /** Records that a live member has responded. */
   #said(): void {
     const watched = this.#world.group(this.#group);
     watched.cause = Math.max(watched.cause, this.#world.now);
@@ -426,7 +429,7 @@ class Client {
         run();
         return;
       }
-      // nobody is there to hear it: the coordinator learns that by the time-out
+      // the client is gone, which the coordinator detects through the session timeout
       this.#world.group(this.#group).givenUpAt = this.#world.now + SESSION_MS;
     };
     const to: Reply<A> = {

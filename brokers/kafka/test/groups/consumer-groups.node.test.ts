@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { RawClient } from '../support/raw-client.ts';
 import { type RunningBroker, runBrokerOver, STORAGES } from '../support/run-broker.ts';
 
-describe.each(STORAGES)('groups as those who run the node see them, over $over', ({ open }) => {
+describe.each(STORAGES)('the operator view of groups, over $over', ({ open }) => {
   let running: RunningBroker<StorageAdapter>;
   let kafka: Kafka;
   let groups: ConsumerGroups;
@@ -16,12 +16,12 @@ describe.each(STORAGES)('groups as those who run the node see them, over $over',
   });
   afterAll(() => running.broker.close());
 
-  it('there are none before the first one', async () => {
+  it('no groups exist initially', async () => {
     expect(await groups.list()).toEqual([]);
     await expect(groups.describe('nobody')).rejects.toMatchObject({ code: 'GROUP_UNKNOWN' });
   });
 
-  it('a group shows who reads what and how far, and can be moved and deleted once its members are gone', async () => {
+  it('a group shows its assignments and offsets, and can be reset and deleted once it is empty', async () => {
     await running.storage.createTopic('watched', { overrides: { shards: 2 } });
     const producer = kafka.producer();
     await producer.connect();
@@ -66,7 +66,7 @@ describe.each(STORAGES)('groups as those who run the node see them, over $over',
     await expect(groups.delete('readers')).rejects.toMatchObject({ code: 'GROUP_UNKNOWN' });
   });
 
-  it('a group moves in all partitions of a wide topic at once', async () => {
+  it('a group is reset in all partitions of a large topic at once', async () => {
     const shards = 5000;
     await running.storage.createTopic('wide', { overrides: { shards } });
     const groupId = 'g'.repeat(400);

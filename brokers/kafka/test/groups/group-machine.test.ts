@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { GroupScript, speaks, subscription } from './group-script.ts';
 
-/** Two members, `a` leading, in generation 2. */
+/** Creates a group of two members in generation 2, with `a` as leader. */
 function pair(): GroupScript {
   const group = new GroupScript();
   group.join('a');
@@ -15,7 +15,7 @@ function pair(): GroupScript {
 }
 
 describe('a rebalance', () => {
-  it('brings all members into one generation, and tells each its share when the leader has decided', () => {
+  it('brings all members into one generation, and sends each its assignment once the leader has synced', () => {
     const group = new GroupScript();
     group.join('a');
     expect(group.heard()).toEqual(['a: joined 1, range, leads a']);
@@ -32,7 +32,7 @@ describe('a rebalance', () => {
     expect(group.heard()).toEqual(['a: gets 0', 'b: gets 1']);
   });
 
-  it('of an empty group waits for others, and again as long as more come', () => {
+  it('of an empty group waits for more members, and extends the wait while they keep joining', () => {
     const group = new GroupScript({ groupInitialRebalanceDelayMs: 500 });
     group.join('a');
     group.pass(400);
@@ -43,7 +43,7 @@ describe('a rebalance', () => {
     expect(group.heard()).toEqual(['a: joined 1, range, leads a b', 'b: joined 1, range']);
   });
 
-  it('goes on without members that do not join in time', () => {
+  it('continues without members that do not join in time', () => {
     const group = pair();
     group.join('c');
     for (let i = 0; i < 10; i++) {
@@ -65,7 +65,7 @@ describe('a rebalance', () => {
     expect(group.heard()).toEqual(['a: joined 3, range, leads a']);
   });
 
-  it('begins anew when the leader dies before it has decided', () => {
+  it('restarts when the leader dies before sending the assignments', () => {
     const group = pair();
     group.join('b', { memberId: 'b', protocols: speaks('range', 'sticky') });
     group.join('a', { memberId: 'a' });
@@ -77,7 +77,7 @@ describe('a rebalance', () => {
     expect(group.heard()).toEqual(['b: joined 4, range, leads b']);
   });
 
-  it('leaves out a member that lives and never asks for its share', () => {
+  it('removes a member that heartbeats but never syncs', () => {
     const group = pair();
     group.join('b', { memberId: 'b', protocols: speaks('range', 'sticky') });
     group.join('a', { memberId: 'a' });
@@ -90,7 +90,7 @@ describe('a rebalance', () => {
     expect(group.heard().slice(-2)).toEqual(['a: REBALANCE_IN_PROGRESS', 'b: UNKNOWN_MEMBER_ID']);
   });
 
-  it('is what a leader brings about by joining again, and a follower only with something new', () => {
+  it('is triggered by any rejoin of the leader, but by a follower only if its protocols changed', () => {
     const group = pair();
     group.join('b', { memberId: 'b' });
     expect(group.heard()).toEqual(['b: joined 2, range']);
@@ -101,8 +101,8 @@ describe('a rebalance', () => {
     expect(group.heard()).toEqual(['b: REBALANCE_IN_PROGRESS']);
   });
 
-  it('in which shares take more bytes than can be stored at once gives out none', () => {
-    // fewer characters than that, but each of the ids takes three bytes
+  it('fails if the assignments are too large to store at once', () => {
+    // each character of the id takes three bytes, so bytes must be counted rather than characters
     for (const [bytes, told] of [
       [940_000, 'gets'],
       [960_000, 'UNKNOWN_SERVER_ERROR'],
@@ -115,7 +115,7 @@ describe('a rebalance', () => {
     }
   });
 
-  it('ends when the one it waits for leaves', () => {
+  it('completes when the member it waits for leaves', () => {
     const group = pair();
     group.join('a', { memberId: 'a' });
     group.leave('b');
@@ -123,8 +123,8 @@ describe('a rebalance', () => {
   });
 });
 
-describe('a client that is gone', () => {
-  it('before its first answer leaves no member behind', () => {
+describe('a client that disconnects', () => {
+  it('before its first response leaves no member behind', () => {
     const group = new GroupScript({ groupInitialRebalanceDelayMs: 500 });
     const to = group.join('a');
     group.join('b');
@@ -133,7 +133,7 @@ describe('a client that is gone', () => {
     expect(group.heard()).toEqual(['b: joined 1, range, leads b']);
   });
 
-  it('while it waits for the others has its session time-out from then on', () => {
+  it('while waiting for the others starts its session timeout at that point', () => {
     const group = pair();
     const to = group.join('a', { memberId: 'a' });
     group.run({ type: 'hangUp', group: 'g', to });
@@ -147,7 +147,7 @@ describe('a client that is gone', () => {
 });
 
 describe('protocols', () => {
-  it('are chosen by vote among those that all members speak', () => {
+  it('are chosen by vote among those that all members support', () => {
     const group = new GroupScript({ groupInitialRebalanceDelayMs: 500 });
     group.join('a', { protocols: speaks('range', 'sticky', 'rr') });
     group.join('b', { protocols: speaks('sticky', 'rr') });
@@ -158,7 +158,7 @@ describe('protocols', () => {
     expect(group.heard()[0]).toEqual('a: joined 1, sticky, leads a b c');
   });
 
-  it('of another type are refused while there are members, and welcome after that', () => {
+  it('of another type are refused while there are members, and accepted afterwards', () => {
     const group = new GroupScript();
     group.join('a');
     group.join('w', { protocolType: 'connect' });
@@ -174,7 +174,7 @@ describe('protocols', () => {
 });
 
 describe('member ids', () => {
-  it('are given out first to clients that can take them, and are good until the session time-out', () => {
+  it('are issued before the join to clients that support it, and are valid until the session timeout', () => {
     const group = new GroupScript();
     group.join('a', { takesIdFirst: true });
     group.join('a', { takesIdFirst: true, memberId: 'a' });
@@ -187,7 +187,7 @@ describe('member ids', () => {
     ]);
   });
 
-  it('are refused when there is no room, and the places go to those who come back first', () => {
+  it('are refused when the group is full, and the first members to rejoin get the slots', () => {
     const group = new GroupScript({ groupMaxMembers: 2 });
     group.join('a');
     group.join('b');
@@ -212,7 +212,7 @@ describe('a static member', () => {
     return group;
   }
 
-  it('comes back to what it had without a rebalance, and fences the one it was', () => {
+  it('regains its assignment without a rebalance, and fences its previous member id', () => {
     const group = statics();
     group.join('b2', { instanceId: 'B' });
     group.sync('b2', {}, { instanceId: 'B' });
@@ -224,14 +224,14 @@ describe('a static member', () => {
     ]);
   });
 
-  it('that led is told so only when it can skip the assignment', () => {
+  it('that was leader is told so only if it can skip the assignment', () => {
     const group = statics();
     group.join('a2', { instanceId: 'A' });
     group.join('a3', { instanceId: 'A', canSkipAssignment: true });
     expect(group.heard()).toEqual(['a2: joined 1, range', 'a3: joined 1, range, leads b a3, nothing to assign']);
   });
 
-  it('that wants other topics now brings about a rebalance', () => {
+  it('that changes its subscription triggers a rebalance', () => {
     const group = statics();
     group.join('b2', { instanceId: 'B', protocols: [{ name: 'range', metadata: subscription('t', 'u') }] });
     group.beat('a');
@@ -249,7 +249,7 @@ describe('a static member', () => {
 });
 
 describe('committed offsets', () => {
-  it('come from members of the generation, or from anybody while there are none', () => {
+  it('are accepted from members of the generation, or from anyone while the group is empty', () => {
     const group = pair();
     group.commit(1, { by: 'b' });
     group.commit(2);
@@ -271,7 +271,7 @@ describe('committed offsets', () => {
     expect(group.committed()).toEqual(['t/0 6']);
   });
 
-  it('keep their text as it was, up to its limit', () => {
+  it('keep their metadata unchanged, up to its size limit', () => {
     const group = new GroupScript({ offsetMetadataMaxBytes: 5 });
     group.commit(1, { metadata: 'é"\u0000x' });
     group.commit(2, { metadata: 'longer' });
@@ -280,7 +280,7 @@ describe('committed offsets', () => {
     expect(group.committed()).toEqual(['t/0 1 é"\u0000x']);
   });
 
-  it('stay for the retention after the last member has left, and the group goes with them', () => {
+  it('are retained for the retention period after the last member leaves, then deleted with the group', () => {
     const group = new GroupScript({ offsetsRetentionMs: 3_600_000 });
     group.join('a', { sessionTimeoutMs: 1_800_000 });
     group.sync('a');
@@ -309,7 +309,7 @@ describe('committed offsets', () => {
     expect([group.committed(), group.state.get('g')?.phase]).toEqual([[], 'Empty']);
   });
 
-  it('go sooner when an old client says so', () => {
+  it('expire sooner if an old client sets a retention time', () => {
     const group = new GroupScript();
     group.commit(1, { retentionMs: 1000 });
     group.pass(1000);
@@ -317,7 +317,7 @@ describe('committed offsets', () => {
     expect(group.committed()).toEqual([]);
   });
 
-  it('of a deleted topic go when it was missing for a whole round', () => {
+  it('of a deleted topic are removed once it has been missing for a full cleanup round', () => {
     const group = new GroupScript();
     group.commit(1, { topic: 't' });
     group.commit(2, { topic: 'u' });
@@ -327,7 +327,7 @@ describe('committed offsets', () => {
     expect(group.committed()).toEqual(['t/0 1']);
   });
 
-  it('of topics that a living group reads no more go after the retention', () => {
+  it('of topics that an active group no longer reads expire after the retention period', () => {
     const group = new GroupScript({ offsetsRetentionMs: 5000 });
     group.join('a');
     group.sync('a');
@@ -339,8 +339,8 @@ describe('committed offsets', () => {
   });
 });
 
-describe('another owner', () => {
-  it('knows members and their shares, and gives them a whole session time-out', () => {
+describe('a new owner', () => {
+  it('restores members and their assignments, and gives them a full session timeout', () => {
     const group = pair();
     group.pass(9000);
     group.changeOwner();
@@ -355,7 +355,7 @@ describe('another owner', () => {
     expect(group.heard()).toEqual(['a: fine', 'a: REBALANCE_IN_PROGRESS']);
   });
 
-  it('knows nothing of a rebalance that was going on: its members join anew', () => {
+  it('does not restore a rebalance in progress, so its members rejoin', () => {
     const group = pair();
     group.join('b', { memberId: 'b', protocols: speaks('range', 'sticky') });
     group.join('a', { memberId: 'a' });
@@ -365,14 +365,14 @@ describe('another owner', () => {
     expect(group.heard()).toEqual(['a: ILLEGAL_GENERATION']);
   });
 
-  it('knows a static member under its newest id, also when that came in the middle of a rebalance', () => {
+  it('restores a static member under its newest id, even if that was issued during a rebalance', () => {
     const group = new GroupScript();
     group.join('a', { instanceId: 'A' });
     group.sync('a', { a: '01' });
     group.join('b');
     group.pass(10_000);
     group.heard();
-    // its program was down for longer than its session, and b has not been given anything yet
+    // its process was down for longer than its session, and b has no assignment yet
     group.join('a2', { instanceId: 'A' });
     group.join('b', { memberId: 'b' });
     group.changeOwner();
@@ -388,7 +388,7 @@ describe('another owner', () => {
     ]);
   });
 
-  it('hands all who wait back to the host, which tells them', () => {
+  it('returns all waiting requests to the host, which notifies them', () => {
     const group = pair();
     const joining = group.join('a', { memberId: 'a' });
     expect(group.machine.owed(group.state).map(({ to }) => to)).toEqual([joining]);

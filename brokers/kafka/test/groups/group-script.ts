@@ -7,7 +7,7 @@ import type { JoinAnswer, SyncAnswer } from '../../src/groups/members.ts';
 import type { Out, Reply } from '../../src/groups/step-context.ts';
 import { DEFAULT_SETTINGS, type KafkaSettings } from '../../src/settings.ts';
 
-/** The smallest host there is: records are durable at once, answers are lines of a transcript. */
+/** A minimal host: records are durable immediately, and responses become lines of a transcript. */
 export class GroupScript {
   now = 1_000_000;
   /** The newest record of each key, as compaction leaves them. */
@@ -22,14 +22,17 @@ export class GroupScript {
     this.state = this.machine.create();
   }
 
-  /** What was answered since the last call. */
+  /** Returns the responses since the last call. */
   heard(): string[] {
     const lines = this.#heard;
     this.#heard = [];
     return lines;
   }
 
-  /** Commands of a member are named by it: `a` joins with no id, is given the id `a`, and is `a` in the transcript. */
+  /**
+   * Members are identified by `name`: `a` joins without an id, is assigned the id `a`, and appears as `a` in the
+   * transcript.
+   */
   join(name: string, options: Partial<JoinCommand> = {}): Reply<JoinAnswer> {
     const to = this.#reply<JoinAnswer>((answer) => {
       this.#generations.set(answer.memberId, answer.generation);
@@ -58,7 +61,7 @@ export class GroupScript {
     return to;
   }
 
-  /** `shares` as the leader gives them out: `{ a: '0', b: '1' }`. */
+  /** `shares` are the leader's assignments, such as `{ a: '0', b: '1' }`. */
   sync(name: string, shares: Record<string, string> = {}, options: object = {}): void {
     const assignments = new Map(Object.entries(shares).map(([id, share]) => [id, Buffer.from(share)]));
     const to = this.#reply<SyncAnswer>(({ error, assignment }) =>
@@ -95,7 +98,7 @@ export class GroupScript {
     this.run({ type: 'leave', group: 'g', members: [{ memberId: name, instanceId: null }], to });
   }
 
-  /** An offset of partition 0 of a topic, by a member or by nobody. */
+  /** Commits an offset for partition 0 of a topic, as member `by` or without membership. */
   commit(offset: number, { by = '', group = 'g', topic = 't', metadata = '', retentionMs = -1 } = {}): void {
     const to = this.#reply<readonly ErrorName[]>((errors) => `commit ${offset}: ${errors.join()}`);
     const offsets = [{ topicId: topic, partition: 0, offset, leaderEpoch: 3, metadata }];
@@ -109,7 +112,7 @@ export class GroupScript {
     );
   }
 
-  /** A whole round, for topics that exist. */
+  /** Runs a full cleanup round. `topics` are the topics that exist. */
   tidy(...topics: string[]): void {
     let isOver = false;
     const to: Reply<boolean> = {
@@ -126,7 +129,7 @@ export class GroupScript {
     this.#take(this.machine.handle(this.state, command, this.now));
   }
 
-  /** Time passes, with everything that falls due meanwhile. */
+  /** Advances time, running everything that becomes due. */
   pass(ms: number): void {
     const until = this.now + ms;
     while (this.machine.due(this.state) <= until) {
@@ -136,7 +139,7 @@ export class GroupScript {
     this.now = until;
   }
 
-  /** The node that answered is gone, another reads the log. Whoever waited hears nothing. */
+  /** Simulates a coordinator change: a new node replays the log. Waiting requests get no response. */
   changeOwner(): void {
     this.state = this.replayed();
     this.machine.loaded?.(this.state, this.now);
@@ -176,7 +179,7 @@ export function speaks(...names: string[]): JoinCommand['protocols'] {
   return names.map((name) => ({ name, metadata: subscription('t') }));
 }
 
-/** What consumers tell of themselves: version 0, topics, no data of their own. */
+/** Encodes a consumer subscription: version 0, the topics, and no user data. */
 export function subscription(...topics: string[]): Buffer {
   const count = Buffer.from([0, 0, 0, 0, 0, topics.length]);
   return Buffer.concat([
@@ -186,7 +189,7 @@ export function subscription(...topics: string[]): Buffer {
   ]);
 }
 
-/** What is in the log of it, in an order of its own. */
+/** Serializes the stored part of the state in a canonical order. */
 export function storedIn(groups: Groups): string {
   const all = [...groups].map(({ id, storedHead, storedMembers, offsets }) => ({
     id,

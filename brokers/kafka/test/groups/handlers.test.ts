@@ -48,7 +48,7 @@ async function clientWith(
   return client;
 }
 
-describe('what old and new clients ask in their own way', () => {
+describe('request variants of old and new clients', () => {
   it('a group works in the lowest version of each request', async () => {
     const client = await clientWith({ t: 1 });
     const ask = (name: keyof typeof KEYS, message: Message): Promise<Message> => client.call(KEYS[name], 0, message);
@@ -64,7 +64,7 @@ describe('what old and new clients ask in their own way', () => {
     expect(await ask('DescribeGroups', { groups: ['g'] })).toMatchObject({
       groups: [{ errorCode: 0, groupState: 'Stable', protocolData: 'range', members: [{ memberId: joined.memberId }] }],
     });
-    // these versions cannot say who commits
+    // these versions cannot identify the committing member
     expect(await ask('OffsetCommit', committing('g', { t: [0] }))).toMatchObject({
       topics: [{ partitions: [{ errorCode: ERRORS.UNKNOWN_MEMBER_ID }] }],
     });
@@ -79,7 +79,7 @@ describe('what old and new clients ask in their own way', () => {
     expect(await ask('DeleteGroups', { groupsNames: ['g'] })).toMatchObject({ results: [{ errorCode: 0 }] });
   });
 
-  it('one request asks for several coordinators, offsets of several groups, or names several who leave', async () => {
+  it('one request can cover several coordinators, the offsets of several groups, or several leaving members', async () => {
     const client = await clientWith({ t: 2 });
     await client.call(KEYS.OffsetCommit, 8, committing('g', { t: [0, 1] }));
     const found = await client.call(KEYS.FindCoordinator, 4, { keyType: 0, coordinatorKeys: ['g', 'h'] });
@@ -125,7 +125,7 @@ describe('what old and new clients ask in their own way', () => {
 });
 
 describe('offsets', () => {
-  it('belong to a topic, not to its name: one that is made anew has none', async () => {
+  it('belong to a topic id, so a recreated topic has none', async () => {
     const client = await clientWith({ t: 1 });
     const fetch = () => client.call(KEYS.OffsetFetch, 7, { groupId: 'g', topics: null });
     await client.call(KEYS.OffsetCommit, 7, committing('g', { t: [0] }));
@@ -154,10 +154,10 @@ describe('offsets', () => {
   });
 });
 
-describe('who may not', () => {
+describe('an unauthorized client', () => {
   const { GROUP_AUTHORIZATION_FAILED: noGroup, TOPIC_AUTHORIZATION_FAILED: noTopic } = ERRORS;
 
-  it('is told so by every request about a group', async () => {
+  it('gets an authorization error from every group request', async () => {
     const client = await clientWith({ t: 1 }, { authorize: (_, __, { type }) => type !== 'group' });
     const ask = (name: keyof typeof KEYS, version: number, message: Message) =>
       client.call(KEYS[name], version, message);
@@ -176,7 +176,7 @@ describe('who may not', () => {
     expect(await ask('DeleteGroups', 0, { groupsNames: ['g'] })).toMatchObject({ results: [{ errorCode: noGroup }] });
   });
 
-  it('is told of topics one by one, and sees only groups that are open to it', async () => {
+  it('gets an error for each denied topic, and lists only groups that it may access', async () => {
     const hidden = ['secret'];
     const client = await clientWith(
       { t: 1, secret: 1 },
@@ -198,7 +198,7 @@ describe('who may not', () => {
 });
 
 describe('a connection', () => {
-  it('that ends while its JoinGroup waits takes its member along', async () => {
+  it('that closes while its JoinGroup waits removes its member', async () => {
     const client = await clientWith({}, { settings: { groupInitialRebalanceDelayMs: 500 } });
     client.send(KEYS.JoinGroup, 0, joining('g'));
     await settled();
@@ -208,7 +208,7 @@ describe('a connection', () => {
     expect(listed).toMatchObject([{ members: 0 }]);
   });
 
-  it('that is drained answers a JoinGroup that waits: its client looks for another coordinator', async () => {
+  it('that is drained answers a waiting JoinGroup with NOT_COORDINATOR', async () => {
     const client = await clientWith({}, { settings: { groupInitialRebalanceDelayMs: 500 } });
     client.send(KEYS.JoinGroup, 0, joining('g'));
     await settled();

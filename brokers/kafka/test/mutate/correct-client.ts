@@ -6,7 +6,7 @@ import { fetchOne, produceTo } from '../support/requests.ts';
 const TOPIC = 'correct';
 let uses = 0;
 
-/** A new topic, a record, and the same record back. */
+/** Creates a topic, produces a record and fetches it back. */
 export async function useTopics(client: CoreClient<never>): Promise<void> {
   const topic = { name: TOPIC, numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] };
   assert.partialDeepStrictEqual(await client.call(19, 4, { topics: [topic], timeoutMs: 5000 }), {
@@ -22,7 +22,7 @@ export async function useTopics(client: CoreClient<never>): Promise<void> {
   assert.partialDeepStrictEqual(fetched, { responses: [{ partitions: [{ errorCode: 0, highWatermark: 1 }] }] });
 }
 
-/** A member joins a new group, gets its part, and commits. */
+/** Joins a new group, receives an assignment and commits. */
 export async function useGroups(client: CoreClient<never>): Promise<void> {
   const groupId = `correct-${uses++}`;
   const protocols = [{ name: 'range', metadata: Buffer.alloc(4) }];

@@ -3,7 +3,7 @@ import type { Random } from '@robustmq/core';
 const NUMBERS = [0, 1, -1, -2, 0x7f, 0x7fff, 0x8000, 0x7fff_ffff, -0x8000_0000];
 const MAX_PIECE = 40;
 
-/** The bytes with one thing wrong: flipped, cut, repeated, longer, in another order, or with another number in them. */
+/** Applies one random mutation: flips a bit, or cuts, repeats, inserts, reorders or overwrites bytes. */
 export function damage(bytes: Buffer, random: Random): Buffer {
   const upTo = (limit: number): number => Math.floor(random.next() * limit);
   const at = upTo(bytes.length);

@@ -4,19 +4,23 @@ import { Identity } from '../../src/access/identity.ts';
 import { Connection, type ConnectionPort, type ConnectionServices } from '../../src/connection.ts';
 import { decodeAnswer, framed } from '../support/core-client.ts';
 
-/** Of a good request that goes behind each frame. */
+/** Correlation id of the valid probe request that follows each frame. */
 const PROBE = 0x5eed_5eed;
 const API_VERSIONS = framed(Buffer.from([0, 18, 0, 0, 0x5e, 0xed, 0x5e, 0xed, 0xff, 0xff]));
 /**
- * Fetch, JoinGroup, SyncGroup and ShareFetch wait for others: as long as the client says, which hangs up before that.
+ * Fetch, JoinGroup, SyncGroup and ShareFetch may wait for as long as the request specifies, so the client disconnects
+ * early.
  */
 const MAY_WAIT = [1, 11, 14, 78];
 const WAIT_MS = 20;
-/** On a busy machine time alone says nothing: so many looks, 10 ms apart, are ten seconds at least. */
+/**
+ * Hangs are measured in polls, because elapsed time is unreliable on a busy machine. At 10 ms apart, this is at least
+ * ten seconds.
+ */
 const HANG_LOOKS = 1000;
 const SHOWN_BYTES = 2000;
 
-/** A client's end of a connection that has no socket. */
+/** The client side of a connection without a socket. */
 export class Line implements ConnectionPort {
   readonly #services: ConnectionServices;
   readonly #logger: Logger;
@@ -38,13 +42,13 @@ export class Line implements ConnectionPort {
     });
   }
 
-  /** The frame that is worked on, for a report. */
+  /** Describes the current frame, for failure reports. */
   get told(): string {
     const hex = this.#frame.toString('hex', 0, SHOWN_BYTES);
     return `API ${this.#frame.readInt16BE(4)} version ${this.#frame.readInt16BE(6)}: ${hex}`;
   }
 
-  /** @returns whether the connection goes on, when the frame was answered or refused */
+  /** @returns whether the connection is still open after the frame was answered or refused */
   send(frame: Buffer, isWhole: boolean): Promise<boolean> {
     this.#frame = frame;
     this.#isWhole = isWhole;
@@ -56,7 +60,7 @@ export class Line implements ConnectionPort {
     });
   }
 
-  /** Called now and then: nothing may take forever. */
+  /** Called periodically to detect hangs. */
   look(): void {
     this.#looks++;
     const mayWait = !this.#isWhole || MAY_WAIT.includes(this.#frame.readInt16BE(4));
@@ -84,7 +88,7 @@ export class Line implements ConnectionPort {
     this.#done(false);
   }
 
-  /** Whatever was asked: the answer is one of the protocol's. */
+  /** Checks that the response is valid in the protocol, whatever the request was. */
   #read(answer: Buffer): void {
     const [apiKey, version] = [this.#frame.readInt16BE(4), this.#frame.readInt16BE(6)];
     const entry = this.#services.apis.get(apiKey);

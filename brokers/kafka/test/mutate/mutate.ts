@@ -1,7 +1,7 @@
 /**
- * Damaged requests, by seed, to the broker over core on the memory engine: straight into its connections, without
- * sockets. Behind each goes a good one: it is answered, or the connection ends. Frame N of a seed is always the same;
- * what the frames before it have left behind is not.
+ * Sends seeded, mutated requests directly to the broker's connections, without sockets, over core on the memory engine.
+ * A valid request follows each one, and must be answered unless the connection closes. Frame N of a seed is always the
+ * same, but the state left by earlier frames is not.
  */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -19,9 +19,9 @@ import { anyRequest, TOPICS } from './requests.ts';
 
 export interface MutateReport {
   readonly frames: number;
-  /** Frames after which their connection went on. */
+  /** Number of frames after which the connection stayed open. */
   readonly survived: number;
-  /** What is wrong, with the frame that was worked on. */
+  /** The failures, each with the frame that was being processed. */
   readonly faults: readonly string[];
   /** MiB in use after each round, when all topics and groups are deleted. */
   readonly heap: readonly number[];
@@ -30,12 +30,12 @@ export interface MutateReport {
 const AT_A_TIME = 32;
 const ROUND = 20_000;
 const LOOK_MS = 10;
-/** Of the processor's time. */
+/** Measured in CPU time. */
 const MAX_TURN_US = 2_000_000;
 const MAX_FAULTS = 20;
-/** Members that nobody hears of are gone soon, and so is what they wait for. */
+/** Short timeouts, so that silent members and their pending requests expire quickly. */
 const SETTINGS = { groupInitialRebalanceDelayMs: 0, groupMinSessionTimeoutMs: 1, groupMaxSessionTimeoutMs: 100 };
-/** What is kept for a while has then been kept that long. */
+/** After this many rounds, temporarily retained data has reached a steady state. */
 const WARM_ROUNDS = 10;
 const GROWTH_MIB = 20;
 
@@ -77,7 +77,7 @@ class Run implements MutateReport {
     await this.#close();
   }
 
-  /** Frames up to `end`, and then a client that does everything right. */
+  /** Sends frames up to `end`, then checks the broker with a valid client. */
   async round(start: number, end: number): Promise<void> {
     const ids: string[] = [];
     for (const name of TOPICS) ids.push((await this.#storage.createTopic(name, { overrides: { shards: 3 } })).id);
@@ -98,14 +98,14 @@ class Run implements MutateReport {
         const { apiKey, version, message } = anyRequest(random, random.next() < 0.5 ? 0 : random.next() / 4, ids);
         const good = this.#client.frame(apiKey, version, message);
         const wrongs = Math.floor(random.next() * 3);
-        // now and then the size in front is wrong, too
+        // occasionally the size prefix is mutated too
         const isWhole = random.next() > 0.02;
         let frame = isWhole ? good.subarray(4) : good;
         for (let i = 0; i < wrongs; i++) frame = damage(frame, random);
         if (!line?.isOpen) line = this.#connect();
         if (await line.send(isWhole ? framed(frame) : frame, isWhole)) this.survived++;
         this.frames++;
-        // as from a socket, the next one comes in another turn of the event loop
+        // as with a socket, the next frame arrives in a later event loop iteration
         await settled();
       }
       line?.hangUp();
@@ -127,7 +127,7 @@ class Run implements MutateReport {
 
   async #check(when: string): Promise<void> {
     const client = this.#client;
-    // the last members and waits
+    // let the remaining members and waits expire
     await sleep(3 * SETTINGS.groupMaxSessionTimeoutMs);
     const { memory, output } = client.services;
     try {
@@ -146,7 +146,7 @@ class Run implements MutateReport {
     if (now > before + GROWTH_MIB) this.#fault(`the heap has grown from ${before} to ${now} MiB`, when);
   }
 
-  /** What a broker logs as an error is one of its own. */
+  /** Returns a logger that records every logged error as a broker fault. */
   #faultsOf(told: () => string): Logger {
     const fault = (fields: object): void => this.#fault('err' in fields ? fields.err : fields, told());
     return { debug: () => {}, info: () => {}, warn: () => {}, error: fault, child: () => this.#faultsOf(told) };

@@ -31,8 +31,8 @@ const BATCHES = [
 ];
 
 /**
- * What clients put into a field, by its name, or by that of its list or its API and its own. What is not here is a
- * small number, or some text.
+ * Typical values by field name, optionally qualified by the name of its list or API. Other fields get a small number or
+ * a placeholder string.
  */
 const USUAL: Readonly<Record<string, readonly unknown[]>> = {
   name: TOPICS,
@@ -85,7 +85,7 @@ const USUAL: Readonly<Record<string, readonly unknown[]>> = {
   replicaId: [-1],
 };
 
-/** Text that means something somewhere, for fields where it does not. */
+/** Strings that are meaningful in some fields, for use in other fields. */
 const TEXTS = [
   ...TOPICS,
   ...GROUPS,
@@ -102,8 +102,8 @@ const EXTREMES = { int8: 2 ** 7, int16: 2 ** 15, int32: 2 ** 31, int64: Number.M
 const ENTRIES = [...apis.values()];
 
 /**
- * Any request that a broker announces, as a client would send it; and of `wildness`, a share, its fields have a value
- * that is not for them.
+ * Generates a random request for any advertised API, as a client would send it. `wildness` is the fraction of fields
+ * that get an unsuitable value.
  */
 export function anyRequest(random: Random, wildness: number, topicIds: readonly string[]): Request {
   const pick = <T>(from: readonly T[]): T => from[Math.floor(random.next() * from.length)] as T;

@@ -1,4 +1,4 @@
-// Damaged requests against the Kafka broker: `node brokers/kafka/test/mutate/run.ts --frames 1000000 --seed 1`.
+// Sends mutated requests to the Kafka broker: `node brokers/kafka/test/mutate/run.ts --frames 1000000 --seed 1`.
 import { parseArgs } from 'node:util';
 import { mutate } from './mutate.ts';
 

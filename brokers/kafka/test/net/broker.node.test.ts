@@ -41,7 +41,7 @@ async function run(settings: Partial<KafkaSettings> = {}, memory = new MemorySha
 }
 
 describe('the Kafka listener', () => {
-  it('binds the port it says, and names the setting when it cannot', async () => {
+  it('binds the port it reports, and names the setting when binding fails', async () => {
     const { port, broker } = await run();
     expect(broker.listeners()).toMatchObject([
       { protocol: 'kafka', host: '127.0.0.1', port, setting: 'brokers.kafka.port' },
@@ -52,7 +52,7 @@ describe('the Kafka listener', () => {
     });
   });
 
-  it('writes one line about a client that it refuses again and again, whatever port it comes from', async () => {
+  it('logs one line for a repeatedly refused client, whatever its source port', async () => {
     const lines: { clientId?: string; why?: string }[] = [];
     const keep = (fields: object): void => void lines.push(fields);
     const logger: Logger = { debug: () => {}, info: keep, warn: keep, error: keep, child: () => logger };
@@ -89,7 +89,7 @@ describe('the Kafka listener', () => {
     }
   });
 
-  it('closes connections beyond the limit, and takes others when there is room again', async () => {
+  it('closes connections over the limit, and accepts new ones once below it', async () => {
     const { connect } = await run({ maxConnections: 2 });
     const first = await connect();
     await connect();
@@ -110,7 +110,7 @@ describe('the Kafka listener', () => {
     }
   });
 
-  it('tells clients the advertised address, or the one they came by', async () => {
+  it('gives clients the advertised address, or else the one they connected to', async () => {
     const addressOf = async (settings: Partial<KafkaSettings>) => {
       const { connect, port } = await run(settings);
       const client = await connect();
@@ -128,7 +128,7 @@ describe('the Kafka listener', () => {
     expect(own).toEqual({ host: '127.0.0.1', port: own.bound, bound: own.bound });
   });
 
-  it('answers what is in flight before it drains, and cuts what is left when it closes', async () => {
+  it('answers in-flight requests before it drains, and drops the rest when it closes', async () => {
     const { broker, storage, connect } = await run();
     const topic = await storage.createTopic('t');
     let go = (): void => {};
@@ -163,7 +163,7 @@ describe('the Kafka listener', () => {
 });
 
 describe('a client that never reads', () => {
-  it('holds a bounded amount of output, and holds back nobody', async () => {
+  it('holds a bounded amount of output, and blocks no other client', async () => {
     const { storage, connect, gauge, memory } = await run({
       maxOutputBytesPerConnection: 200_000,
       maxResponseBytes: 1024 * 1024,
@@ -186,7 +186,7 @@ describe('a client that never reads', () => {
       await reader.frame();
       largest = Math.max(largest, gauge('robust_kafka_output_bytes'));
     }
-    // what all may hold, and for each connection one more fetch of the least size, which here is one batch
+    // the shared limit, plus one minimum-size fetch (here one batch) per connection
     expect(largest).toBeLessThan(1024 * 1024 + 6 * 200_000);
     expect(memory.peak).toBeLessThan(5 * 200 * 200);
     for (const client of deaf) client.close();
@@ -227,7 +227,7 @@ describe('a disk that stalls', () => {
 });
 
 describe('garbage on the port', () => {
-  it('ends that connection, is counted, and hurts nobody else', async () => {
+  it('closes that connection, is counted, and affects no other client', async () => {
     const { connect, counters } = await run();
     const good = await connect();
     for (const bytes of ['GET / HTTP/1.1\r\n\r\n', '\x16\x03\x01\x02\x00\x01\x00\x01', 'MQTT'.repeat(100)]) {

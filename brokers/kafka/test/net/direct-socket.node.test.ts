@@ -11,7 +11,7 @@ let server: Server;
 
 afterEach(() => new Promise((resolve) => server.close(resolve)));
 
-/** A server that takes frames, and a client's socket to it. */
+/** Opens a server that reads frames, and a client socket connected to it. */
 async function open(onFrame: (frame: Buffer, socket: Socket) => void) {
   const frames = new Frames(10_000_000, new FramePool(0));
   const used = { directly: 0 };
@@ -45,7 +45,7 @@ async function open(onFrame: (frame: Buffer, socket: Socket) => void) {
   return { client, used, socket: await accepted };
 }
 
-it(`frames of any size come out whole, in order, and large ones are read to where they stay (seed ${seed})`, async () => {
+it(`frames of any size arrive intact and in order, and large ones are read directly into their buffer (seed ${seed})`, async () => {
   const random = new SeededRandom(seed);
   const sent = Array.from({ length: 60 }, (_, at) => {
     const size = 8 + Math.floor(random.next() * (random.next() < 0.5 ? 2000 : 900_000));
@@ -56,7 +56,7 @@ it(`frames of any size come out whole, in order, and large ones are read to wher
   const got: Buffer[] = [];
   const { client, used, socket } = await open((frame, own) => {
     got.push(frame);
-    // a client that is held back loses nothing
+    // pausing a client loses no data
     if (got.length % 10 === 0) {
       own.pause();
       setImmediate(() => own.resume());
@@ -69,7 +69,7 @@ it(`frames of any size come out whole, in order, and large ones are read to wher
   expect(used.directly).toBeGreaterThan(1_000_000);
 });
 
-it('says when the client has gone, and answers until then', async () => {
+it('responds until the client disconnects, then reports the close', async () => {
   const { client, socket } = await open((frame, own) => own.write(frame));
   client.write(Buffer.concat([Buffer.of(0, 0, 0, 9), Buffer.from('an answer')]));
   const [answer] = await once(client, 'data');

@@ -13,16 +13,19 @@ const pem = (name) => fileURLToPath(new URL(`../../../../test/certificates/${nam
 test.each([
   ['TCP', connectTcp, {}],
   ['TLS', connectTls, { tls: { certificate: pem('server'), key: pem('server-key') } }],
-])('a producer with acks=0 that hangs up behind its last request loses none over %s', async (_, connect, more) => {
-  const { broker, storage, port, memory } = await runBroker({ listeners: [{ host: '127.0.0.1', port: 0, ...more }] });
-  onTestFinished(() => broker.close());
-  const shard = storage.shard(await storage.createTopic('t'), 0);
-  // as with a disk: the end of the connection is there before the first requests are done
-  const append = shard.append.bind(shard);
-  shard.append = (...what) => sleep(50).then(() => append(...what));
-  const request = new CoreClient().frame(0, 8, produceTo('t', { acks: 0 }));
-  const socket = connect({ host: '127.0.0.1', port, ca: await readFile(pem('authority')) });
-  socket.resume().end(Buffer.concat(Array(50).fill(request)));
-  const state = async () => [(await shard.offsets()).committed, memory.used];
-  await expect.poll(state, { timeout: 10_000 }).toEqual([50, 0]);
-});
+])(
+  'a producer with acks=0 that disconnects right after its last request loses nothing over %s',
+  async (_, connect, more) => {
+    const { broker, storage, port, memory } = await runBroker({ listeners: [{ host: '127.0.0.1', port: 0, ...more }] });
+    onTestFinished(() => broker.close());
+    const shard = storage.shard(await storage.createTopic('t'), 0);
+    // as with a real disk, the connection ends before the first requests complete
+    const append = shard.append.bind(shard);
+    shard.append = (...what) => sleep(50).then(() => append(...what));
+    const request = new CoreClient().frame(0, 8, produceTo('t', { acks: 0 }));
+    const socket = connect({ host: '127.0.0.1', port, ca: await readFile(pem('authority')) });
+    socket.resume().end(Buffer.concat(Array(50).fill(request)));
+    const state = async () => [(await shard.offsets()).committed, memory.used];
+    await expect.poll(state, { timeout: 10_000 }).toEqual([50, 0]);
+  },
+);

@@ -22,10 +22,10 @@ class CountingSocket extends Duplex {
   }
 }
 
-it('a socket is written to once in a turn of the event loop, whatever is answered in it', async () => {
+it('a socket gets one write per event loop iteration, however many responses there are', async () => {
   const { services } = new CoreClient();
   const socket = new CountingSocket();
-  // the port uses what a socket has from being a stream
+  // the port uses only the stream methods of a socket
   const port = new SocketPort(socket as unknown as Socket, services, new TurnWriter());
   for (let i = 0; i < 10; i++) port.write([Buffer.from('head'), Buffer.from('tail')], 0);
   await Promise.resolve();
@@ -38,7 +38,7 @@ it('a socket is written to once in a turn of the event loop, whatever is answere
   expect(socket.calls).toEqual([21, 1]);
 });
 
-it('record bytes are held until they have left, or the socket is gone', async () => {
+it('record bytes are held until they are written or the socket closes', async () => {
   const { services } = new CoreClient();
   const socket = new CountingSocket();
   const port = new SocketPort(socket as unknown as Socket, services, new TurnWriter());

@@ -56,7 +56,7 @@ async function fetched(offset, { from = client, version = 12, ...options } = {})
   return { error: nameOf(errorCode), records, lines: records.map(lineOf), next, highWatermark };
 }
 
-/** Reads as a consumer does, which must get to the end whatever is left out. */
+/** Reads like a consumer, which must reach the end even when records are omitted. */
 async function lines(options = {}) {
   const all = [];
   for (let offset = 0; ; ) {
@@ -76,7 +76,7 @@ function join(instance, memberId = '', from = client) {
   return from.call(11, 5, { ...member, ...timeouts, protocolType: 'consumer', protocols });
 }
 
-/** The static members `a`, which leads, and `b`, in generation 2. */
+/** Joins the static members `a` (the leader) and `b` in generation 2. */
 async function twoMembers() {
   const { memberId } = await join('a');
   const second = join('b', '', connect());
@@ -90,7 +90,7 @@ async function twoMembers() {
 
 async function tidy() {
   const topics = { nameOf: (id) => committedIn(storage, id)?.name };
-  // a deleted topic's offsets go in the second round
+  // a deleted topic's offsets are removed in the second round
   for (let round = 0; round < 2; round++)
     await client.services.groups.request('g', (to) => ({ type: 'tidy', topics, to }));
 }
@@ -182,20 +182,23 @@ it('a deleted topic leaves a tombstone, unless the group has committed in a new 
   expect(await lines()).toEqual([`${OTHER} t-0 at 3`, 'g t-0 deleted']);
 });
 
-it.each([0, 1])('a transactional commit appears when it counts, at isolation level %i', async (isolationLevel) => {
-  const producer = new Producer((...request) => client.call(...request));
-  await producer.init();
-  for (const [offset, isCommitted] of [
-    [1, false],
-    [2, true],
-  ]) {
-    expect([await producer.addGroup(), await producer.commitOffset(offset)]).toEqual(['NONE', 'NONE']);
-    expect(await lines({ isolationLevel })).toEqual([]);
-    await producer.end(isCommitted);
-    await expect.poll(() => producer.offset()).toBe(isCommitted ? 2 : -1);
-  }
-  expect(await lines({ isolationLevel })).toEqual(['g t-0 at 2']);
-});
+it.each([0, 1])(
+  'a transactional offset commit appears only once committed, at isolation level %i',
+  async (isolationLevel) => {
+    const producer = new Producer((...request) => client.call(...request));
+    await producer.init();
+    for (const [offset, isCommitted] of [
+      [1, false],
+      [2, true],
+    ]) {
+      expect([await producer.addGroup(), await producer.commitOffset(offset)]).toEqual(['NONE', 'NONE']);
+      expect(await lines({ isolationLevel })).toEqual([]);
+      await producer.end(isCommitted);
+      await expect.poll(() => producer.offset()).toBe(isCommitted ? 2 : -1);
+    }
+    expect(await lines({ isolationLevel })).toEqual(['g t-0 at 2']);
+  },
+);
 
 it('a group record lists all members, also from the middle of a batch and when a static member returns', async () => {
   await twoMembers();
@@ -250,7 +253,7 @@ it('a user gets only the groups and topics that they may describe', async () => 
   });
 });
 
-it('what an old client may not see is skipped for it alone', async () => {
+it('records hidden from an old client are skipped only for that client', async () => {
   await commit(OTHER, 1);
   await commit('g', 2);
   const options = { version: 4, partitionMaxBytes: 1 };

@@ -28,7 +28,7 @@ const outcome = (answer) => answer.responses[0].partitionResponses[0];
 const produced = async (batch) => outcome(await client.call(0, 9, produceTo('t', { batch })));
 const stored = async (offset) => (await storage.shard(storage.topic('t'), 0).read(offset, { maxBytes: 1 })).chunks[0];
 
-/** With a right length and CRC. */
+/** Applies `change`, then corrects the length and CRC. */
 function changed(batch, change) {
   change(batch);
   batch.writeInt32BE(batch.length - 12, 8);
@@ -36,19 +36,22 @@ function changed(batch, change) {
   return batch;
 }
 
-it.each(CODECS)('garbage marked as %s is refused for good, damage on the way for now', async (codec) => {
-  expect(await produced(changed(batchOf(codec), (batch) => batch.fill(0x5a, 61)))).toMatchObject({
-    errorCode: ERRORS.INVALID_RECORD,
-  });
-  for (const cut of [1, 3, 8])
-    expect(await produced(changed(batchOf(codec).subarray(0, -cut), () => {}))).toMatchObject({
+it.each(CODECS)(
+  'garbage marked as %s is refused permanently, and corruption in transit as retryable',
+  async (codec) => {
+    expect(await produced(changed(batchOf(codec), (batch) => batch.fill(0x5a, 61)))).toMatchObject({
       errorCode: ERRORS.INVALID_RECORD,
     });
-  expect(await produced(batchOf(codec).fill(0x5a, 61))).toMatchObject({ errorCode: ERRORS.CORRUPT_MESSAGE });
-  expect(await produced(batchOf(codec))).toMatchObject({ errorCode: 0, baseOffset: 0 });
-});
+    for (const cut of [1, 3, 8])
+      expect(await produced(changed(batchOf(codec).subarray(0, -cut), () => {}))).toMatchObject({
+        errorCode: ERRORS.INVALID_RECORD,
+      });
+    expect(await produced(batchOf(codec).fill(0x5a, 61))).toMatchObject({ errorCode: ERRORS.CORRUPT_MESSAGE });
+    expect(await produced(batchOf(codec))).toMatchObject({ errorCode: 0, baseOffset: 0 });
+  },
+);
 
-it.each(CODECS)('whatever is taken of %s with a byte changed can be read', async (codec) => {
+it.each(CODECS)('any accepted %s batch with a changed byte can be decoded', async (codec) => {
   const random = new SeededRandom(7);
   for (let i = 0; i < cases(300); i++) {
     const at = (batch) => 21 + Math.floor(random.next() * (batch.length - 21));
@@ -60,7 +63,7 @@ it.each(CODECS)('whatever is taken of %s with a byte changed can be read', async
   }
 });
 
-it('the checksums of an LZ4 frame count, since clients stop at them', async () => {
+it('LZ4 frame checksums are verified, since clients fail on wrong ones', async () => {
   const frame = compressFrameSync(batchOf('none').subarray(61), { contentChecksum: true, blockChecksums: true });
   const framed = (change) => changed(Buffer.concat([batchOf('lz4').subarray(0, 61), frame]), change);
   expect(await produced(framed(() => {}))).toMatchObject({ errorCode: 0 });
@@ -68,7 +71,7 @@ it('the checksums of an LZ4 frame count, since clients stop at them', async () =
     expect((await produced(framed((batch) => batch[61 + at]++))).errorMessage).toContain('a wrong checksum');
 });
 
-it('a batch that is decoded aside is not overtaken', async () => {
+it('a batch that is decoded asynchronously is not overtaken', async () => {
   for (const batch of [batchOf('gzip', 1_000_000), batchOf('none')]) client.send(0, 9, produceTo('t', { batch }));
   expect([outcome(await client.answer(0, 9)), outcome(await client.answer(0, 9))]).toMatchObject([
     { baseOffset: 0 },
@@ -84,7 +87,7 @@ it('maxTimestamp is corrected where clients rely on that, and refused where it i
   expect((await produced(batchOf('none').fill(0xff, 35, 43))).errorCode).toBe(ERRORS.CORRUPT_MESSAGE);
 });
 
-it('LogAppendTime is for the topic to say, not for a client', async () => {
+it('LogAppendTime can be set by the topic, but not by a client', async () => {
   expect((await produced(changed(batchOf('none'), (batch) => batch.writeInt16BE(8, 21)))).errorCode).toBe(
     ERRORS.INVALID_TIMESTAMP,
   );

@@ -35,7 +35,7 @@ describe('Produce', () => {
     },
   );
 
-  it.each([5, 9])('version %i tells where the log begins', async (version) => {
+  it.each([5, 9])('version %i returns the log start offset', async (version) => {
     const { client, shard } = await withTopic();
     shard.logStart = 3;
     expect(await client.call(PRODUCE, version, produceTo('t'))).toMatchObject(outcome(0, { logStartOffset: 3 }));
@@ -83,7 +83,7 @@ describe('Produce', () => {
     }
   });
 
-  it('waits for credit of the shard, keeps the order meanwhile, and is not read', async () => {
+  it('waits for shard credit in order, without reading from the socket', async () => {
     const { client, shard } = await withTopic();
     let go = (): void => {};
     shard.credit = new Promise((resolve) => {
@@ -101,7 +101,7 @@ describe('Produce', () => {
     expect(client.reading).toBe(true);
   });
 
-  it('does not wait for credit on behalf of a client that has gone', async () => {
+  it('stops waiting for credit when the client disconnects', async () => {
     const { client, shard } = await withTopic();
     shard.credit = new Promise(() => {});
     client.send(PRODUCE, 7, produceTo('t'));
@@ -140,7 +140,7 @@ describe('Produce', () => {
     expect(shard.end).toBe(0);
   });
 
-  it('tells a batch that was made wrong from one that was damaged on the way', async () => {
+  it('distinguishes a malformed batch from one corrupted in transit', async () => {
     const { client, shard } = await withTopic();
     const refuse = async (batch: Buffer) => {
       shard.failures = [new StorageError('BATCH_INVALID', 'something is wrong with it')];
@@ -174,7 +174,7 @@ describe('Produce', () => {
     expect(await client.call(PRODUCE, 7, produceTo('t', { batch: zstd }))).toMatchObject(outcome(0));
   });
 
-  it('asks who may write, and keeps clients out of internal topics', async () => {
+  it('checks write permission, and refuses writes to internal topics', async () => {
     const { client } = await withTopic({ authorize: (_: object, operation: string) => operation !== 'write' });
     expect(await client.call(PRODUCE, 8, produceTo('t'))).toMatchObject(outcome(ERRORS.TOPIC_AUTHORIZATION_FAILED));
     expect(await client.call(PRODUCE, 8, produceTo('not-there'))).toMatchObject(
@@ -187,7 +187,7 @@ describe('Produce', () => {
     );
   });
 
-  it('tells an owner that moved, and a node that is down', async () => {
+  it('reports a moved owner and a node that is down', async () => {
     const { client, shard } = await withTopic();
     shard.owner = 7;
     expect(await client.call(PRODUCE, 10, produceTo('t'))).toMatchObject(outcome(ERRORS.NOT_LEADER_OR_FOLLOWER));

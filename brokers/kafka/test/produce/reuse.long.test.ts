@@ -10,13 +10,13 @@ import { produceTo } from '../support/requests.ts';
 const REQUESTS = 300;
 const IN_FLIGHT = 8;
 
-it(`memory of a Produce is written again only when its append has settled well (seed ${seed})`, async () => {
+it(`a Produce buffer is reused only after its append has succeeded (seed ${seed})`, async () => {
   const random = new SeededRandom(seed);
   const { storage, close } = await openNode();
   const shard = storage.shard(await storage.createTopic('t'), 0);
   const append = shard.append.bind(shard);
   const used = new Set<ArrayBufferLike>();
-  /** What an engine that has failed may still read, and what it was then. */
+  /** Buffers that a failed engine may still read, with their contents at the time of the failure. */
   const kept: { readonly batch: Uint8Array; readonly was: Buffer }[] = [];
   const changed: number[] = [];
   let appends = 0;
@@ -43,7 +43,7 @@ it(`memory of a Produce is written again only when its append has settled well (
     for (const value of values) {
       const batch = Buffer.from(encodeBatch([{ timestamp: 1, key: null, value: Buffer.from(value) }]));
       const frame = client.frame(0, 8, produceTo('t', { batch }));
-      // as from a socket: the first 64 KiB say that there is more
+      // sent in chunks as from a socket, so the first 64 KiB announce a larger frame
       for (let at = 0; at < frame.length; at += 70_000) client.connection.receive(frame.subarray(at, at + 70_000));
     }
     for (const value of values) {
@@ -57,7 +57,7 @@ it(`memory of a Produce is written again only when its append has settled well (
   expect(changed).toEqual([]);
   expect(kept.filter(({ batch, was }) => !was.equals(batch))).toEqual([]);
   expect((await readAll(shard)).map((record) => record.slice(record.indexOf(':') + 1))).toEqual(stored);
-  // otherwise it would prove nothing
+  // the test proves nothing unless buffers were reused
   expect(used.size).toBeLessThan(REQUESTS / 2);
   client.connection.close('client');
   await close();

@@ -12,7 +12,7 @@ import { type Fields, type FieldType, fieldOf, inRange, type MessageTable } from
 const beside = join(import.meta.dirname, '../../../../../shared/kafka-messages');
 const schemas = process.env.ROBUSTMQ_KAFKA_SCHEMAS ?? (existsSync(beside) ? beside : undefined);
 
-/** Old versions with a field that the definitions do not name any more. */
+/** Old versions with a field that the definitions no longer include. */
 const GONE: ReadonlySet<string> = new Set(['OffsetCommitRequest 1', 'DescribeConfigsResponse 0']);
 
 interface Fact {
@@ -115,7 +115,7 @@ function theirs(facts: readonly Fact[], version: number): Line[] {
   });
 }
 
-/** Defaults in one spelling: what is not said is the type's zero. */
+/** Normalizes a default value. A missing default is the type's zero value. */
 function fallback(value: string | number | boolean | null | undefined, kind: string): string {
   if (value === undefined) {
     if (kind === 'array' || kind === 'struct') return kind;

@@ -13,8 +13,8 @@ const all = [...apis.values()].flatMap(({ api, min, max }) =>
   Array.from({ length: max - min + 1 }, (_, i) => ({ name: api.name, table: api.request, version: min + i })),
 );
 
-describe('bytes that are no request', () => {
-  it('end in a message or in a typed error, whatever they are', () => {
+describe('invalid request bytes', () => {
+  it('always decode to a message or throw a typed error', () => {
     fc.assert(
       fc.property(fc.constantFrom(...all), fc.uint8Array({ maxLength: 400 }), ({ table, version }, bytes) => {
         decodeOrTypedError(table, version, Buffer.from(bytes));
@@ -23,7 +23,7 @@ describe('bytes that are no request', () => {
     );
   });
 
-  it('end in a message or in a typed error when a good request is cut or changed', () => {
+  it('decode to a message or throw a typed error when a valid request is truncated or changed', () => {
     const damaged = fc.constantFrom(...all).chain((of) =>
       fc.record({
         of: fc.constant(of),
@@ -59,7 +59,7 @@ describe('bytes that are no request', () => {
     expect(() => codecOf(metadata, 1).decode(new Reader(lie))).toThrow(/a length of -2/);
   });
 
-  it('cannot make many objects of few bytes', () => {
+  it('cannot allocate many objects from few bytes', () => {
     const metadata = apis.get(3)?.api.request as MessageTable;
     const many = Buffer.alloc(4 + 2 * (MAX_ELEMENTS + 1));
     many.writeInt32BE(MAX_ELEMENTS + 1);
@@ -73,7 +73,7 @@ describe('bytes that are no request', () => {
     expect(() => new Reader(Buffer.from('0002c328', 'hex')).string(false)).toThrow(/not UTF-8/);
   });
 
-  it('cannot smuggle a number in that is no safe integer: it becomes the nearest one', () => {
+  it('cannot produce an unsafe integer: it is clamped to the safe range', () => {
     const int64 = (hex: string) => new Reader(Buffer.from(hex, 'hex')).int64();
     expect(int64('7fffffffffffffff')).toBe(Number.MAX_SAFE_INTEGER);
     expect(int64('0020000000000000')).toBe(Number.MAX_SAFE_INTEGER);

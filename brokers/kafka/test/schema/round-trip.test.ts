@@ -10,7 +10,7 @@ import { asDecoded, messageOf } from '../support/message-arbitrary.ts';
 
 describe.each([...apis.values()])('$api.name $min-$max', ({ api, min, max }) => {
   const versions = Array.from({ length: max - min + 1 }, (_, i) => min + i);
-  it.each(versions)('version %i of request and response: what is encoded decodes to the same', (version) => {
+  it.each(versions)('version %i of request and response round-trips', (version) => {
     for (const table of [api.request, api.response])
       fc.assert(
         fc.property(messageOf(table, version), (message) => {
@@ -45,7 +45,7 @@ describe('the codec', () => {
     expect(decoded.topicData[0]?.partitionData[0]?.records.buffer).toBe(frame.buffer);
   });
 
-  it('makes one part of many small chunks', () => {
+  it('merges many small chunks into one part', () => {
     const writer = new Writer();
     for (let i = 0; i < 100; i++) writer.records([Buffer.alloc(10, i), Buffer.alloc(20, i)], false);
     const [part, ...others] = writer.finish();

@@ -9,7 +9,7 @@ import { produceTo } from '../support/requests.ts';
 const [ACCEPT, RELEASE, RENEW] = [1, 2, 4];
 const MEMBER = { groupId: 'g', memberId: 'm' };
 
-/** The share group `g` stands before the three records of topic `t`. */
+/** Sets up the share group `g`, positioned before the three records of topic `t`. */
 async function prepared(surroundings: Surroundings = {}) {
   const { storage, close } = await openNode();
   const client = new CoreClient<Storage>(surroundings, { storage, clock: systemClock });
@@ -61,7 +61,7 @@ it('refuses a heartbeat without a member or topics or with a filter, and tells a
   expect(await beat(known)).toMatchObject({ errorCode: 0, assignment: { topicPartitions: [{ partitions: [0] }] } });
 });
 
-it('takes the requests of a session in order, and releases its records when it is closed', async () => {
+it('requires the requests of a session in order, and releases its records when it is closed', async () => {
   const { fetch, acknowledge } = await prepared();
   expect(await fetch(1)).toMatchObject({ errorCode: ERRORS.SHARE_SESSION_NOT_FOUND });
   expect(await acknowledge(0, [])).toMatchObject({ errorCode: ERRORS.INVALID_SHARE_SESSION_EPOCH });
@@ -73,7 +73,7 @@ it('takes the requests of a session in order, and releases its records when it i
   expect(await fetch(0, { maxRecords: 1 })).toMatchObject(acquired(1, 1, 2));
 });
 
-it('settles nothing of malformed acknowledgements', async () => {
+it('settles nothing when acknowledgements are malformed', async () => {
   const { fetch, acknowledge } = await prepared();
   await fetch(0);
   let epoch = 1;
@@ -96,7 +96,7 @@ it('settles nothing of malformed acknowledgements', async () => {
   expect(await fetch(epoch)).toMatchObject(acquired(0, 2, 2));
 });
 
-it('tells of a partition that is not there', async () => {
+it('reports an unknown partition', async () => {
   const { fetch, topics } = await prepared();
   const unknown = ERRORS.UNKNOWN_TOPIC_OR_PARTITION;
   for (const index of [-1, 1])
@@ -105,7 +105,7 @@ it('tells of a partition that is not there', async () => {
     );
 });
 
-it('moves only a group without members, and only within the partition', async () => {
+it('resets offsets only for an empty group, and only within the partition', async () => {
   const { beat, fetch, reset } = await prepared();
   await beat();
   expect(await reset(1)).toMatchObject({ errorCode: ERRORS.NON_EMPTY_GROUP });
@@ -116,7 +116,7 @@ it('moves only a group without members, and only within the partition', async ()
   expect(await fetch(0)).toMatchObject(acquired(2, 2, 1));
 });
 
-it('asks whether the client may use the group, and the topic', async () => {
+it('checks permissions on the group and the topic', async () => {
   let denied = '';
   const { client, beat, fetch, acknowledge, reset } = await prepared({
     authorize: (_principal, _operation, { type }) => type !== denied,

@@ -10,7 +10,7 @@ export interface BatchOptions {
   readonly timestamp?: number;
 }
 
-/** A record batch whose records take `payload` bytes: the first one's value fills what the others leave. */
+/** Builds a record batch whose records total `payload` bytes. The first record's value is padded to reach that size. */
 export function makeBatch(options: BatchOptions = {}): Buffer {
   const { records = 1, producerId = -1 } = options;
   const payload = options.payload ?? Math.max(20, 9 * records);

@@ -26,7 +26,7 @@ import { DEFAULT_SETTINGS, type KafkaSettings } from '../../src/settings.ts';
 import { Reader } from '../../src/wire/reader.ts';
 import { Writer } from '../../src/wire/writer.ts';
 
-/** Whatever a decoder gave; tests look into it with `toMatchObject`. */
+/** A decoded message. Tests inspect it with `toMatchObject`. */
 export type Message = Record<string, unknown>;
 
 export interface Surroundings {
@@ -36,7 +36,7 @@ export interface Surroundings {
   readonly logger?: Logger;
 }
 
-/** The connection core without a socket: requests in, decoded answers out, and everything it asked of its port. */
+/** Drives a connection without a socket: sends requests, decodes responses and records all calls to its port. */
 export class CoreClient<S extends StorageAdapter = FakeStorage> implements ConnectionPort {
   readonly storage: S;
   readonly clock: Clock;
@@ -46,9 +46,9 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
   readonly log: string[] = [];
   reading = true;
   closed: 'flushed' | 'cut' | undefined;
-  /** Frames that came out and were not taken by `answer` yet. */
+  /** Response frames that `answer` has not consumed yet. */
   readonly frames: Buffer[] = [];
-  /** Parts of each write as they were given. */
+  /** The original parts of each write. */
   readonly writes: (readonly Uint8Array[])[] = [];
   heldBytes = 0;
   #correlationId = 0;
@@ -58,7 +58,7 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
     surroundings: Surroundings = {},
     shared: { storage?: S; clock?: Clock; id?: number; coordinators?: Coordinators } = {},
   ) {
-    // without one given, S is what it is by default
+    // if no storage is given, S is its default, FakeStorage
     this.storage = shared.storage ?? (new FakeStorage() as unknown as S);
     this.clock = shared.clock ?? new VirtualClock();
     const output = new OutputAccount(surroundings.settings?.maxResponseBytes ?? DEFAULT_SETTINGS.maxResponseBytes);
@@ -124,7 +124,7 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
     return framed(Buffer.concat(writer.finish()));
   }
 
-  /** The next answer, once it is there. */
+  /** Waits for the next response. */
   async answer(apiKey: number, version: number): Promise<Message> {
     while (this.frames.length === 0) {
       if (this.closed !== undefined) throw new Error(`closed: ${this.log.join('; ')}`);
@@ -168,7 +168,7 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
   }
 }
 
-/** @param frame with its size */
+/** @param frame including its size prefix */
 export function decodeAnswer(frame: Buffer, apiKey: number, version: number): Message {
   const table = apis.get(apiKey)?.api.response as MessageTable;
   const codec = codecOf(table, version);

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { type Fields, type FieldType, fieldOf, inRange, type MessageTable } from '../../src/schema/table.ts';
 
-/** Any message that a table allows in one version, as an encoder takes it. */
+/** Generates any message that a table allows in one version, in the form that the encoder takes. */
 export function messageOf(table: MessageTable, version: number): fc.Arbitrary<Record<string, unknown>> {
   return struct(table.fields, version);
 }
@@ -47,7 +47,7 @@ function anyOf(type: FieldType, version: number): fc.Arbitrary<unknown> {
   }
 }
 
-/** The message as a decoder gives it: everything told, absent fields with their defaults, records in one piece. */
+/** Returns the message as the decoder would: with defaults for absent fields, and records concatenated. */
 export function asDecoded(table: MessageTable, version: number, message: Record<string, unknown>): unknown {
   return decodedStruct(table.fields, version, message);
 }

@@ -1,10 +1,10 @@
 import { connect, type Socket } from 'node:net';
 import { CoreClient, type Message } from './core-client.ts';
 
-/** Frames of requests without a broker behind them. */
+/** Used only to encode request frames. */
 const encoder = new CoreClient();
 
-/** A socket that speaks frames, and reads only when told to. */
+/** A socket that sends request frames and buffers responses until `frame` is called. */
 export class RawClient {
   readonly socket: Socket;
   readonly closed: Promise<void>;

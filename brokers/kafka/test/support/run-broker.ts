@@ -41,7 +41,7 @@ export function contextFor<S extends StorageAdapter>(
   };
 }
 
-/** A broker on a free port of the loopback, over the fake storage. */
+/** Starts a broker on a free loopback port, over the fake storage. */
 export function runBroker(
   settings: Partial<KafkaSettings> = {},
   rest: Partial<BrokerContext<KafkaSettings>> = {},

@@ -4,7 +4,10 @@ import { produceTo } from '../support/requests.ts';
 
 export const nameOf = (code) => Object.keys(ERRORS).find((name) => ERRORS[name] === code);
 
-/** A transactional producer of topic `t` and group `g`, request by request; each gives the name of its error. */
+/**
+ * A transactional producer for topic `t` and group `g`. Each method sends one request and returns the name of its error
+ * code.
+ */
 export class Producer {
   who = { producerId: -1, producerEpoch: -1 };
   sequences = [];
@@ -61,7 +64,7 @@ export class Producer {
     return nameOf((await this.#ask(28, 3, { groupId: 'g', memberId: '', topics })).topics[0].partitions[0].errorCode);
   }
 
-  /** The group's, or why it is not told. */
+  /** Returns the group's committed offset, or the name of the error. */
   async offset(index = 0, requireStable = true) {
     const { errorCode, topics } = await this.call(9, 7, {
       groupId: 'g',

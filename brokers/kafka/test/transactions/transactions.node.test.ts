@@ -43,7 +43,7 @@ afterEach(async () => {
   await storage.close();
 });
 
-it('records and offsets count together or not at all', async () => {
+it('records and offsets are committed atomically', async () => {
   await write('a', 1);
   expect([await seen(), await producer.offset(), await producer.offset(0, false)]).toEqual([
     [[], []],
@@ -65,7 +65,7 @@ it('records and offsets count together or not at all', async () => {
   });
 });
 
-it('a new instance aborts what the old one has open, and fences it', async () => {
+it('a new producer instance aborts the open transaction of the old one, and fences it', async () => {
   await write('a', 1);
   expect(await new Producer(call).init()).toBe('NONE');
   expect([await producer.add(0), await producer.end(true), await producer.init()]).toEqual(
@@ -77,7 +77,7 @@ it('a new instance aborts what the old one has open, and fences it', async () =>
   expect([await seen(), await producer.offset(), (await shard(0).offsets()).lastStable]).toEqual([[[], []], -1, 2]);
 });
 
-it('nothing is taken outside of the open transaction', async () => {
+it('writes outside the open transaction are refused', async () => {
   expect(await producer.add(0, 400)).toBe('OPERATION_NOT_ATTEMPTED');
   await producer.add(1);
   await producer.send(1, 'a');
@@ -89,7 +89,7 @@ it('nothing is taken outside of the open transaction', async () => {
 it.each([
   ['a batch', () => producer.send(0, 'late')],
   ['an offset', () => producer.commitOffset(1)],
-])('%s that the end overtakes after the coordinator has agreed is refused', async (_, late) => {
+])('%s is refused if the transaction ends after the coordinator has verified it', async (_, late) => {
   await producer.add(0);
   await producer.addGroup();
   const { transactions } = client.coordinators;
@@ -103,7 +103,7 @@ it.each([
   expect([await shard(0).offsets(), await producer.offset()]).toMatchObject([{ committed: 1, lastStable: 1 }, -1]);
 });
 
-it('the next coordinator finishes a commit that has reached only a part', async () => {
+it('the next coordinator finishes a partly completed commit', async () => {
   await write('a', 1);
   const away = vi.spyOn(shard(0), 'endTransaction').mockRejectedValue(new StorageError('NODE_DOWN', 'away'));
   expect([await producer.end(true), await producer.add(0), await seen()]).toEqual([
@@ -117,7 +117,7 @@ it('the next coordinator finishes a commit that has reached only a part', async 
   expect([await producer.offset(), (await shard(1).offsets()).committed]).toEqual([1, 2]);
 });
 
-it('one that hangs is aborted by its time-out, also after a restart; its producer may ask for a new epoch', async () => {
+it('a hanging transaction is aborted on timeout, even after a restart; its producer may request a new epoch', async () => {
   expect([await producer.init(0), await producer.init(900_001)]).toEqual(Array(2).fill('INVALID_TRANSACTION_TIMEOUT'));
   await producer.init(200);
   await producer.add(0);
@@ -131,18 +131,18 @@ it('one that hangs is aborted by its time-out, also after a restart; its produce
   ]);
 });
 
-it('an id that is not used is forgotten', async () => {
+it('an unused transactional id expires', async () => {
   await restart({ transactionalIdExpiryMs: 1 });
   await expect.poll(() => producer.end(true)).toBe('INVALID_PRODUCER_ID_MAPPING');
 });
 
-it('a deleted topic holds up no transaction', async () => {
+it('a deleted topic does not block a transaction', async () => {
   await write('a', 1);
   await storage.deleteTopic('t');
   expect([await producer.end(true), await producer.addGroup()]).toEqual(['NONE', 'NONE']);
 });
 
-it('more offsets than one step takes are committed, but for one that was committed outside of it later', async () => {
+it('offsets spanning several steps are all committed, except one later committed outside the transaction', async () => {
   await producer.addGroup();
   await producer.commitOffset(7, [...Array(400).keys()], 'x'.repeat(4000));
   await call(8, 8, {
@@ -176,7 +176,7 @@ it('an operator finds an open transaction, and can abort it in a partition', asy
   expect(await producers()).toMatchObject([{ currentTxnStartOffset: -1 }]);
 });
 
-it('the last epoch is followed by another producer id, once, however often the client asks', () => {
+it('epoch exhaustion allocates one new producer id, however often the client retries', () => {
   const known = { producerId: 1, producerEpoch: MAX_EPOCH };
   const last = { ...init(undefined, { timeoutMs: 1, known: null, unusedProducerId: 1 }), ...known };
   const next = init(last, { timeoutMs: 1, known, unusedProducerId: 2 });
@@ -202,7 +202,7 @@ it.each([
   ['offsets', 'verify', (late) => late.commitOffset(1)],
   ['a batch', 'verify', (late) => late.send(2, 'late')],
   ['InitProducerId', 'allocateProducerId', (late) => late.init()],
-])('%s that the client has given up waiting for: its next transaction is not touched', async (_, method, ask) => {
+])('%s abandoned by the client: the next transaction is unaffected', async (_, method, ask) => {
   await write('a', 1);
   const given = new CoreClient({}, { storage, clock: systemClock, coordinators: client.coordinators });
   const slow = method === 'verify' ? client.services.transactions : storage;

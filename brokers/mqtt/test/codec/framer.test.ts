@@ -11,7 +11,7 @@ function collect(framer: Framer, chunk: Uint8Array): string[] {
   return found;
 }
 
-/** One whose CONNECT is behind it. */
+/** Creates a framer that has already seen its CONNECT. */
 function open(maxPacketBytes: number): Framer {
   const framer = new Framer(maxPacketBytes);
   framer.onlyConnect = false;
@@ -19,7 +19,7 @@ function open(maxPacketBytes: number): Framer {
 }
 
 describe('the framer', () => {
-  test('gives the same packets however the stream is cut', () => {
+  test('yields the same packets however the stream is split', () => {
     const body = fc.uint8Array({ maxLength: 400 });
     const packet = fc.tuple(fc.integer({ min: 0x10, max: 0xff }), body);
     fc.assert(
@@ -39,7 +39,7 @@ describe('the framer', () => {
     );
   });
 
-  test('keeps of a packet only what has come, whatever its length claims', () => {
+  test('buffers only the bytes received, whatever length a packet declares', () => {
     const framer = open(268_435_460);
     expect(collect(framer, Buffer.of(0x30, 0xff, 0xff, 0xff, 0x7f, 1, 2, 3))).toEqual([]);
     expect(framer.pending).toBe(3);
@@ -53,10 +53,10 @@ describe('the framer', () => {
       framer.push(stream.subarray(at, at + 1));
       if (framer.next() === undefined) sizes.add(framer.capacity);
     }
-    expect(sizes.size).toBeLessThan(12); // doubled, not grown by each chunk
+    expect(sizes.size).toBeLessThan(12); // the buffer doubles rather than growing with each chunk
   });
 
-  test('[MQTT-3.1.0-1] knows by the first byte that a stream does not begin with a CONNECT', () => {
+  test('[MQTT-3.1.0-1] detects from the first byte that a stream does not begin with a CONNECT', () => {
     const framer = new Framer(1000);
     framer.push(Buffer.from('GET / HTTP/1.1'));
     expect(() => framer.next()).toThrow(expect.objectContaining({ reason: 0x82 }));

@@ -28,7 +28,7 @@ function decodeAll(stream: Uint8Array, as: Version | undefined): Incoming[] {
 }
 
 function generate(packet: object, protocolVersion: Version): Buffer {
-  // the generator takes what the type of its packets is too narrow for
+  // the generator accepts more than its packet type allows
   return mqttPacket.generate(packet as Packet, { protocolVersion });
 }
 
@@ -245,7 +245,7 @@ describe('mqtt-packet reads what our encoder writes', () => {
 });
 
 describe('the decoder', () => {
-  test('says MqttError to any bytes it does not take, and nothing else', () => {
+  test('throws only MqttError for arbitrary bytes', () => {
     const first = fc.integer({ min: 0x10, max: 0xff });
     fc.assert(
       fc.property(
@@ -264,7 +264,7 @@ describe('the decoder', () => {
     );
   });
 
-  test('so it does to whole packets with a few bytes changed', () => {
+  test('throws only MqttError for valid packets with a few bytes changed', () => {
     const connect = generate(
       {
         cmd: 'connect',

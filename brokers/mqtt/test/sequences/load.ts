@@ -2,10 +2,10 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Sequence, Step } from './run.ts';
 
-/** What the CONNACKs in the sequences say of the broker. */
+/** The broker limits that the CONNACKs in the sequences expect. */
 export const PROFILE = { topicAliasMaximum: 10, maxPacketBytes: 2_000_000, receiveMaximum: 20 } as const;
 
-/** Where the sequences of the Mosquitto suite are, if they are there. */
+/** Returns the folder with the Mosquitto suite's sequences, if it exists. */
 export function suiteFolder(): string | undefined {
   const folder =
     process.env.ROBUSTMQ_MQTT_SEQUENCES ?? join(import.meta.dirname, '../../../../../shared/mqtt-sequences');
@@ -20,14 +20,14 @@ interface Group {
   readonly tests: readonly (Omit<Group, 'tests'> & { readonly name: string; readonly msgs: readonly Step[] })[];
 }
 
-/** All sequences of a folder, each with a name of its own. */
+/** Loads all sequences of a folder and gives each a unique name. */
 export function load(folder: string): Sequence[] {
   const found: Sequence[] = [];
   const seen = new Map<string, number>();
   for (const file of readdirSync(folder)
     .filter((name) => name.endsWith('.json'))
     .sort()) {
-    // the shape is stated in the folder's README
+    // the format is described in the folder's README
     const groups = JSON.parse(readFileSync(join(folder, file), 'utf8')) as Group[];
     for (const group of groups)
       for (const one of group.tests) {

@@ -1,6 +1,6 @@
 /**
- * Sequences that this broker answers in another way, each with the reason. Everything else must pass, and these must
- * not: the test says so when one does, so that the list can only get shorter.
+ * Sequences that this broker answers differently, each with the reason. All others must pass. The test also fails if
+ * one of these passes, so that the list can only get shorter.
  */
 export const NOT_YET: Readonly<Record<string, string>> = {
   'v3.1.1 PUBLISH 34 QoS 2 Dup flow*3': 'a client may repeat a PUBLISH as often as it likes',

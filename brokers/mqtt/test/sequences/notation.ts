@@ -1,4 +1,4 @@
-/** The payload notation of the sequences, as their README has it, to bytes. */
+/** Converts the payload notation of the sequences, described in their README, to bytes. */
 export function bytesOf(payload: string): Buffer {
   const parts: Buffer[] = [];
   for (const token of payload.match(/'[^']*'|\S+/g) ?? []) parts.push(part(token));
@@ -17,7 +17,7 @@ function part(token: string): Buffer {
   throw new Error(`what is ${token}?`);
 }
 
-/** Beyond the legal maximum, too. */
+/** Encodes a variable byte integer, including values above the legal maximum. */
 function variable(value: number): Buffer {
   const bytes: number[] = [];
   let rest = value;

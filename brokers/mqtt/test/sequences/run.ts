@@ -13,7 +13,7 @@ export type Step =
   | { readonly type: 'send' | 'recv'; readonly payload: string }
   | { readonly type: 'external_publish'; readonly topic: string; readonly qos: number; readonly payload: string };
 
-/** Plays one sequence. @returns what went otherwise than it should, if anything. */
+/** Plays one sequence. @returns a description of the mismatch, if any */
 export async function play(sequence: Sequence, port: number): Promise<string | undefined> {
   const wire = new Wire(port);
   try {
@@ -45,9 +45,9 @@ export async function play(sequence: Sequence, port: number): Promise<string | u
 }
 
 /**
- * Packets in a row, byte for byte, with one freedom: the spec orders PUBACKs among themselves and PUBLISHes among
- * themselves, not one among the other. A PUBACK waits for the storage here, and a message for the reader behind it, so
- * either may be first.
+ * Expects consecutive packets byte for byte, except that PUBACKs and PUBLISHes may be interleaved, because the spec
+ * orders each kind only among itself. Here a PUBACK waits for storage and a message waits for the reader, so either may
+ * come first.
  */
 async function receive(wire: Wire, expected: readonly Buffer[]): Promise<string | undefined> {
   const open = [...expected];

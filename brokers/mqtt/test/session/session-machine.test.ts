@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { cases } from '../../../../test/support/seeds.ts';
 import { sessionMachine } from '../../src/session/session-machine.ts';
 
-/** The machine on a shard that keeps every record, and on a clock that a test turns. */
+/** Runs the state machine on a shard that keeps every record, with a clock controlled by the test. */
 class Shard {
   readonly wills = [];
   readonly records = [];
@@ -39,7 +39,7 @@ class Shard {
     this.now += ms;
   }
 
-  /** The process is killed; the next one reads the log. */
+  /** Simulates a kill, after which the next process replays the log. */
   restart() {
     this.state = this.replayed();
     this.machine.loaded(this.state, this.now);
@@ -82,14 +82,14 @@ const leave = (more = {}) => ({
 });
 
 describe('a session', () => {
-  test('is found until its time is over, whoever was killed meanwhile', () => {
+  test('is found until it expires, even across restarts', () => {
     const shard = new Shard();
     expect(shard.run(connect())).toEqual({ isStored: true, found: undefined });
     shard.run(leave({ next: [['t', 0, 5]] }));
     shard.pass(59_000);
     shard.restart();
     expect(shard.run(connect()).found.next).toEqual([['t', 0, 5]]);
-    shard.restart(); // as if it had left now
+    shard.restart(); // the client counts as having left at the restart
     shard.pass(59_000);
     expect(shard.run(connect()).found).toBeDefined();
     shard.run(leave());
@@ -97,7 +97,7 @@ describe('a session', () => {
     expect(shard.run(connect()).found).toBeUndefined();
   });
 
-  test('that nobody wants to keep has no record, and a clean start ends the one before', () => {
+  test('with expiry 0 has no record, and a clean start ends the previous one', () => {
     const shard = new Shard();
     expect(shard.run(connect({ expiry: 0 }))).toEqual({ isStored: false, found: undefined });
     expect(shard.records).toEqual([]);
@@ -107,7 +107,7 @@ describe('a session', () => {
     expect(shard.replayed().size).toBe(0);
   });
 
-  test('belongs to the connection that came last', () => {
+  test('belongs to the latest connection', () => {
     const shard = new Shard();
     shard.run(connect());
     shard.run(connect({ connection: 'two' }));
@@ -133,7 +133,7 @@ describe('a session', () => {
     expect(shard.wills).toHaveLength(1);
   });
 
-  test('has its will published once its delay is over, and after a kill not before its client had time to come back', () => {
+  test('has its will published after its delay, and after a kill only once its client has had time to reconnect', () => {
     const shard = new Shard();
     shard.run(connect({ will }));
     shard.run(leave());
@@ -157,7 +157,7 @@ describe('a session in a cluster', () => {
   const kept = { connection: '2-a.1' };
   const living = (...gateways) => ({ type: 'living', gateways: new Set(gateways), silent: new Set([3]) });
 
-  test('is held by one connection, which has time to go; also when the answer was lost, or another node has the log now', () => {
+  test('is held by one connection, which gets time to leave, even after a lost response or an owner change', () => {
     const shard = new Shard({ isCluster: true });
     for (let times = 0; times < 2; times++)
       expect(shard.run(connect(kept))).toEqual({ isStored: true, found: undefined });
@@ -170,7 +170,7 @@ describe('a session in a cluster', () => {
     expect(shard.run(connect(kept)).found).toBeDefined();
   });
 
-  test('goes to the newest connection, whichever has to wait for an older one', () => {
+  test('goes to the newest connection, even if another is waiting for an older one', () => {
     const shard = new Shard({ isCluster: true });
     const [second, third] = [{ connection: '1-b.1' }, { connection: '3-c.1' }];
     shard.run(connect(kept));
@@ -183,7 +183,7 @@ describe('a session in a cluster', () => {
     expect(shard.state.newest.size).toBe(0);
   });
 
-  test('goes on without its node, with its will; unless that was not dead', () => {
+  test('outlives its node and has its will published, unless the node turns out to be alive', () => {
     const shard = new Shard({ isCluster: true });
     shard.run(connect({ ...kept, will, expiry: 0 }));
     shard.run(connect({ client: 'd', connection: '3-c.1', will }));
@@ -213,7 +213,7 @@ describe('a session in a cluster', () => {
   });
 });
 
-test('what is read from the log is what was in memory, whatever clients do', () => {
+test('replaying the log reproduces the in-memory state, whatever clients do', () => {
   const client = fc.constantFrom('a', 'b');
   const packetId = fc.integer({ min: 1, max: 4 });
   const place = fc.tuple(fc.constant('t'), fc.nat(1), fc.nat(20));
@@ -242,7 +242,7 @@ test('what is read from the log is what was in memory, whatever clients do', () 
         for (const id of ['a', 'b'])
           expect([replayed.get(id), replayed.extras(id)]).toEqual([shard.state.get(id), shard.state.extras(id)]);
       }
-      // a session that is gone leaves nothing behind
+      // a removed session leaves no state behind
       shard.run(connect({ client: 'a', cleanStart: true, expiry: 0 }));
       expect([shard.state.get('a'), shard.state.extras('a')]).toEqual([undefined, undefined]);
     }),
@@ -259,8 +259,8 @@ test('a connection whose session a clean start has ended leaves no packet id for
   expect(shard.state.extras('c')).toBeUndefined();
 });
 
-describe('A message of QoS 2 that is still being stored when its client comes back', () => {
-  /** @returns the publications of the first and of the second PUBLISH, and who was answered */
+describe('A QoS 2 message that is still being stored when its client reconnects', () => {
+  /** @returns the publications of the first and second PUBLISH, and the connections that were answered */
   function sentTwice(shard, again) {
     const answered = [];
     const receive = (connection) => {
@@ -281,7 +281,7 @@ describe('A message of QoS 2 that is still being stored when its client comes ba
     expect(answered).toEqual(['one', 'two']);
   });
 
-  test('has nothing to do with the same packet id of a new session', () => {
+  test('is independent of the same packet id in a new session', () => {
     const { first, second } = sentTwice(new Shard(), { cleanStart: true });
     expect([first.published().records.length, second.published().records.length]).toEqual([0, 1]);
   });
@@ -298,7 +298,7 @@ test('a due will that was not published is handed over after a restart, and publ
   expect([publish()?.messages.length, publish()]).toEqual([1, undefined]);
 });
 
-test('the sessions of a deleted user are removed, whether away, connected or not loaded yet', () => {
+test('the sessions of a deleted user are removed, whether offline, connected or not loaded yet', () => {
   const shard = new Shard();
   const users = { away: 'zoë', connected: 'zoë', unloaded: 'bob', other: 'carol', token: 'zoë' };
   for (const [client, user] of Object.entries(users)) {

@@ -14,7 +14,7 @@ function connected(version: 3 | 4 | 5, limits = {}, more = {}): Transcript {
 }
 
 describe('CONNECT', () => {
-  test('[MQTT-3.2.0-1] the CONNACK comes first, and tells MQTT 5 the limits', () => {
+  test('[MQTT-3.2.0-1] the CONNACK comes first, and includes the limits in MQTT 5', () => {
     expect(new Transcript().connect(5).story()).toEqual([
       '> CONNECT 5 c',
       '= open c',
@@ -23,7 +23,7 @@ describe('CONNECT', () => {
     expect(new Transcript().connect(4).story()).toEqual(['> CONNECT 4 c', '= open c', '< CONNACK 00']);
   });
 
-  test('[MQTT-3.2.2-21] a session lives as long as the client asks, or as long as the limit, and then it is told so', () => {
+  test('[MQTT-3.2.2-21] session expiry is as requested, or capped at the limit and reported in the CONNACK', () => {
     const five = (sessionExpiry: number): string[] =>
       new Transcript().connect(5, { cleanStart: false, properties: { sessionExpiry } }).story();
     expect(five(3600)[1]).toBe('= open c for 3600 s');
@@ -33,7 +33,7 @@ describe('CONNECT', () => {
     expect(new Transcript().connect(4, { cleanStart: false }).story()[1]).toBe('= open c for 3600 s');
   });
 
-  test('[MQTT-3.2.2-16] a client without an id gets one, and MQTT 5 hears which', () => {
+  test('[MQTT-3.2.2-16] a client without an id is assigned one, which MQTT 5 reports in the CONNACK', () => {
     expect(new Transcript().connect(5, { clientId: '' }).story().at(-1)).toContain('assignedClientId=made-1');
     expect(new Transcript().connect(4, { clientId: '' }).story()).toEqual([
       '> CONNECT 4 (no id)',
@@ -42,7 +42,7 @@ describe('CONNECT', () => {
     ]);
   });
 
-  test('[MQTT-3.1.0-2] a CONNACK of refusal is sent only before the first CONNACK', () => {
+  test('[MQTT-3.1.0-2] a refusing CONNACK is never sent after the first CONNACK', () => {
     const it = connected(5);
     it.session.failed(new ConnectRefused(5, 0x85, 2, 'late'));
     expect(it.story()).toEqual(['< DISCONNECT 85', '= close: late']);
@@ -83,7 +83,7 @@ describe('PUBLISH from the client', () => {
     expect(it.story()).toEqual(['< PUBACK 11 10', '< PUBACK 12 00']);
   });
 
-  test('that could not be stored: MQTT 5 hears why, MQTT 3 loses the connection instead of a false acknowledgement', () => {
+  test('that could not be stored gets a reason code in MQTT 5, and a disconnect instead of a false ack in MQTT 3', () => {
     const five = connected(5).publishes('a', 1, 1);
     five.story();
     onStored(five.session, 1, 0x97);
@@ -94,7 +94,7 @@ describe('PUBLISH from the client', () => {
     expect(four.story()).toEqual(['= close: a message could not be stored, and MQTT 3 has no reason codes']);
   });
 
-  test('of QoS 2 that was refused is not completed for a client that releases it all the same', () => {
+  test('of QoS 2 that was refused is not completed even if the client sends PUBREL', () => {
     const it = connected(5).publishes('a', 2, 7).publishes('a', 2, 8);
     for (const token of [1, 2]) onStored(it.session, token, 0x83);
     it.publishes('a', 2, 8);
@@ -132,7 +132,7 @@ describe('PUBLISH from the client', () => {
     expect(it.story()).toEqual([]);
   });
 
-  test('[MQTT-3.3.2-12] a topic alias stands for the name it was given last; one that was not given, or too high, ends the connection', () => {
+  test('[MQTT-3.3.2-12] a topic alias resolves to its latest name; an unset or too high alias ends the connection', () => {
     const alias = (topicAlias: number): object => ({ properties: { topicAlias } });
     const it = connected(5).publishes('long/name', 0, 0, alias(3)).publishes('', 0, 0, alias(3));
     it.publishes('other', 0, 0, alias(3)).publishes('', 0, 0, alias(3));
@@ -146,7 +146,7 @@ describe('PUBLISH from the client', () => {
     expect(connected(5).publishes('a', 0, 0, alias(11)).story()[1]).toBe('< DISCONNECT 94');
   });
 
-  test('to a name that the client may not write, or that is the server’s own, goes nowhere', () => {
+  test('to a forbidden or reserved name is dropped', () => {
     for (const topic of ['secret', '$SYS/uptime', '$share/g/x']) {
       const it = connected(5);
       it.forbidden.add('write secret');
@@ -185,12 +185,12 @@ describe('SUBSCRIBE', () => {
 });
 
 describe('PUBLISH to the client', () => {
-  test('[MQTT-3.3.4-9] QoS 1 stops at the window and goes on with each PUBACK; ids are not reused while in flight', () => {
+  test('[MQTT-3.3.4-9] QoS 1 stops at the window and continues with each PUBACK; ids are not reused while in flight', () => {
     const it = connected(5, { maxInflight: 100 }, { properties: { receiveMaximum: 2 } });
     for (const topic of ['a', 'b', 'c', 'd']) it.feed(topic, 1);
     expect(it.story()).toEqual(['< PUBLISH a qos 1 id 1', '< PUBLISH b qos 1 id 2']);
     it.receive({ type: 'puback', packetId: 2, reason: 0 });
-    it.receive({ type: 'puback', packetId: 2, reason: 0 }); // once more: nothing
+    it.receive({ type: 'puback', packetId: 2, reason: 0 }); // a duplicate PUBACK has no effect
     expect(it.story()).toEqual(['> PUBACK 2 00', '< PUBLISH c qos 1 id 3', '= room', '> PUBACK 2 00']);
   });
 
@@ -204,12 +204,12 @@ describe('PUBLISH to the client', () => {
     expect(it.story().filter((line) => line.startsWith('< PUBLISH'))).toHaveLength(1);
   });
 
-  test('waits in a bounded queue while the socket takes nothing', () => {
+  test('waits in a bounded queue while the socket is not writable', () => {
     const it = connected(5);
     it.session.writable(false);
     let taken = 0;
     while (it.feed('a', 0, {}, 500)) taken++;
-    expect(taken).toBe(5); // messages, or 4000 bytes
+    expect(taken).toBe(5); // the limit is 5 messages or 4000 bytes
     expect(it.session.queuedBytes).toBeLessThan(4000 + 800);
     expect(it.story()).toEqual([]);
     it.session.writable(true);
@@ -217,7 +217,7 @@ describe('PUBLISH to the client', () => {
     expect(it.session.queuedBytes).toBe(0);
   });
 
-  test('[MQTT-3.3.2-5, 3.3.2-6] loses its expiry second by second, and is not sent when it is over', async () => {
+  test('[MQTT-3.3.2-5, 3.3.2-6] has its expiry reduced by the time waited, and is not sent once expired', async () => {
     const it = connected(5);
     it.session.writable(false);
     it.feed('short', 1, {}, 1, { expiry: 1 });
@@ -227,7 +227,7 @@ describe('PUBLISH to the client', () => {
     expect(it.story()).toEqual(['< PUBLISH long qos 1 id 2 messageExpiry=7', '= room']);
   });
 
-  test('[MQTT-3.1.2-24] is not sent when it is larger than the client takes, and does not block what follows', () => {
+  test('[MQTT-3.1.2-24] is not sent if it exceeds the maximum packet size, and does not block later messages', () => {
     const it = connected(5, {}, { properties: { maximumPacketSize: 60 } });
     it.feed('large', 1, {}, 100);
     it.feed('small', 1, {}, 1);
@@ -260,7 +260,7 @@ describe('PUBLISH to the client', () => {
   });
 });
 
-describe('the end', () => {
+describe('closing', () => {
   const disconnect = (reason: number): { type: 'disconnect'; reason: number; properties: object } => ({
     type: 'disconnect',
     reason,
@@ -282,7 +282,7 @@ describe('the end', () => {
     }
   });
 
-  test('happens once, and nothing is sent behind it', () => {
+  test('happens once, and nothing is sent afterwards', () => {
     const it = connected(5, {}, { will }).publishes('a', 1, 1);
     it.session.kick(0x8e, 'taken over');
     it.story();

@@ -28,13 +28,13 @@ const LIMITS: SessionLimits = {
   maxKeepAliveMs: 0,
 };
 
-/** A session and the story of what goes in (`>`) and comes out (`<` to the client, `=` to the broker). */
+/** A session with a transcript of its input (`>`) and output (`<` to the client, `=` to the broker). */
 export class Transcript implements SessionPort {
   readonly clock = new VirtualClock();
   readonly session: Session;
-  /** Operations and names that are refused, as `write secret`. */
+  /** The denied operations and names, such as `write secret`. */
   forbidden = new Set<string>();
-  /** What the client left behind. */
+  /** The stored session that the client resumes. */
   found: FoundSession | undefined;
   #lines: string[] = [];
   #ids = 0;
@@ -43,7 +43,7 @@ export class Transcript implements SessionPort {
     this.session = new Session({ ...LIMITS, ...limits }, this, this.clock);
   }
 
-  /** What has happened since the last call. */
+  /** Returns the transcript lines since the last call. */
   story(): string[] {
     return this.#lines.splice(0);
   }
@@ -85,7 +85,7 @@ export class Transcript implements SessionPort {
     });
   }
 
-  /** A message from the feed, as it would come: only when there is room. */
+  /** Delivers a message as the feed would, which is only when the session has capacity. */
   feed(topic: string, qos: 0 | 1 | 2, more: Partial<Delivery> = {}, size = 1, properties = {}): boolean {
     if (!this.session.hasRoom()) return false;
     const message: Message = {
@@ -96,7 +96,7 @@ export class Transcript implements SessionPort {
       timestamp: this.clock.wall(),
       properties,
     };
-    // the session has no use for the tail
+    // the session does not use the delivery's tail
     this.session.take({ message, qos, retain: false, identifiers: [], offset: 0, ...more } as unknown as Delivery);
     return true;
   }

@@ -1,4 +1,7 @@
-/** Apache's protos, and a client made of them by the usual tools: it sends what RocketMQ's own clients would not. */
+/**
+ * Apache's protos, and a generic gRPC client built from them, which can send requests that RocketMQ's own clients would
+ * not.
+ */
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
@@ -9,7 +12,7 @@ const require = createRequire(import.meta.url);
 export const PROTOS = join(dirname(require.resolve('rocketmq-client-nodejs/package.json')), 'proto');
 export const SERVICE = 'apache/rocketmq/v2/service.proto';
 
-/** The one that gRPC brings. */
+/** The loader that grpc-js depends on. */
 const { loadSync } = createRequire(require.resolve('@grpc/grpc-js'))('@grpc/proto-loader');
 const definition = loadSync(SERVICE, { includeDirs: [PROTOS], longs: Number, enums: String });
 export const { MessagingService } = loadPackageDefinition(definition).apache.rocketmq.v2;

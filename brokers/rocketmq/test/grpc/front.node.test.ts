@@ -1,4 +1,4 @@
-/** The front on real sockets, over a model that does as the test says and a clock that the test moves. */
+/** Tests the frontend on real sockets, with a scripted model and a virtual clock. */
 import { once } from 'node:events';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect, createServer } from 'node:net';
@@ -70,7 +70,7 @@ test('a push consumer gets larger batches while it finishes them', async () => {
   expect([first.length, (await receive()).length, (await receive()).length]).toEqual([32, 64, 32]);
 });
 
-test('a client is forgotten when it is silent, and a connection is closed when nobody logs in', async () => {
+test('an idle client is forgotten, and a connection without a login is closed', async () => {
   const { client, clock, front, port, server } = await open({});
   await client.call('Heartbeat');
   const stranger = connect(port, '127.0.0.1').resume();
@@ -83,7 +83,7 @@ test('a client is forgotten when it is silent, and a connection is closed when n
   expect([...front.list()]).toEqual([]);
 });
 
-test('what was taken for a poll that is cancelled is given back', async () => {
+test('messages acquired for a cancelled poll are released', async () => {
   const [polled, givenBack] = [Promise.withResolvers(), Promise.withResolvers()];
   const { client } = await open({
     async receive(_, { signal }) {
@@ -99,7 +99,7 @@ test('what was taken for a poll that is cancelled is given back', async () => {
   expect(await givenBack.promise).toEqual(['late', 0]);
 });
 
-test('a node that stops ends polls and telemetry, and answers what it is storing', async () => {
+test('a stopping node ends polls and telemetry, and completes in-flight sends', async () => {
   const [polled, sending, stored] = [Promise.withResolvers(), Promise.withResolvers(), Promise.withResolvers()];
   const endChecks = vi.fn();
   const { client, front } = await open({
@@ -130,7 +130,7 @@ test('a node that stops ends polls and telemetry, and answers what it is storing
   expect(endChecks).toHaveBeenCalledOnce();
 });
 
-test('more large requests than are read at once are all answered, and so are those too large or without a login', async () => {
+test('all large requests are answered: those over the concurrency limit, oversized ones and unauthenticated ones', async () => {
   const login = async ({ accessKey }) => {
     if (accessKey !== undefined) throw new RocketError('UNAUTHENTICATED', accessKey);
     return { principal: { name: 'ann' } };
@@ -149,13 +149,13 @@ test('more large requests than are read at once are all answered, and so are tho
   }
 });
 
-test('a port without a certificate takes TLS from clients that check none', async () => {
+test('a port without a certificate accepts TLS from clients that do not verify it', async () => {
   const { port } = await open({});
   const trusting = credentials.createSsl(null, null, null, { rejectUnauthorized: false });
   expect(await rawClient(port, {}, trusting).code('Heartbeat')).toBe('OK');
 });
 
-test('a connection that speaks something else is closed', async () => {
+test('a connection that speaks another protocol is closed', async () => {
   const { port, client } = await open({});
   for (const words of ['GET / HTTP/1.1\r\nHost: localhost\r\n\r\n', '\x16'.repeat(100), '']) {
     const socket = connect(port, '127.0.0.1').on('error', () => {});
@@ -177,7 +177,7 @@ test('a route names the endpoints that the client knows, unless one is advertise
   });
 });
 
-test("large requests wait for room in the node's memory while they arrive, and give it back", async () => {
+test('large requests wait for node memory while they arrive, and release it', async () => {
   const { client, memory } = await open({ send: async () => [{ id: 'ID', offset: 0 }] });
   memory.tryTake(memory.limit);
   const codes = [1, 2, 3].map(() => client.code('SendMessage', { messages: [message(Buffer.alloc(3_000_000))] }));
@@ -188,7 +188,7 @@ test("large requests wait for room in the node's memory while they arrive, and g
   expect([memory.used, memory.peak]).toEqual([0, memory.limit]);
 });
 
-test('a large request that stops halfway is cancelled, and its memory is given back', async () => {
+test('a large request that stalls halfway is cancelled, and its memory is released', async () => {
   const { port, memory, clock } = await open({});
   const session = connectHttp2(`http://127.0.0.1:${port}`).on('error', () => {});
   onTestFinished(() => session.destroy());

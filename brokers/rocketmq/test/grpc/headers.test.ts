@@ -1,4 +1,4 @@
-/** What rests on a private field of grpc-js: a new version of it has to pass these. */
+/** Tests code that depends on a private field of grpc-js. Any new version of grpc-js must pass these. */
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { sanitizeHeaders } from '../../src/grpc/headers.ts';
@@ -10,7 +10,7 @@ function server() {
   return made;
 }
 
-test('headers are mended before grpc-js sees them', () => {
+test('headers are sanitized before grpc-js sees them', () => {
   const grpc = server();
   sanitizeHeaders(grpc);
   const [http2] = grpc.http2Servers.keys();

@@ -12,7 +12,7 @@ const apache = new protobuf.Root();
 apache.resolvePath = (_, target) => join(PROTOS, target);
 apache.loadSync(SERVICE).resolveAll();
 
-test("each field and each constant of ours is as in Apache's protos", () => {
+test("our fields and constants match Apache's protos", () => {
   const specOf = ({ map, keyType, type, resolvedType, repeated, id }) => {
     if (map && keyType === 'string' && type === 'string') return `map ${id}`;
     const name = resolvedType instanceof protobuf.Enum ? 'int32' : (resolvedType?.name ?? type);
@@ -21,7 +21,7 @@ test("each field and each constant of ours is as in Apache's protos", () => {
   for (const [name, fields] of Object.entries(MESSAGES)) {
     const theirs = apache.lookupType(name).fieldsArray.map((field) => [field.name, specOf(field)]);
     expect(Object.fromEntries(theirs), name).toMatchObject(fields);
-    // a refusal is encoded without a look at the call
+    // an error response is encoded the same way for every call, so the status must be field 1
     if (name.endsWith('Response')) expect(fields.status).toBe('Status 1');
   }
   for (const [name, values] of Object.entries(ENUMS))
@@ -35,14 +35,14 @@ const message = {
   systemProperties: { keys: ['a', 'b'], queueOffset: 0, bornTimestamp: timeOf(1_700_000_000_123) },
 };
 
-test('times, zeros and odd names of properties survive', () => {
+test('timestamps, zeros and unusual property names round-trip', () => {
   const read = decode('Message', encode('Message', message));
   expect(msOf(read.systemProperties.bornTimestamp)).toBe(1_700_000_000_123);
   expect(Object.hasOwn(read.systemProperties, 'queueOffset')).toBe(true);
   expect(Object.entries(read.userProperties)).toEqual([['__proto__', 'ü']]);
 });
 
-test('a damaged request is read or refused', () => {
+test('a corrupted request is either decoded or refused', () => {
   const whole = encode('SendMessageRequest', { messages: [message, message] });
   const damage = fc.array(fc.tuple(fc.nat(whole.length - 1), fc.nat(255)), { maxLength: 4 });
   const property = fc.property(damage, fc.nat(8), (changes, cut) => {

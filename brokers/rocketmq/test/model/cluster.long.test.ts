@@ -42,7 +42,7 @@ async function start({ losesAnswers = false } = {}) {
   return all;
 }
 
-test('any node takes any call', async () => {
+test('any node serves any call', async () => {
   const [one, two, three] = await start();
   await one.send('a');
   expect(await three.ack(...(await two.receive({ maxWaitMs: 30_000 })))).toEqual([true]);
@@ -59,7 +59,7 @@ test('any node takes any call', async () => {
   expect(await members()).toEqual(['y']);
 }, 120_000);
 
-test('when the node of a half message dies, a producer on another is asked, and lost answers double nothing', async () => {
+test('when the node of a half message dies, a producer on another node is checked, and lost responses cause no duplicates', async () => {
   const all = await start({ losesAnswers: true });
   const ids = [...'abcdef'];
   const patiently = (call) =>

@@ -3,7 +3,10 @@ import { bodyOf, closeSites, site } from './site.ts';
 
 afterEach(closeSites);
 
-/** What its producer has decided, and says when it is asked. It does not end the last two by itself. */
+/**
+ * The producer's decision for each message, which it returns when checked. It does not end the last two transactions on
+ * its own.
+ */
 const FATES = { a: 'commit', b: 'rollback', c: 'commit', d: 'commit', e: 'rollback' };
 const IDS = Object.keys(FATES);
 
@@ -26,7 +29,7 @@ async function run(step, secondStep) {
       );
   });
   const config = { transactionCheckMs: 5, maxTransactionChecks: 1e6 };
-  // once more while it recovers, and producers end what they are asked about
+  // crash again during recovery; afterwards producers end the transactions they are checked for
   const second = await site({ world, config });
   await crashing(second, secondStep, async () => {
     for (const id of stored) if (!ended.has(id)) await second.end(id, FATES[id]);
@@ -38,7 +41,7 @@ async function run(step, secondStep) {
   last.model.addProducer({ caller: last.caller, serves: () => true, check });
   const owed = [...stored].filter((id) => FATES[id] === 'commit');
   await expect.poll(() => last.bodies()).toEqual(expect.arrayContaining(owed));
-  // an end that comes again, or the opposite of one that was answered, does nothing
+  // repeating an end, or contradicting an acknowledged one, has no effect
   for (const id of IDS) await last.end(id, ended.has(id) ? 'commit' : FATES[id]);
   await last.send('last');
   await expect.poll(() => last.bodies()).toContain('last');
@@ -53,7 +56,9 @@ async function run(step, secondStep) {
   return hasCrashed;
 }
 
-/** Each step counts twice: the node dies before it, or after it and before anybody hears of it. */
+/**
+ * Each step is tested twice: the node crashes either before it, or after it is applied but before it is acknowledged.
+ */
 async function crashing({ host, close }, step, work) {
   const { steps } = host;
   steps.crashAt = { step: steps.count + 1 + (step >> 1), applied: step % 2 === 1 };
@@ -70,7 +75,7 @@ async function crashing({ host, close }, step, work) {
   return steps.crashed;
 }
 
-test('wherever two crashes fall, a committed message is in its topic once, and one that was rolled back never', async () => {
+test('after any two crashes, a committed message is stored exactly once and a rolled-back one never', async () => {
   const AT_A_TIME = 8;
   let step = 0;
   for (let crashes = [true]; crashes.includes(true); step += AT_A_TIME) {
@@ -80,7 +85,7 @@ test('wherever two crashes fall, a committed message is in its topic once, and o
   expect(step).toBeGreaterThan(40);
 }, 300_000);
 
-test('a transaction that its producer was asked about is committed after a restart', async () => {
+test('a transaction that has been checked can be committed after a restart', async () => {
   const config = { transactionCheckMs: 5, maxTransactionChecks: 1e6 };
   const first = await site({ config });
   await first.model.setTopic(first.caller, 't', 1);

@@ -4,7 +4,7 @@ import { bodyOf, closeSites, refused, site } from './site.ts';
 
 afterEach(closeSites);
 
-/** Record `n` is stored at the time `n`, and has the id `id-n`. */
+/** Creates a topic in which record `n` has the timestamp `n` and the id `id-n`. */
 async function topicOf(count, recordOf) {
   const { model, caller, storage } = await site();
   await model.setTopic(caller, 't', 1);
@@ -20,7 +20,7 @@ async function topicOf(count, recordOf) {
 
 const offsetsOf = (messages) => messages.map(({ offset }) => offset);
 
-test('a lookup finds the newest 64 messages of its range of time, and none that has expired', async () => {
+test('a lookup finds the newest 64 unexpired messages in its time range', async () => {
   const find = await topicOf(200, (n) => ({ key: `all k${n}`, ttl: n === 198 && '1' }));
   expect((await find('all', { max: 3 })).map(bodyOf)).toEqual(['199', '197', '196']);
   expect(await find('all')).toHaveLength(64);
@@ -32,7 +32,7 @@ test('a lookup finds the newest 64 messages of its range of time, and none that 
   expect(await find('none')).toEqual([]);
 });
 
-test('a lookup says so when 64 MiB were not enough, and a shorter range then finds the message', async () => {
+test('a lookup fails when it exceeds 64 MiB, and a shorter range then finds the message', async () => {
   const value = Buffer.alloc(1 << 19);
   const find = await topicOf(132, (n) => ({ key: `all k${n}`, value }));
   await refused(find('k0'), 'BUSY');

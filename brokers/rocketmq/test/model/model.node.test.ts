@@ -10,7 +10,7 @@ afterEach(closeSites);
 
 const LONG = { maxWaitMs: 30_000 };
 
-test('each name has one topic, and each topic a name', () => {
+test('RocketMQ names and topic names map to each other', () => {
   expect(['a-b', '%DLQ%g', 'a|b', 'a%b', 'a.b'].map(topicNameOf)).toEqual(['a-b', '.DLQ.g', 'a.-.b', 'a.b', 'a.b']);
   expect(() => checkGroup('a.b')).toThrow('not a valid group name');
   for (const topic of ['.DLQ.g', 'a.-.-.b', '...']) expect(topicNameOf(rocketNameOf(topic))).toBe(topic);
@@ -18,7 +18,7 @@ test('each name has one topic, and each topic a name', () => {
     expect(() => topicNameOf(name)).toThrow('not a valid topic name');
 });
 
-test('a message comes back as it was sent, and a record of another protocol as a message', async () => {
+test('a message round-trips, and a record from another protocol is read as a message', async () => {
   const { send, pull, storage } = await site();
   const fields = {
     id: 'ID',
@@ -47,7 +47,7 @@ test('a message comes back as it was sent, and a record of another protocol as a
   expect(Object.fromEntries(other.properties)).toEqual({ 'robust.null.none': '', 'robust.base64.bytes': '/w==' });
 });
 
-test('sends keep their order through a new topic, decompression and batches, and are told their offsets', async () => {
+test('sends keep their order across topic creation, decompression and batches, and return their offsets', async () => {
   const { model, caller, send, bodies } = await site();
   const sent = await Promise.all([
     send('', { body: zlib.gzipSync('0'), compression: 'gzip' }),
@@ -59,7 +59,7 @@ test('sends keep their order through a new topic, decompression and batches, and
   expect((await send(6, { queue: -1, messageGroup: 'm' })).queue).toBe(shardOf(Buffer.from('m'), 4));
 });
 
-test('what cannot be sent is refused by name, and nothing of it is stored', async () => {
+test('an invalid send is refused with a specific error, and nothing of it is stored', async () => {
   const { model, caller, send, bodies } = await site();
   await refused(send('', { body: zlib.gzipSync(Buffer.alloc(2 << 20)), compression: 'gzip' }), 'BODY_TOO_LARGE');
   await refused(send('no gzip', { compression: 'gzip' }), 'MESSAGE_INVALID');
@@ -72,7 +72,7 @@ test('what cannot be sent is refused by name, and nothing of it is stored', asyn
   expect(await bodies()).toEqual([]);
 });
 
-test('a pull waits, passes over what is filtered or expired, and says when its offset is outside', async () => {
+test('a pull waits, skips filtered and expired messages, and reports an out-of-range offset', async () => {
   const { send, pull } = await site();
   await send('a', { tag: 'a' });
   const waiting = pull({ offset: 1, ...LONG });
@@ -88,7 +88,7 @@ test('a pull waits, passes over what is filtered or expired, and says when its o
   expect(await pull({ max: 1 })).toMatchObject({ status: 'found', next: 1 });
 });
 
-test('a handle is good for one delivery, also after a restart; the last failure makes a dead letter', async () => {
+test('a handle is valid for one delivery, even across a restart; the last failure dead-letters the message', async () => {
   const first = await site();
   await first.model.setGroup(first.caller, 'g', { maxRetries: 1 });
   for (const tag of 'abcx') await first.send(tag, { tag });
@@ -120,7 +120,7 @@ test('a FIFO group gets the next message of a message group when the one before 
   expect((await receive()).map(bodyOf)).toEqual(['a2']);
 });
 
-test('what a pulling consumer sends back waits for its retry topic, and is a dead letter in the end', async () => {
+test('a message sent back by a pull consumer is delayed to its retry topic, and finally dead-lettered', async () => {
   const { model, caller, later, send, pull, bodies } = await site();
   const back = (locator, maxRetries) =>
     model.sendBack(caller, { group: 'g', topic: 't', locator, delayLevel: 0, maxRetries });
@@ -136,7 +136,7 @@ test('what a pulling consumer sends back waits for its retry topic, and is a dea
   await refused(back(77n), 'MESSAGE_NOT_FOUND');
 });
 
-test('offsets and locks outlive the node, and go with their group', async () => {
+test('offsets and locks survive a restart, and are deleted with their group', async () => {
   const first = await site();
   const queue = { topic: 't', queue: 1 };
   await first.send(1);
@@ -155,7 +155,7 @@ test('offsets and locks outlive the node, and go with their group', async () => 
   expect(await model.lock(caller, 'g', 'two', [queue])).toEqual([queue]);
 });
 
-test('offsets and locks go with their topic, and a new one of its name has none', async () => {
+test('offsets and locks are deleted with their topic, and a recreated topic has none', async () => {
   const clock = { ...systemClock, timer: (ms, run) => systemClock.timer(ms === 600_000 ? 10 : ms, run) };
   const { model, caller, send, storage } = await site({ clock });
   const [gone, stays] = ['t', 'u'].map((topic) => ({ topic, queue: 0 }));
@@ -170,7 +170,7 @@ test('offsets and locks go with their topic, and a new one of its name has none'
   expect(await model.offsets(caller, 'h')).toEqual([{ ...stays, offset: 1 }]);
 });
 
-test('a full disk takes offsets, but no half messages', async () => {
+test('a full disk accepts offsets, but not half messages', async () => {
   const { model, caller, send, half, storage } = await site();
   await send(1);
   storage.isFull = () => true;
@@ -179,7 +179,7 @@ test('a full disk takes offsets, but no half messages', async () => {
   expect(await model.offsets(caller, 'g')).toEqual([{ topic: 't', queue: 0, offset: 1 }]);
 });
 
-test('a client that hangs up before it hears of a lock blocks nobody, and keeps those that it knew of', async () => {
+test('a client that disconnects before a lock is confirmed blocks no one, and keeps its confirmed locks', async () => {
   const { model, caller, send } = await site();
   const [known, unheard, retried] = [0, 1, 2].map((queue) => ({ topic: 't', queue }));
   const all = [known, unheard, retried];
@@ -194,7 +194,7 @@ test('a client that hangs up before it hears of a lock blocks nobody, and keeps 
   expect(await model.lock(caller, 'g', 'one', all)).toEqual([known, retried]);
 });
 
-test('a half message holds up nobody, and its first end counts', async () => {
+test('a half message blocks no other message, and the first commit or rollback wins', async () => {
   const { model, caller, send, half, end, bodies } = await site();
   for (const id of 'aabc') await half(id);
   await refused(model.send(caller, 't', [message('other', { id: 'a', transaction: {} })]), 'MESSAGE_INVALID');
@@ -202,13 +202,13 @@ test('a half message holds up nobody, and its first end counts', async () => {
   expect(await bodies()).toEqual(['plain']);
   await Promise.all([end('a', 'commit'), end('a', 'commit'), end('a', 'rollback')]);
   await Promise.all([end('b', 'rollback'), end('b', 'commit')]);
-  // as a client of remoting does that tries the same message again
+  // as a remoting client does when it retries the same message
   await Promise.all([end('c', 'rollback'), half('c')]);
   await end('c', 'commit');
   await expect.poll(() => bodies()).toEqual(['plain', 'a', 'c']);
 });
 
-test('a commit that the topic refuses for now stays a commit', async () => {
+test('a commit that the topic temporarily refuses remains a commit', async () => {
   const { model, caller, storage, end, bodies } = await site({ config: { transactionCheckMs: 10 } });
   await model.send(caller, 't', [message('x'.repeat(5000), { id: 'a', transaction: {} })]);
   await storage.alterTopic('t', { maxMessageBytes: 2000 });
@@ -219,7 +219,7 @@ test('a commit that the topic refuses for now stays a commit', async () => {
   await expect.poll(() => bodies()).toHaveLength(1);
 });
 
-test('producers are asked about their own half messages, and only so often', async () => {
+test('producers are checked only for their own half messages, a limited number of times', async () => {
   const { model, caller, half, end, bodies } = await site({
     config: { transactionCheckMs: 10, maxTransactionChecks: 2 },
   });
@@ -231,7 +231,7 @@ test('producers are asked about their own half messages, and only so often', asy
     serves: (_, group) => group === 'p',
     check: ({ id }, { checks }) => asked.push(id + checks),
   });
-  // another message is refused under its id for as long as it is there
+  // while the half message exists, another message with its id is refused
   const other = message('other', { id: 'unknown', transaction: {} });
   await expect
     .poll(() =>
@@ -246,7 +246,7 @@ test('producers are asked about their own half messages, and only so often', asy
   await expect.poll(() => bodies()).toEqual(['unasked']);
 });
 
-test('where anonymous clients are refused only the password lets in, and each call asks for permission', async () => {
+test('a password is required when anonymous clients are refused, and each call checks permissions', async () => {
   const settings = { anonymous: 'refused', external: 'none', rules: [] };
   const access = new Access({ settings, clock: systemClock, random: systemRandom, logger: silentLogger });
   await access.open(new MemoryMeta());

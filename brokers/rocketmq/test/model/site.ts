@@ -19,14 +19,14 @@ export function message(body, more = {}) {
   return { body: Buffer.from(String(body)), keys: [], properties: new Map(), queue: 0, ...more };
 }
 
-/** A model on a node of the world. */
+/** Opens a model on a node of `world`. */
 export async function site({ world = new World(), ...more } = {}) {
   const host = await world.host({ nodeId: 1 });
   return { world, host, ...(await modelOn({ storage: host.node.storage, node: { id: 1 }, ...more }, host.steps)) };
 }
 
 export async function modelOn({ config, ...node }, life = { crashed: false }) {
-  // a node that has died does nothing more
+  // a crashed node runs no timers
   const timer = (ms, run) => systemClock.timer(ms, () => life.crashed || run());
   const ctx = {
     clock: { monotonic: () => systemClock.monotonic(), wall: () => systemClock.wall(), timer },
@@ -56,7 +56,7 @@ export async function modelOn({ config, ...node }, life = { crashed: false }) {
   return { model, caller, later, close, storage: ctx.storage, ...clientOf(model, caller) };
 }
 
-/** Works on the topic `t` and the group `g` unless it is told others. */
+/** Returns a client that defaults to topic `t` and group `g`. */
 export function clientOf(model, caller) {
   const pull = (more) =>
     model.pull(caller, { group: 'g', topic: 't', queue: 0, offset: 0, max: 100, maxWaitMs: 0, ...more });

@@ -39,7 +39,7 @@ test('conditions are true, false or unknown, and only true ones match', () => {
   expect([...matching, ...others].filter(holds)).toEqual(matching);
 });
 
-test('what is no condition is refused', () => {
+test('invalid conditions are refused', () => {
   for (const text of [
     '',
     'a',
@@ -55,7 +55,7 @@ test('what is no condition is refused', () => {
     expect(() => parseSql(text), text).toThrow('the SQL filter is not valid');
 });
 
-test('seeded: mutated filters are read or refused, and NOT NOT changes nothing', () => {
+test('seeded: mutated filters are parsed or refused, and NOT NOT changes nothing', () => {
   let seed = 27;
   const below = (n) => {
     seed = (seed * 48_271) % 2_147_483_647;

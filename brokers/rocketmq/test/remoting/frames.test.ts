@@ -18,7 +18,7 @@ function read(chunks: readonly Buffer[]): Command[] {
   const commands: Command[] = [];
   for (const [index, chunk] of chunks.entries()) {
     reader.push(chunk);
-    // a connection that waits lets chunks gather
+    // chunks accumulate while a connection is waiting
     if (index % 3 === 1 && index < chunks.length - 1) continue;
     for (let command = reader.next(4096); command !== undefined; command = reader.next(4096)) commands.push(command);
   }
@@ -35,7 +35,7 @@ test('a header in RocketMQ’s serialization is read as its clients write it', (
   ]);
 });
 
-test('frames are the same however the bytes are cut', () => {
+test('frames parse the same however the bytes are split', () => {
   const random = new SeededRandom(SEED);
   const bytes = Buffer.concat([...SAMPLES, ...SAMPLES]);
   const whole = read([bytes]);
@@ -50,7 +50,9 @@ test('frames are the same however the bytes are cut', () => {
   }
 });
 
-test('damaged frames and batches are read or refused, and cause no other error', { timeout: 60_000 + FRAMES }, () => {
+test('corrupted frames and batches are parsed or refused, and cause no other error', {
+  timeout: 60_000 + FRAMES,
+}, () => {
   const random = new SeededRandom(SEED);
   const outcomes = { read: 0, FrameError: 0, Refused: 0 };
   for (let round = 0; round < FRAMES; round++) {
@@ -73,7 +75,7 @@ test('damaged frames and batches are read or refused, and cause no other error',
   expect(Math.min(...Object.values(outcomes))).toBeGreaterThan(FRAMES / 100);
 });
 
-test('what other protocols store cannot break or forge the properties of a message', () => {
+test('records from other protocols cannot break or forge the properties of a message', () => {
   const headers = { plain: 'yes', forged: 'x\x02TAGS\x01admin', huge: 'ä'.repeat(20_000), UNIQ_KEY: 'other', last: '' };
   const message = { id: 'ID', body: Buffer.from('b'), keys: [], properties: new Map(Object.entries(headers)) };
   const where = { topic: 't'.repeat(200), queue: 0, offset: 2 ** 40 + 1, storedAt: 1, locator: 2n ** 62n };

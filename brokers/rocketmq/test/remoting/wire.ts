@@ -1,4 +1,4 @@
-/** A client of the remoting protocol, request by request. */
+/** A remoting protocol client that sends individual requests. */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { type Command, encodeHead, FrameReader, ONE_WAY, RESPONSE } from '../../src/remoting/frame.ts';
@@ -33,7 +33,7 @@ export function batch(...messages: [body: string, values: Values][]): Buffer {
   );
 }
 
-/** As Java's client reads them. */
+/** Decodes messages as the Java client does. */
 export function messagesIn(bytes: Buffer) {
   const messages = [];
   for (let at = 0; at < bytes.length; at += bytes.readInt32BE(at)) {
@@ -56,7 +56,7 @@ export function messagesIn(bytes: Buffer) {
 }
 
 export class Wire {
-  /** Requests of the broker. */
+  /** Requests received from the broker. */
   readonly told: Command[] = [];
   readonly socket: Socket;
   readonly closed: Promise<unknown>;
@@ -83,7 +83,7 @@ export class Wire {
     return new Promise((resolve) => this.#waiting.set(opaque, resolve));
   }
 
-  /** @throws unless it succeeds */
+  /** @throws if the response status is not success */
   async json(code: number, values?: Values, body?: Body) {
     const response = await this.ask(code, values, body);
     if (response.code !== 0) throw new Error(`status ${response.code}: ${response.remark}`);

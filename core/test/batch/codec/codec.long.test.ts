@@ -13,7 +13,7 @@ const COMPRESSING = CODECS.filter((codec) => codec !== 'none');
 const BOMB = Buffer.alloc(4 * 1024 * 1024, 'boom');
 
 describe('codecs', () => {
-  it.each(CODECS)('%s gives back what it was given', (codec) => {
+  it.each(CODECS)('%s round-trips arbitrary bytes', (codec) => {
     const plain = fc.oneof(
       fc.uint8Array({ maxLength: 300 }),
       fc.tuple(fc.uint8Array({ minLength: 1, maxLength: 40 }), fc.integer({ min: 1, max: 4000 })).map(repeated),
@@ -26,7 +26,7 @@ describe('codecs', () => {
     );
   });
 
-  it.each(CODECS)('%s gives back large and incompressible bytes', (codec) => {
+  it.each(CODECS)('%s round-trips large and incompressible input', (codec) => {
     for (const plain of [randomBytes(300_000), BOMB, Buffer.concat([randomBytes(70_000), Buffer.alloc(100_000)])])
       expect(Buffer.from(decompress(codec, compress(codec, plain))).equals(plain)).toBe(true);
   });
@@ -35,7 +35,7 @@ describe('codecs', () => {
     expect(Buffer.from(decompress('lz4', Buffer.from(base64, 'base64'))).equals(PLAIN)).toBe(true);
   });
 
-  it('reads the blocks that Java makes of snappy', () => {
+  it("reads Java's framed snappy", () => {
     expect(Buffer.from(decompress('snappy', Buffer.from(JAVA_SNAPPY, 'base64'))).equals(PLAIN)).toBe(true);
   });
 
@@ -45,7 +45,7 @@ describe('codecs', () => {
 });
 
 describe('decompression is bounded', () => {
-  it.each(COMPRESSING)('%s refuses a bomb, and takes what just fits', (codec) => {
+  it.each(COMPRESSING)('%s rejects a decompression bomb and accepts output exactly at the limit', (codec) => {
     const packed = compress(codec, BOMB);
     expect(decompress(codec, packed, BOMB.length)).toHaveLength(BOMB.length);
     expectInvalid(() => decompress(codec, packed, BOMB.length - 1));
@@ -60,14 +60,14 @@ describe('decompression is bounded', () => {
     expect(after.arrayBuffers - before.arrayBuffers).toBeLessThan(16 * 1024 * 1024);
   });
 
-  it('snappy does not believe a declared length', () => {
+  it('snappy does not trust the declared length', () => {
     expectInvalid(() => decompress('snappy', Uint8Array.of(0xff, 0xff, 0xff, 0x1f, 0x00), 2 ** 28));
     expectInvalid(() => decompress('snappy', Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0xff, 0x01)));
   });
 });
 
 describe('damaged compressed bytes', () => {
-  it.each(COMPRESSING)('%s: cut off, with bytes behind, or of another kind, they are BATCH_INVALID', (codec) => {
+  it.each(COMPRESSING)('%s: truncated input, trailing bytes and other formats throw BATCH_INVALID', (codec) => {
     const packed = compress(codec, PLAIN);
     for (const length of [0, 1, 3, 10, packed.length >> 1, packed.length - 1])
       expectInvalid(() => decompress(codec, packed.subarray(0, length)));
@@ -75,7 +75,7 @@ describe('damaged compressed bytes', () => {
     expectInvalid(() => decompress(codec, Buffer.from('these are plain bytes and nothing else')));
   });
 
-  it.each(COMPRESSING)('%s: any byte changed gives bytes within the bound or BATCH_INVALID', (codec) => {
+  it.each(COMPRESSING)('%s: changing any byte yields output within the limit or BATCH_INVALID', (codec) => {
     const packed = Buffer.from(compress(codec, PLAIN.subarray(0, 3000)));
     fc.assert(
       fc.property(fc.nat(packed.length - 1), fc.integer({ min: 1, max: 255 }), (at, flip) => {
@@ -100,7 +100,7 @@ function expectInvalid(run: () => unknown): void {
   expect(run).toThrow(expect.objectContaining({ code: 'BATCH_INVALID', outcome: 'none' }));
 }
 
-/** 256 members, frames or blocks of 4 MiB each where the codec can chain them; made once by its own compressor else. */
+/** Chains 256 members, frames or blocks of 4 MiB each if the codec allows it. Otherwise compresses one large buffer. */
 function hugeBomb(codec: Codec): Uint8Array {
   const chain = (part: Uint8Array) => Buffer.concat(Array.from({ length: 256 }, () => part));
   const packed = Buffer.from(compress(codec, BOMB));

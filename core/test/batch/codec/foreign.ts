@@ -1,6 +1,6 @@
 /**
- * What other implementations made of {@link PLAIN}, in base64: frames of the `lz4` command 1.9.4 by its options, and
- * the output of snappy-java 1.1.8's SnappyOutputStream, which is what Java producers send.
+ * {@link PLAIN} as compressed by other implementations, in base64: frames from the `lz4` command 1.9.4, keyed by its
+ * options, and the output of snappy-java 1.1.8's SnappyOutputStream, which Java producers use.
  */
 export const PLAIN: Buffer = Buffer.from(Array.from({ length: 7777 }, (_, i) => `record ${i % 10}\n`).join(''));
 

@@ -4,7 +4,7 @@ import { compressLz4, decompressLz4 } from '../../../src/batch/codec/lz4.ts';
 
 const SEED = Number(process.env.SEED ?? 1);
 
-test('literals and matches of every length and overlap come back, and damage is refused or stays within the limit', () => {
+test('literals and matches of any length and overlap round-trip, and corrupt input is rejected or stays within the limit', () => {
   const random = new SeededRandom(SEED);
   const below = (most: number): number => Math.floor(random.next() * most);
   for (let round = 0; round < 300; round++) {

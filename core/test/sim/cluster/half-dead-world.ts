@@ -5,7 +5,7 @@ const MAX_OUTAGE_MS = 10_000;
 const FAULT_MS = 20_000;
 const TOPIC = 'orders';
 
-/** Each takes the world and a node that owns shards. */
+/** Each scenario takes the world and a node that owns shards. */
 export const SCENARIOS = {
   'the journal disk hangs': (world, node) => world.withSlowDisk(node, Number.POSITIVE_INFINITY),
   'the journal disk is a hundred times slower': (world, node) =>
@@ -115,7 +115,7 @@ export class HalfDeadWorld {
     cluster.network.cuts.clear();
   }
 
-  /** After three failures it waits four minutes instead of one. */
+  /** After three failures, a node waits four minutes for shards instead of one. */
   async flapping(node) {
     const { cluster } = this;
     const via = this.others(node)[0];
@@ -135,7 +135,7 @@ export class HalfDeadWorld {
     if (!(await hasShards())) cluster.violation(`node ${node} never gets shards again`);
   }
 
-  /** Every process stalls again and again, often for longer than the failure timeout. */
+  /** Every process stalls repeatedly, often for longer than the failure timeout. */
   async overloaded() {
     const { cluster } = this;
     let isOver = false;
@@ -176,8 +176,8 @@ export class HalfDeadWorld {
   }
 
   /**
-   * Records are acknowledged without a third node. Then the owner dies, and the only other disk that has them goes back
-   * in time.
+   * Records are acknowledged without the third node. Then the owner dies, and the only other disk that has them is
+   * restored from an older backup.
    */
   async restored(node) {
     const { cluster } = this;

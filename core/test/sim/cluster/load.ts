@@ -5,8 +5,8 @@ const PAUSE_MS = 400;
 const RECOVERY_MS = 60_000;
 
 /**
- * An idempotent producer for each shard. Like a Kafka client, it asks the same node for the owner until that node fails
- * or names none.
+ * One idempotent producer per shard. Like a Kafka client, it looks up the owner on the same node until that node fails
+ * or reports no owner.
  */
 export class Load {
   readonly #cluster;
@@ -106,7 +106,7 @@ export class Load {
   }
 }
 
-/** A former owner that has not heard of its successor would show an old end. */
+/** Confirms ownership after reading, because a former owner with a stale view would return an outdated end offset. */
 async function readConfirmed(shard) {
   const records = await readAll(shard);
   await shard.confirm();

@@ -1,4 +1,4 @@
-/** Each rule, broken: some seed must show it. */
+/** Each mutant breaks one rule, and at least one seed must detect it. */
 const mutant = (name, file, from, to) => ({ name, changes: [{ file: `cluster/${file}`, from, to }] });
 
 export const OPERATOR_MUTANTS = [

@@ -9,9 +9,9 @@ const DRAIN_MS = 90_000;
 const REPLICATIONS = [{ replicas: 1 }, { replicas: 2 }, { replicas: 3 }, { replicas: 3, quorum: 3 }, { replicas: 5 }];
 
 /**
- * An operator runs random commands under load, never with a flag that accepts a loss, and no record may be lost. A
- * removed node's disks are destroyed. With an even seed the operator stops a node only when `drain` says so, and then
- * the topics on the journal must also stay available.
+ * An operator runs random commands under load, never with a flag that accepts data loss, and no record may be lost. A
+ * removed node's disks are destroyed. With an even seed, the operator stops a node only when `drain` reports that it is
+ * safe, and topics on the journal must then also stay available.
  */
 export class OperatorWorld {
   readonly #cluster;
@@ -62,7 +62,7 @@ export class OperatorWorld {
       if (this.#isCareful && ms > MAX_OUTAGE_MS) cluster.violation(`${what} took no records for ${ms} ms`);
     }
     await this.#startStopped();
-    // a topic that asks for three disks needs three nodes
+    // a topic with a quorum of three needs three nodes
     while (cluster.ids.length < 3) await cluster.join();
     await this.#load.finish();
   }
@@ -101,7 +101,7 @@ export class OperatorWorld {
     const cluster = this.#cluster;
     const what = `${decommission ? 'decommission' : 'drain'} ${node}`;
     if (!(await this.#command(what, (storage) => storage.cluster.drain(node, { decommission })))) return false;
-    // a hasty operator takes "can be stopped" for "can be removed", or does not wait at all
+    // a hasty operator mistakes "can be stopped" for "can be removed", or does not wait at all
     const goal = decommission && this.#isCareful ? 'canRemove' : 'canStop';
     const mustFinish = this.#stopped().length === 0;
     const waitMs = this.#isCareful || cluster.random.next() < 0.5 ? (mustFinish ? DRAIN_MS : 15_000) : 0;
@@ -123,7 +123,7 @@ export class OperatorWorld {
   async #restart() {
     const node = this.#cluster.pick(this.#cluster.running);
     if (!(await this.#drainAndStop(node, false))) return;
-    // without the others, a hasty operator's node may find no majority
+    // after a hasty operator's stops, the node may have no majority unless the others start too
     await (this.#isCareful ? this.#cluster.start(node) : this.#startStopped());
   }
 
@@ -174,7 +174,7 @@ export class OperatorWorld {
   async #alter() {
     const cluster = this.#cluster;
     const { replicas, quorum = null } = cluster.pick(REPLICATIONS);
-    // asking for more disks than run is an outage of the operator's own making
+    // a quorum larger than the number of running nodes would be a self-inflicted outage
     if (this.#isCareful && (quorum ?? Math.floor(replicas / 2) + 1) > cluster.running.length) return;
     const engineSettings = { replicas, ...(quorum !== null && { quorum }) };
     await this.#command(`alter to ${JSON.stringify(engineSettings)}`, (storage) =>

@@ -14,8 +14,8 @@ const { silentLogger, sleep, StorageError, unreadMetrics } = coreSource;
 const REQUEST_TIMEOUT_MS = 3000;
 
 /**
- * Nodes with the real storage layer and the real journal, on simulated disks and a simulated network. Meta works while
- * most of its voters run.
+ * Nodes with the real storage layer and journal, on simulated disks and a simulated network. Meta is available while a
+ * majority of its voters are running.
  */
 export class SimCluster {
   readonly clock = new VirtualClock();
@@ -23,14 +23,14 @@ export class SimCluster {
   readonly network;
   readonly trace = [];
   readonly violations = [];
-  /** By node id, without those that were removed. */
+  /** Keyed by node id. Excludes removed nodes. */
   readonly machines = new Map();
   readonly #meta = new MemoryMeta();
   readonly #weather;
   readonly #core;
   #lastId = 0;
 
-  /** `core`: the storage layer that runs, or one that is broken on purpose. */
+  /** `core` is the storage layer under test: the real one or a mutant. */
   constructor(seed, core = coreSource) {
     this.#core = core;
     this.random = new SeededRandom(seed);
@@ -97,7 +97,7 @@ export class SimCluster {
     await this.pause(1000);
   }
 
-  /** @returns its id */
+  /** @returns the new node's id */
   async join() {
     const node = ++this.#lastId;
     const context = { config: { limitBytes: 2 ** 29 }, instance: 'x', random: this.random, metrics: unreadMetrics };
@@ -159,7 +159,7 @@ export class SimCluster {
     machine.storage = storage;
   }
 
-  /** As after SIGTERM. */
+  /** Stops gracefully, as on SIGTERM. */
   async stop(node) {
     const machine = this.machines.get(node);
     const { storage } = machine;
@@ -179,7 +179,7 @@ export class SimCluster {
     machine.disk.crash();
   }
 
-  /** A client's request. Clients reach every node that runs. */
+  /** Sends a client request. Clients can reach every running node. */
   async ask(node, run) {
     const { process, storage } = this.machines.get(node) ?? {};
     if (storage === undefined) throw new StorageError('NODE_DOWN', 'connection refused');
@@ -196,7 +196,7 @@ export class SimCluster {
     return await Promise.race([answer, late]).finally(() => timer?.cancel());
   }
 
-  /** `cluster status`, asked of this node or any. */
+  /** Runs `cluster status` on the given node, or on a random one. */
   status(node = this.pick(this.running)) {
     return this.ask(node, (storage) => storage.cluster.status());
   }

@@ -9,7 +9,7 @@ it('an operator who never forces a command loses no record', async () => {
 });
 
 it.each(Object.keys(SCENARIOS).map((name, seed) => [name, seed]))(
-  'nothing is lost, and the cluster serves, when %s',
+  'nothing is lost and the cluster stays available when %s',
   async (_name, seed) => {
     expect(await new HalfDeadWorld(seed).run(), `npm run sim -- --only half-dead --seed ${seed}`).toEqual([]);
   },

@@ -92,7 +92,7 @@ describe('a token in a file', () => {
     await expect(store.delete('c/a')).rejects.toMatchObject({
       trouble: 'credentials',
       mayBeApplied: false,
-      message: expect.stringMatching(/is refused, and delegationTokenFile .* cannot be read: ENOENT/),
+      message: expect.stringMatching(/was rejected, and delegationTokenFile .* cannot be read: ENOENT/),
     });
     await writeFile(file, 'two');
     await store.delete('c/a');

@@ -85,7 +85,7 @@ export class GroupWriter {
    * Ensures that a file is open and that blocks are allocated for the group.
    * @throws NoSpaceError, or a file system error
    */
-  makeRoom(bytes: number): void {
+  ensureSpace(bytes: number): void {
     const needed = groupFileBytes(bytes);
     if (this.#file === undefined || this.#offset + needed > this.#start.fileBytes) {
       const next = this.#granted[0];

@@ -37,7 +37,7 @@ function commit(ready: number): void {
   const bytes = (ready - published) | 0;
   try {
     try {
-      writer.makeRoom(bytes);
+      writer.ensureSpace(bytes);
     } finally {
       const left = writer.takeCompleted();
       if (left !== undefined) post({ kind: 'left', ...left });

@@ -1,12 +1,12 @@
 /**
- * Whether reads and writes of single rows could have happened one after the other, each at some moment between its
- * begin and its end.
+ * Checks that single-row reads and writes are linearizable: each appears to take effect at one moment between its start
+ * and end.
  */
 export class History {
   readonly violations = [];
-  /** By key: the newest revision that somebody was told of. */
+  /** By key: the newest revision that any client has seen. */
   readonly #known = new Map();
-  /** By revision: what was written. */
+  /** By revision: the key and value written. */
   readonly #events = new Map();
   readonly #values = new Map();
 
@@ -26,7 +26,7 @@ export class History {
     this.#learn(key, revision);
   }
 
-  /** Each value is written by one commit, which names the revision that it replaces. */
+  /** Checks that each value is written by exactly one commit. A value names the revision that it replaces. */
   event({ key, value, revision }) {
     const text = `${key} ${Buffer.from(value)}`;
     const known = this.#events.get(revision) ?? text;
@@ -37,12 +37,12 @@ export class History {
     this.#values.set(text, revision);
   }
 
-  /** Of all that was written. */
+  /** Returns the revisions of all writes. */
   revisions() {
     return [...this.#events.keys()];
   }
 
-  /** Nothing came between a guarded write and what it was based on. */
+  /** Checks that no write came between a guarded write and the revision in its guard. */
   end() {
     const last = new Map();
     for (const [revision, text] of [...this.#events].sort(([a], [b]) => a - b)) {

@@ -1,11 +1,11 @@
 import { crc32 } from 'node:zlib';
 
-/** What Raft promises, looked at as it happens. */
+/** Checks Raft's safety properties during the run. */
 export class Judge {
   readonly violations = [];
   readonly #leaders = new Map();
   readonly #entries = new Map();
-  /** By index: what was applied first, and the term in which that was known. */
+  /** By index: the first entry applied there, and the term in which it was known to be committed. */
   readonly #applied = new Map();
   last = 0;
 
@@ -13,7 +13,7 @@ export class Judge {
     this.violations.push(what);
   }
 
-  /** One leader a term, who has all that was committed before it. */
+  /** Checks that each term has one leader, and that the leader has all previously committed entries. */
   leads(id, term, log) {
     const known = this.#leaders.get(term);
     if (known === id) return;
@@ -24,7 +24,7 @@ export class Judge {
       this.say(`${id} leads in term ${term} without entry ${this.last} of term ${last.term}, which was committed`);
   }
 
-  /** Logs that have an entry of the same index and term are the same up to there. */
+  /** Checks log matching: logs with an entry of the same index and term are identical up to that entry. */
   wrote(id, { index, term, data }, termBefore) {
     const key = `${index} of term ${term}`;
     const what = `${termBefore} ${crc32(data)}`;

@@ -5,8 +5,8 @@ const META = new URL('../../../', import.meta.url).href;
 const MEMORY_LEVEL = new URL('./memory-level.ts', import.meta.url).href;
 
 /**
- * The world of clients and members. Its databases are in memory, whoever opens them.
- * @param copy a folder beside `src` with a broken copy of it, which runs instead
+ * Loads `MetaWorld` with every import of `level` redirected to an in-memory database.
+ * @param copy a folder next to `src` with a mutated copy of the source to run instead
  */
 export async function loadMetaWorld(copy = '') {
   const hooks = registerHooks({
@@ -15,7 +15,7 @@ export async function loadMetaWorld(copy = '') {
         specifier === 'level' ? { url: MEMORY_LEVEL, format: 'module-typescript' } : next(specifier, context);
       if (!found.url.startsWith(META) || found.url.includes('/node_modules/')) return { ...found, shortCircuit: true };
       const url = copy === '' ? found.url : found.url.replace(`${META}src/`, `${META}${basename(copy)}/src/`);
-      // each copy has its own world, which looks like another module
+      // the query string makes each copy load as a separate set of modules
       return { ...found, url: `${url.split('?')[0]}?world=${basename(copy)}`, shortCircuit: true };
     },
   });

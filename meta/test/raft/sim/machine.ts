@@ -3,24 +3,24 @@ import { Core, readFrame } from '@robustmq/raft-core';
 import { PowerDisk } from '../power-disk.ts';
 
 const NOBODY = { voters: [], learners: [] };
-/** A few entries a file, so that much is cut, kept and read again. */
+/** Only a few entries per file, so that the log often drops, retains and rereads files. */
 const LIMITS = { fileBytes: 40_960, keepBytes: 40_960, cacheBytes: 8192 };
 
-/** One member: the real core and log, around a state that is as little as can be. */
+/** One member: the real Raft core and log, with a minimal state machine. */
 export class Machine {
   readonly id;
   readonly world;
   disk = new PowerDisk();
-  /** On the disk: written as a whole, some time after it is true. */
+  /** The state on disk. It is written atomically and lags behind `state`. */
   saved = { index: 0, term: 0, members: NOBODY, crc: 0 };
   state = this.saved;
   core;
   log;
-  /** Steps until it goes on. */
+  /** Steps until the machine resumes. */
   pausedFor = 0;
   isLost = false;
 
-  /** @param founders of the cluster; without them it waits to be let in */
+  /** @param founders the cluster's initial voters; if omitted, the member waits to be admitted */
   constructor(id, world, founders) {
     this.id = id;
     this.world = world;
@@ -36,7 +36,7 @@ export class Machine {
     this.log = await world.openLog({ ...LIMITS, dir: '/log', fs: this.disk.fs });
     this.state = this.saved;
     const { index, term, members } = this.state;
-    // a copy of another member's state came, and the power went before the log followed
+    // a snapshot was saved, but power failed before the log was reset to match it
     if (this.log.term(index) !== term)
       this.log.restart(index, term, { ...(this.log.hardState ?? { term, vote: 0 }), commit: index });
     const view = {
@@ -50,7 +50,7 @@ export class Machine {
     this.core.start({ id, applied: index, members, hardState: this.log.hardState });
   }
 
-  /** The process is gone; and with the power, what was not synced. */
+  /** Kills the process. `survives` selects which unsynced data remains. */
   stop(survives) {
     this.disk = new PowerDisk(this.disk.left(survives));
     this.core = undefined;

@@ -1,10 +1,10 @@
-/** LevelDB as far as Meta uses it, in place of `level`: a batch takes its time, and is there whole or not at all. */
+/** Replaces `level` with the subset of LevelDB that Meta uses. A batch is atomic and takes simulated time. */
 export class Level {
-  /** By the beginning of the path: whose disk that is. */
+  /** The machine that owns each disk, by the first path component. */
   static readonly machines = new Map();
   readonly #path;
   readonly #machine;
-  /** A dead process changes nothing any more. */
+  /** A dead process can make no further changes. */
   readonly #process;
   #rows = new Map();
 
@@ -43,7 +43,7 @@ export class Level {
             if (value === undefined) this.#rows.delete(key);
             else this.#rows.set(key, value);
         };
-        // killed in between, it is either way
+        // if the process is killed during the write, the batch may or may not be applied
         const isFirst = this.#machine.world.random.next() < 0.5;
         if (isFirst) apply();
         await this.#machine.slowly();

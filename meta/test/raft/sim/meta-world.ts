@@ -10,12 +10,12 @@ const FOUNDERS = [1, 2, 3];
 const KEYS = ['k/1', 'k/2', 'k/3'];
 const CLIENTS = 3;
 const CHAOS_MS = 20_000;
-/** Within so long after the last fault each call is answered. */
+/** Every call must be answered within this time after the last fault. */
 const CALM_MS = 20_000;
 const LIMIT_MS = 120_000;
 
 /**
- * Clients of Meta on three to five members, with made-up clocks, disks and connections: the same seed gives the same
+ * Meta clients on three to five members, with simulated clocks, disks and connections. The same seed gives the same
  * run.
  */
 export class MetaWorld {
@@ -25,7 +25,7 @@ export class MetaWorld {
   readonly trace = [];
   readonly #history = new History();
   readonly #cuts = new Set();
-  /** What each node has heard of by watching. */
+  /** The state that each node has seen through its watch. */
   readonly #views = new Map();
   #isCalm = false;
   #isOver = false;
@@ -41,7 +41,7 @@ export class MetaWorld {
     this.#restorable = this.#pick(FOUNDERS);
   }
 
-  /** @returns what went wrong, as sentences */
+  /** @returns descriptions of the violations */
   async run() {
     let isDone = false;
     void this.#scenario()
@@ -49,7 +49,7 @@ export class MetaWorld {
       .then(() => {
         isDone = true;
       });
-    // a member that has failed answers nothing, so a run may not get to its end after a violation
+    // a failed member answers nothing, so a run may never finish after a violation
     while (!isDone && this.#history.violations.length === 0) {
       await this.clock.advance(20);
       if (this.clock.monotonic() > LIMIT_MS) this.blame('the run does not end');
@@ -67,30 +67,30 @@ export class MetaWorld {
     this.trace.push(`${String(Math.round(this.clock.monotonic())).padStart(6)} ${what}`);
   }
 
-  /** Over the network, if it gets there. */
+  /** Sends a message over the simulated network, which may drop it. */
   carry(from, to, arrive, afterMs = 0) {
     if (this.#cuts.has(`${from}>${to}`)) return false;
     if (!this.#isCalm && this.#isLikely(0.01)) return true;
     const ms = 0.2 + this.random.next() * (!this.#isCalm && this.#isLikely(0.02) ? 1000 : 3);
-    // a paused process finds it later
+    // a paused process receives it when it resumes
     this.clock.timer(afterMs + ms, () => this.nodes.get(to)?.process.clock(this.clock, 0).timer(0, arrive));
     return true;
   }
 
-  /** The one with the highest term. */
+  /** Returns the leader with the highest term. */
   leader() {
     const leading = [...this.nodes.values()].filter(({ status }) => status?.role === 'leader');
     return leading.sort((a, b) => b.status.term - a.status.term)[0];
   }
 
-  /** In random order. */
+  /** Returns the voters in random order. */
   voters() {
     const voters = this.leader().status.members.filter(({ isVoter }) => isVoter);
     const drawn = voters.map(({ id }) => ({ id, rank: this.random.next() }));
     return drawn.sort((a, b) => a.rank - b.rank).map(({ id }) => this.nodes.get(id));
   }
 
-  /** Each of the nodes must get a commit through in time. */
+  /** Checks that each of the nodes can commit within the time limit. */
   async expectWrites(nodes, withinMs) {
     const since = this.clock.monotonic();
     const late = this.pause(withinMs).then(() => false);
@@ -139,7 +139,7 @@ export class MetaWorld {
     void this.#watch(node.id, process, client);
   }
 
-  // ---- what happens
+  // ---- scenario
 
   async #scenario() {
     for (const id of FOUNDERS) await this.#add(id, FOUNDERS);
@@ -213,7 +213,7 @@ export class MetaWorld {
     await this.start(node);
   }
 
-  /** Lets a member in, as an operator does: again, until it is known to be done. */
+  /** Admits a member, retrying like an operator until the commit is acknowledged. */
   async #admit(id) {
     const mutation = {
       id: `member ${id}`,
@@ -272,7 +272,7 @@ export class MetaWorld {
     }
   }
 
-  /** Sent again with the same id while nobody knows what became of it. */
+  /** Retries with the same id while the outcome is unknown. */
   async #commit(who, client, floor, mutation) {
     for (;;)
       try {
@@ -311,7 +311,7 @@ export class MetaWorld {
       }
   }
 
-  /** All nodes read the same, and whoever watched knows it. */
+  /** Checks that all nodes read the same rows and that their watches delivered every change. */
   async #compare() {
     let expected = '';
     for (const { id, client } of this.nodes.values()) {

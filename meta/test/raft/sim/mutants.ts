@@ -1,4 +1,4 @@
-/** Each promise of a member's log, broken: some seed must show it. */
+/** Each mutant breaks one guarantee of the Raft log, and at least one seed must detect it. */
 export const LOG_MUTANTS = [
   {
     name: 'others are told of entries and votes that are not on the disk yet',
@@ -30,7 +30,7 @@ export const LOG_MUTANTS = [
   },
 ];
 
-/** The same for what clients of Meta are promised. */
+/** The same for Meta's guarantees to its clients. */
 export const META_MUTANTS = [
   {
     name: 'a read does not ask who leads',

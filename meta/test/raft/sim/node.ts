@@ -15,7 +15,7 @@ const SEARCH_MS = 500;
 const CALL_MS = 2000;
 export const KILLED = { names: (count) => count, sector: () => true, resized: () => true };
 
-/** A node's member of Meta, as the product runs it, and its client; threads, disks and connections are made up. */
+/** A node's real Meta member and client, with simulated threads, disks and connections. */
 export class Node {
   readonly id;
   readonly world;
@@ -33,12 +33,12 @@ export class Node {
   };
   /** How long a write to the log blocks the member. */
   syncMs = 0;
-  /** Writes to the database wait for it. */
+  /** Database writes wait for this promise. */
   hang;
   hasMetFormerCluster = false;
   #member;
   #addresses;
-  /** The member has dialed an address where another one no longer is. */
+  /** Set when the member has dialed another member's outdated address. */
   #missesMember = false;
   #blockedUntil = 0;
   #starts = 0;
@@ -62,7 +62,7 @@ export class Node {
     return this.#member?.status();
   }
 
-  /** @param voters who founded the cluster; nobody: it waits to be let in */
+  /** @param voters the cluster's founders; if empty, the member waits to be admitted */
   async prepare(voters) {
     const [index, term] = voters.length === 0 ? [0, 0] : [1, 1];
     const log = await this.#openLog();
@@ -106,7 +106,7 @@ export class Node {
     return { image: this.disk.left(KILLED), databases };
   }
 
-  /** Of a node that is down. A backup can be restored once. */
+  /** Restores a stopped node from a backup. Each backup can be restored only once. */
   restore({ image, databases }) {
     this.world.say(`${this.id} is restored from a backup`);
     this.disk = new PowerDisk(image);
@@ -114,7 +114,7 @@ export class Node {
     this.marker.isCopy = true;
   }
 
-  /** The process is gone, and with the power what was not synced. */
+  /** Kills the process. `survives` selects which unsynced data remains. */
   kill(survives) {
     this.process.kill();
     this.disk = new PowerDisk(this.disk.left(survives));
@@ -122,7 +122,7 @@ export class Node {
     this.#member = undefined;
   }
 
-  /** What the disk does takes its time; a dead process never hears of it. */
+  /** Simulates disk latency. Never resolves in a dead process. */
   async slowly() {
     const { process } = this;
     await this.hang;
@@ -168,7 +168,7 @@ export class Node {
     });
   }
 
-  /** As `MemberHost` does. */
+  /** Searches for moved members, as `MemberHost` does. */
   #search(clock) {
     clock.timer(SEARCH_MS, () => this.#search(clock));
     const { leader, members } = this.#member.status();
@@ -180,7 +180,7 @@ export class Node {
     );
   }
 
-  /** `undefined`: that member is not where this one looks for it. */
+  /** Returns `undefined` if this node has an outdated address for the member. */
   #dial(to) {
     if (this.#addresses.addressOf(to) === this.world.nodes.get(to)?.address) return to;
     this.#missesMember = true;
@@ -210,7 +210,7 @@ export class Node {
     else this.world.blame(`member ${this.id} has failed: ${error?.stack}`);
   }
 
-  /** Threads of a process hear each other, soon and in order. */
+  /** Simulates a message channel between two threads, with prompt, ordered delivery. */
   #ports() {
     const { clock } = this.world;
     const own = this.process.clock(clock, 0);
@@ -245,7 +245,7 @@ export class Node {
     };
   }
 
-  /** As `RowsDirectory`, whose files are not simulated. */
+  /** Stands in for `RowsDirectory`, whose files are not simulated. */
   #directory() {
     const { databases } = this;
     const copy = `${this.#path}.copy`;

@@ -21,7 +21,9 @@ export const SCENARIOS = [
   frozenLeader,
 ];
 
-/** The copy and the voters that were away are a majority, and must wait for those that have the commits. */
+/**
+ * The restored copy and the voters that were down form a majority, but must wait for the members that have the commits.
+ */
 async function restoredBesideAbsentVoters(world) {
   const [copy, ...others] = world.voters();
   const absent = others.slice(0, others.length / 2);
@@ -36,7 +38,7 @@ async function restoredBesideAbsentVoters(world) {
   await startAll(world);
 }
 
-/** Of five voters, one is dead as well: the other three are enough to compare with. */
+/** With five voters, another one is also dead: the remaining three are enough to compare logs with. */
 async function restoredBesideLeader(world) {
   const [copy, dead, ...others] = world.voters();
   const backup = copy.backUp();
@@ -49,7 +51,7 @@ async function restoredBesideLeader(world) {
   await startAll(world);
 }
 
-/** The backups of a minority are older than the others. */
+/** All members are restored, and a minority's backups are older than the rest. */
 async function allRestored(world) {
   const voters = world.voters();
   const older = new Map(voters.slice(0, voters.length / 2).map((node) => [node, node.backUp()]));
@@ -59,7 +61,7 @@ async function allRestored(world) {
   await startAll(world);
 }
 
-/** They know only the new address of one of them. */
+/** All members change address and know only one member's new address. */
 async function allMoved(world) {
   const [seed] = world.voters();
   kill(world.nodes.values());
@@ -70,7 +72,7 @@ async function allMoved(world) {
     await admit(client, world.random, { id, disk: `${id}`, address });
 }
 
-/** It has missed the calls of the others before it founded a cluster, and must end at the first one that it gets. */
+/** A wiped node founds a new cluster before the other members contact it, and must stop on their first message. */
 async function wipedNodeFoundsAgain(world) {
   const [lost, ...others] = world.voters();
   kill([lost]);
@@ -93,7 +95,7 @@ async function slowLeader(world) {
   leader.syncMs = 0;
 }
 
-/** As when every thread of libuv's pool is blocked: the log is still written, the database is not. */
+/** Simulates a fully blocked libuv thread pool: the log is still written, but the database is not. */
 async function hangingDatabase(world) {
   const leader = world.leader();
   const hang = Promise.withResolvers();
@@ -103,7 +105,7 @@ async function hangingDatabase(world) {
   hang.resolve(undefined);
 }
 
-/** A write to the log that does not return stops the member's thread. */
+/** Simulates a log write that never returns, which blocks the member's thread. */
 async function frozenLeader(world) {
   const leader = world.leader();
   leader.process.pause();

@@ -4,7 +4,7 @@ import { World } from './world.ts';
 
 const SEEDS = cases(4);
 
-it('members lose power, messages and each other, come and go: each term has one leader, and what was committed stays', async () => {
+it('each term has one leader and commits survive despite power cuts, lost messages, partitions and membership changes', async () => {
   for (let seed = 1; seed <= SEEDS; seed++)
     expect(await new World(seed).run(), `seed ${seed}: npm run sim -- --only members --seed ${seed}`).toEqual([]);
 });

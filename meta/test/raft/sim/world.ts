@@ -8,14 +8,14 @@ import { Machine } from './machine.ts';
 
 const FOUNDERS = [1, 2, 3];
 const CHAOS_STEPS = 600;
-/** Within so many steps after the last fault all have applied the same. */
+/** All members must have applied the same entries within this many steps after the last fault. */
 const CALM_STEPS = 300;
 const TICK_MS = 100;
 const KILLED = { names: (count) => count, sector: () => true, resized: () => true };
 
 /**
- * Members of Meta over a bad network and disks that lose power, in one thread, step by step: the same seed gives the
- * same run.
+ * Meta members on an unreliable network and disks that lose power, run step by step in one thread. The same seed gives
+ * the same run.
  */
 export class World {
   readonly random;
@@ -24,22 +24,22 @@ export class World {
   readonly clock = { monotonic: () => this.#step * TICK_MS };
   readonly openLog;
   readonly #machines = new Map();
-  /** On their way: `at` a step. */
+  /** In-flight messages. `at` is the step at which each arrives. */
   #messages = [];
-  /** Pairs `from>to` that are cut. */
+  /** Cut links, as `from>to`. */
   readonly #cuts = new Set();
   #step = 0;
   #isCalm = false;
   #sent = 0;
   #digest = 0;
 
-  /** @param using the log that runs, or one that is broken on purpose */
+  /** @param using the log under test: the real one or a mutant */
   constructor(seed, using = RaftLog) {
     this.random = new SeededRandom(seed);
     this.openLog = (options) => using.open(options);
   }
 
-  /** @returns what went wrong, as sentences */
+  /** @returns descriptions of the violations */
   async run() {
     try {
       for (const id of FOUNDERS) await this.#add(id, FOUNDERS);
@@ -85,7 +85,7 @@ export class World {
     return [...this.#machines.values()].filter(({ isRunning }) => isRunning);
   }
 
-  /** Who leads in the newest term. */
+  /** The leader with the highest term. */
   get #leader() {
     const [first] = this.#running
       .map((machine) => ({ machine, status: machine.core.status() }))
@@ -102,14 +102,14 @@ export class World {
     for (const { lose } of gone) lose?.();
   }
 
-  /** Each machine has its turn: a tick of its clock, and what has arrived. */
+  /** Gives each machine one clock tick and the messages that have arrived. */
   #turn() {
     const due = this.#messages.filter(({ at }) => at <= this.#step);
     this.#messages = this.#messages.filter(({ at }) => at > this.#step);
     for (const machine of this.#running) {
       if (machine.pausedFor > 0) {
         machine.pausedFor--;
-        // the system takes what comes, for a while
+        // the operating system buffers messages for a paused process
         for (const message of due)
           if (message.to === machine.id) this.#messages.push({ ...message, at: this.#step + 1 });
         continue;
@@ -178,12 +178,12 @@ export class World {
     }
   }
 
-  /** What was applied anywhere before it was asked is there. */
+  /** Checks that a read sees every entry that was applied anywhere before the read started. */
   read(id, index, before) {
     if (index < before) this.judge.say(`${id} reads at entry ${index}, and ${before} was applied before it asked`);
   }
 
-  // ---- what happens
+  // ---- scenario
 
   async #chaos() {
     if (this.#isLikely(0.1)) await this.#restart();
@@ -216,7 +216,7 @@ export class World {
     await machine.start();
   }
 
-  /** As an operator does: whoever is gone for good is replaced under a new id; now and then somebody else. */
+  /** Acts like an operator: replaces permanently lost members under new ids, and occasionally removes a healthy one. */
   async #changeMembers() {
     const leader = this.#leader;
     if (leader === undefined || leader.machine.pausedFor > 0) return;
@@ -225,8 +225,8 @@ export class World {
     const { progress, commit } = leader.status;
     const change = (kind, id) => {
       this.#say(`${kind} ${id}`);
-      // as a real member: a leader that removed itself could be left with the longest log, and without the right to
-      // lead
+      // like a real member, transfer leadership first: a leader that removed itself could have the longest log but be
+      // unable to lead
       if (kind === 'remove' && id === leader.machine.id) core.transfer(voters.find((other) => other !== id));
       else this.#try(() => core.change(kind, id));
     };
@@ -245,7 +245,7 @@ export class World {
     } else if (voters.length > 3) change('remove', this.#pick(voters));
   }
 
-  /** With no more faults all members get there. */
+  /** Stops the faults and checks that all members converge. */
   async #calm() {
     this.#say('calm');
     this.#isCalm = true;

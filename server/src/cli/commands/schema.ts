@@ -1,12 +1,11 @@
-import { readFile } from 'node:fs/promises';
-import { extname, resolve } from 'node:path';
-import { buffer } from 'node:stream/consumers';
+import { extname } from 'node:path';
 import { COMPATIBILITIES, SCHEMA_MODES, SCHEMA_TYPES, type SchemaReference } from '@robustmq/broker-common';
 import { decodeText } from '@robustmq/core/config';
 import type { SchemaJson, VersionJson } from '../../admin/schema-json.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, EXIT, JSON_FLAG, printResult } from '../command.ts';
 import { usage } from '../parse.ts';
+import { readInput } from '../read-input.ts';
 import { printable, table } from '../table.ts';
 
 const FLAGS = { ...ADMIN_FLAG, json: JSON_FLAG };
@@ -157,10 +156,7 @@ async function schemaOf({ operands: [, file = ''], flags, io }: Call): Promise<S
   const schemaType = SCHEMA_TYPES.find((type) => type === named);
   if (schemaType === undefined) throw usage(schemaAdd, 'schema add needs --type avro, json or protobuf');
   const references = flags.all('reference').map(referenceOf);
-  const bytes = await (file === '-' ? buffer(io.stdin) : readFile(resolve(io.cwd, file))).catch((error) => {
-    throw usage(schemaAdd, `${file} can't be read: ${error.code}`);
-  });
-  const schema = decodeText(bytes);
+  const schema = decodeText(await readInput(io, schemaAdd, file));
   return { schemaType: !flags.has('type') && isAvro(schema) ? 'AVRO' : schemaType, schema, references };
 }
 

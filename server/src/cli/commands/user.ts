@@ -1,11 +1,10 @@
-import { readFile } from 'node:fs/promises';
-import { resolve } from 'node:path';
 import { ROLES } from '@robustmq/core';
 import { decodeText } from '@robustmq/core/config';
 import { USERS, type UserJson } from '../../admin/access-json.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, type Flag, JSON_FLAG, printResult } from '../command.ts';
 import { usage } from '../parse.ts';
+import { readInput } from '../read-input.ts';
 import { printable, table } from '../table.ts';
 
 const USER_OPERAND = { operands: 'USER', minOperands: 1 } as const;
@@ -41,7 +40,7 @@ export const userAdd: Command = {
   summary: 'Create a user for all protocols; without --password-file a password is generated and shown once',
   flags: { ...ADMIN_FLAG, ...SET_FLAGS, json: JSON_FLAG },
   async run(call) {
-    const given = await givenPassword(call);
+    const given = await givenPassword(call, userAdd);
     // imported lazily, since the package is large
     const password = given ?? (await import('@robustmq/broker-common')).newPassword();
     const role = roleIn(call, userAdd) ?? 'write';
@@ -61,7 +60,7 @@ export const userAlter: Command = {
   summary: 'Change the role or password of a user',
   flags: { ...ADMIN_FLAG, ...SET_FLAGS, json: JSON_FLAG },
   async run(call) {
-    const [password, role] = [await givenPassword(call), roleIn(call, userAlter)];
+    const [password, role] = [await givenPassword(call, userAlter), roleIn(call, userAlter)];
     if (password === undefined && role === undefined)
       throw usage(userAlter, 'user alter needs --role ROLE or --password-file FILE');
     const change = { exists: true, ...(role && { role }), ...(password && { password }) };
@@ -99,13 +98,10 @@ function roleIn({ flags }: Call, command: Command): string | undefined {
   throw usage(command, `--role can't be ${JSON.stringify(role)}: use one of ${ROLES.join(', ')}`);
 }
 
-async function givenPassword({ flags, io }: Call): Promise<string | undefined> {
+async function givenPassword({ flags, io }: Call, command: Command): Promise<string | undefined> {
   const file = flags.get('password-file');
   if (file === undefined) return undefined;
-  if (file !== '-') return firstLine(await readFile(resolve(io.cwd, file)));
-  const chunks: Uint8Array[] = [];
-  for await (const chunk of io.stdin) chunks.push(chunk);
-  return firstLine(Buffer.concat(chunks));
+  return firstLine(await readInput(io, command, file));
 }
 
 function firstLine(bytes: Uint8Array): string {
