@@ -1,2 +1,4 @@
 /** Code that the brokers of this repository share. It is not public API, and may change in any release. */
-export {};
+
+export { ConnectionGate } from './net/connection-gate.ts';
+export { ConnectionSet } from './net/connection-set.ts';

@@ -1,13 +1,11 @@
 import type { Duplex } from 'node:stream';
 import {
   ANONYMOUS,
-  ClientLog,
   ClusterGroups,
   DeadlineSweep,
   FewATurn,
   hasWildcard,
   LiveFeed,
-  LogLimit,
   type OpenListener,
   openListeners,
   type Peer,
@@ -19,12 +17,11 @@ import {
   topicInTenant,
   watchIsolation,
 } from '@robustmq/broker-common';
+import { ConnectionGate, ConnectionSet } from '@robustmq/broker-common/internal';
 import {
   type Broker,
   type BrokerContext,
-  type ConnectedClient,
   type ConnectedClients,
-  type Counter,
   type Listener,
   MAX_DECOMPRESSED_BYTES,
   Pace,
@@ -64,12 +61,11 @@ export class MqttBroker implements Broker {
   readonly #feed: LiveFeed;
   readonly #sweep: DeadlineSweep;
   readonly #services: MqttServices;
-  readonly #connections = new Set<Connection>();
+  readonly #connections = new ConnectionSet<Connection>();
   readonly #clients = new Map<string, Connection>();
   readonly #retained: Retained;
   readonly #clusterGroups: ClusterGroups | undefined;
-  readonly #logLimit: LogLimit;
-  readonly #refused: Counter;
+  readonly #gate: ConnectionGate;
   readonly #unwatchIsolation: () => void;
   #listeners: readonly OpenListener[] = [];
   #closing: Promise<void> | undefined;
@@ -78,7 +74,6 @@ export class MqttBroker implements Broker {
     const { config: settings, clock, logger, metrics, storage, memory } = ctx;
     this.#ctx = ctx;
     this.#retained = retained;
-    this.#logLimit = new LogLimit(clock);
     this.#sweep = new DeadlineSweep(clock);
     this.#feed = new LiveFeed({
       protocol: PROTOCOL,
@@ -102,10 +97,11 @@ export class MqttBroker implements Broker {
       'robust_mqtt_unroutable_total',
       'Messages for which no topic could be found or created',
     );
-    this.#refused = metrics.counter(
+    const refused = metrics.counter(
       'robust_mqtt_connections_refused_total',
       'Connections closed at once because there were too many',
     );
+    this.#gate = new ConnectionGate(ctx, refused);
     metrics.gauge('robust_mqtt_connections', 'Open connections', () => this.#connections.size);
     metrics.gauge('robust_mqtt_queued_bytes', 'Bytes held for slow clients, in queues and socket write buffers', () => {
       let bytes = 0;
@@ -240,7 +236,7 @@ export class MqttBroker implements Broker {
   }
 
   readonly clients: ConnectedClients = {
-    list: () => this.#described(),
+    list: () => this.#connections.list(),
     sessions: (query) => this.#services.sessions.list(query),
     disconnect: (clientId) => {
       const connection = this.#clients.get(clientId);
@@ -248,13 +244,6 @@ export class MqttBroker implements Broker {
       return connection === undefined ? 0 : 1;
     },
   };
-
-  *#described(): Iterable<ConnectedClient> {
-    for (const connection of this.#connections) {
-      const client = connection.describe();
-      if (client !== undefined) yield client;
-    }
-  }
 
   async drain(): Promise<void> {
     for (const listener of this.#listeners) listener.stop();
@@ -283,18 +272,8 @@ export class MqttBroker implements Broker {
   }
 
   #accept(stream: Duplex, peer: Peer): void {
-    // send no CONNACK, because by default MQTT.js never reconnects after a refusal
-    if (this.#ctx.storage.isIsolated?.() === true) {
-      stream.destroy();
-      return;
-    }
-    if (this.#connections.size >= this.#ctx.config.maxConnections) {
-      this.#refused.value++;
-      stream.destroy();
-      return;
-    }
-    const log = new ClientLog(this.#logLimit, this.#ctx.logger, peer.host);
-    this.#connections.add(new Connection(stream, this.#services, log, peer));
+    const log = this.#gate.admit(stream, peer.host, this.#connections.size);
+    if (log !== undefined) this.#connections.add(new Connection(stream, this.#services, log, peer));
   }
 
   async #disconnectAll(): Promise<void> {
