@@ -1,21 +1,19 @@
 import type { Duplex } from 'node:stream';
 import {
   ANONYMOUS,
-  ClientLog,
+  type ClientLog,
   DeadlineSweep,
   FewATurn,
-  LogLimit,
   type OpenListener,
   openListeners,
   type Peer,
   watchIsolation,
 } from '@robustmq/broker-common';
+import { ConnectionGate, ConnectionSet } from '@robustmq/broker-common/internal';
 import {
   type Broker,
   type BrokerContext,
-  type ConnectedClient,
   type ConnectedClients,
-  type Counter,
   type HttpRoute,
   type Listener,
   type Login,
@@ -23,6 +21,7 @@ import {
   Pace,
   type Principal,
 } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import type { VirtualHosts } from './model/port.ts';
 import { PendingConnection, type ProtocolVersion } from './pending-connection.ts';
 import type { AmqpServices, ClientConnection } from './services.ts';
@@ -51,23 +50,21 @@ export class AmqpBroker implements Broker {
   readonly #ctx: BrokerContext<AmqpSettings>;
   readonly #hosts: OpenHosts;
   readonly #services: AmqpServices;
-  readonly #connections = new Set<ClientConnection>();
-  readonly #logLimit: LogLimit;
-  readonly #refused: Counter;
+  readonly #connections = new ConnectionSet<ClientConnection>();
+  readonly #gate: ConnectionGate;
   readonly #unwatchIsolation: () => void;
   #listeners: readonly OpenListener[] = [];
-  #onAllClosed: (() => void) | undefined;
   #closing: Promise<void> | undefined;
 
   private constructor(ctx: BrokerContext<AmqpSettings>, hosts: OpenHosts) {
     const { config: settings, clock, random, logger, metrics, memory, authenticator } = ctx;
     this.#ctx = ctx;
     this.#hosts = hosts;
-    this.#logLimit = new LogLimit(clock);
-    this.#refused = metrics.counter(
+    const refused = metrics.counter(
       'robust_amqp_connections_refused_total',
       'Connections closed at once because there were too many',
     );
+    this.#gate = new ConnectionGate(ctx, refused);
     metrics.gauge('robust_amqp_connections', 'Open connections', () => this.#connections.size);
     this.#services = {
       settings,
@@ -93,10 +90,7 @@ export class AmqpBroker implements Broker {
       identify: (login) => identify(ctx, login),
       isValid: (principal) => authenticator?.isValid?.(principal) ?? true,
       meter: (principal, clientId) => authenticator?.meter?.(principal, { clientId, protocol: PROTOCOL }),
-      closed: (connection) => {
-        this.#connections.delete(connection);
-        if (this.#connections.size === 0) this.#onAllClosed?.();
-      },
+      closed: (connection) => this.#connections.delete(connection),
     };
     this.#unwatchIsolation = watchIsolation(ctx, () => {
       void new Pace(clock).map([...this.#connections], (each) => each.kick('this node is isolated from its cluster'));
@@ -132,17 +126,13 @@ export class AmqpBroker implements Broker {
     return this.#listeners;
   }
 
-  get connections(): ReadonlySet<ClientConnection> {
+  get connections(): Iterable<ClientConnection> {
     return this.#connections;
   }
 
   readonly clients: ConnectedClients = {
-    list: () => this.#described(),
-    disconnect: (clientId) => {
-      const found = [...this.#connections].filter((connection) => connection.describe()?.clientId === clientId);
-      for (const connection of found) connection.kick('disconnected by an operator');
-      return found.length;
-    },
+    list: () => this.#connections.list(),
+    disconnect: (clientId) => this.#connections.disconnect(clientId, (each) => each.kick('disconnected by an operator')),
   };
 
   async drain(): Promise<void> {
@@ -153,12 +143,8 @@ export class AmqpBroker implements Broker {
         connection.kick("broker forced connection closure with reason 'shutdown'");
       }),
     );
-    if (this.#connections.size === 0) return;
     // a socket that is closed with unread bytes is reset, and the last confirms may be lost with it
-    const gone = new Promise<void>((resolve) => {
-      this.#onAllClosed = resolve;
-    });
-    await this.#waitAtMost(DISCONNECT_GRACE_MS, gone);
+    await settlesWithin(this.#ctx.clock, DISCONNECT_GRACE_MS, this.#connections.allClosed());
   }
 
   close(): Promise<void> {
@@ -170,39 +156,13 @@ export class AmqpBroker implements Broker {
     this.#unwatchIsolation();
     for (const listener of this.#listeners) listener.stop();
     const gone = Promise.all([...this.#connections].map((connection) => connection.destroy()));
-    await this.#waitAtMost(CLOSE_MS, gone);
+    await settlesWithin(this.#ctx.clock, CLOSE_MS, gone);
     await this.#hosts.close();
   }
 
-  #waitAtMost(ms: number, work: Promise<unknown>): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.#ctx.clock.timer(ms, resolve);
-      void work.then(() => {
-        timer.cancel();
-        resolve();
-      });
-    });
-  }
-
-  *#described(): Iterable<ConnectedClient> {
-    for (const connection of this.#connections) {
-      const client = connection.describe();
-      if (client !== undefined) yield client;
-    }
-  }
-
   #accept(stream: Duplex, peer: Peer): void {
-    // clients try their next address when a connection fails before the handshake
-    if (this.#ctx.storage.isIsolated?.() === true) {
-      stream.destroy();
-      return;
-    }
-    if (this.#connections.size >= this.#ctx.config.maxConnections) {
-      this.#refused.value++;
-      stream.destroy();
-      return;
-    }
-    const log = new ClientLog(this.#logLimit, this.#ctx.logger, peer.host);
+    const log = this.#gate.admit(stream, peer.host, this.#connections.size);
+    if (log === undefined) return;
     const speak = async (version: ProtocolVersion): Promise<void> => {
       try {
         const ConnectionClass = await connectionOf(version);
