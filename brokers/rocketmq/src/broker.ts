@@ -1,14 +1,13 @@
 import type { Duplex } from 'node:stream';
 import {
-  ClientLog,
-  inTime,
-  LogLimit,
   type OpenListener,
   openListeners,
   type Peer,
   watchIsolation,
 } from '@robustmq/broker-common';
-import type { Broker, BrokerContext, ConnectedClients, Counter, Listener } from '@robustmq/core';
+import { ConnectionGate } from '@robustmq/broker-common/internal';
+import type { Broker, BrokerContext, ConnectedClients, Listener } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import type { Frontend, Services } from './frontend.ts';
 import { type OpenModel, openModel } from './model/model.ts';
 import type { RocketSettings } from './settings.ts';
@@ -30,19 +29,18 @@ export class RocketBroker implements Broker {
   readonly #frontends: Frontend[] = [];
   readonly #listeners: OpenListener[] = [];
   readonly #streams = new Set<Duplex>();
-  readonly #logLimit: LogLimit;
-  readonly #refused: Counter;
+  readonly #gate: ConnectionGate;
   readonly #unwatchIsolation: () => void;
   #closing: Promise<void> | undefined;
 
   private constructor(ctx: BrokerContext<RocketSettings>) {
     this.#ctx = ctx;
     this.#model = openModel(ctx);
-    this.#logLimit = new LogLimit(ctx.clock);
-    this.#refused = ctx.metrics.counter(
+    const refused = ctx.metrics.counter(
       'robust_rocketmq_connections_refused_total',
       'Connections closed immediately because the connection limit was reached',
     );
+    this.#gate = new ConnectionGate(ctx, refused);
     ctx.metrics.gauge('robust_rocketmq_connections', 'Open connections', () => this.#streams.size);
     this.#unwatchIsolation = watchIsolation(ctx, () => {
       for (const stream of this.#streams) stream.destroy();
@@ -73,7 +71,7 @@ export class RocketBroker implements Broker {
 
   async drain(): Promise<void> {
     for (const listener of this.#listeners) listener.stop();
-    await inTime(
+    await settlesWithin(
       this.#ctx.clock,
       SHUTDOWN_TIMEOUT_MS,
       Promise.allSettled(this.#frontends.map((frontend) => frontend.drain())),
@@ -90,7 +88,7 @@ export class RocketBroker implements Broker {
     for (const listener of this.#listeners) listener.stop();
     const closed = Promise.allSettled(this.#frontends.map((frontend) => frontend.close()));
     for (const stream of this.#streams) stream.destroy();
-    await inTime(this.#ctx.clock, SHUTDOWN_TIMEOUT_MS, closed);
+    await settlesWithin(this.#ctx.clock, SHUTDOWN_TIMEOUT_MS, closed);
     await this.#model.close();
   }
 
@@ -114,17 +112,10 @@ export class RocketBroker implements Broker {
 
   #accept(frontend: Frontend, stream: Duplex, peer: Peer): void {
     // a node's routes list only itself, and clients switch name server or endpoint only when the connection fails
-    if (this.#ctx.storage.isIsolated?.() === true) {
-      stream.destroy();
-      return;
-    }
-    if (this.#streams.size >= this.#ctx.config.maxConnections) {
-      this.#refused.value++;
-      stream.destroy();
-      return;
-    }
+    const log = this.#gate.admit(stream, peer.host, this.#streams.size);
+    if (log === undefined) return;
     this.#streams.add(stream);
     stream.once('close', () => this.#streams.delete(stream));
-    frontend.accept(stream, peer, new ClientLog(this.#logLimit, this.#ctx.logger, peer.host));
+    frontend.accept(stream, peer, log);
   }
 }

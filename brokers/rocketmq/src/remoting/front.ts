@@ -1,5 +1,6 @@
 /** Remoting, the protocol of RocketMQ 4's clients and of `mqadmin`: name server and broker on one port. */
 import { DeadlineSweep, FewATurn } from '@robustmq/broker-common';
+import { ConnectionSet } from '@robustmq/broker-common/internal';
 import type { Frontend, Services } from '../frontend.ts';
 import { groupAdmin } from './admin-groups.ts';
 import { topicAdmin } from './admin-topics.ts';
@@ -15,7 +16,7 @@ const BYTES_PER_TICK = 262_144;
 const SWEEP_MS = 1000;
 
 export function openRemoting({ ctx, model }: Services): Frontend {
-  const connections = new Set<Connection>();
+  const connections = new ConnectionSet<Connection>();
   const shared: Shared = {
     ctx,
     model,
@@ -29,13 +30,9 @@ export function openRemoting({ ctx, model }: Services): Frontend {
     for (const connection of connections) connection.checkLogin();
   });
   return {
-    accept: (stream, peer, log) => void connections.add(new Connection(stream, peer, log, shared)),
-    list: () => [...connections].flatMap((connection) => connection.describe() ?? []),
-    disconnect: (clientId) => {
-      const found = [...connections].filter((connection) => connection.describe()?.clientId === clientId);
-      for (const connection of found) connection.destroy();
-      return found.length;
-    },
+    accept: (stream, peer, log) => connections.add(new Connection(stream, peer, log, shared)),
+    list: () => connections.list(),
+    disconnect: (clientId) => connections.disconnect(clientId, (connection) => connection.destroy()),
     drain: async () => void (await Promise.all([...connections].map((connection) => connection.stop()))),
     close: async () => {
       shared.cluster.close();
