@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { ANONYMOUS, ClientLog, LogLimit, openListeners, type Peer, watchIsolation } from '@robustmq/broker-common';
-import { type Broker, type BrokerContext, Pace, type Principal, type Timer } from '@robustmq/core';
+import { ConnectionSet } from '@robustmq/broker-common/internal';
+import { type Broker, type BrokerContext, type ConnectedClient, Pace, type Principal, type Timer } from '@robustmq/core';
 import { Identity } from './access/identity.ts';
 import { apis } from './api/registry.ts';
 import { Connection, type ConnectionServices } from './connection.ts';
@@ -31,7 +32,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
     ctx.storage,
     ctx.nodes && { nodes: ctx.nodes, node: ctx.node.id, service: `${ctx.instance}.filtered` },
   );
-  const open = new Map<Connection, Client>();
+  const open = new ConnectionSet<Client>();
   const coordinators = Coordinators.acquire({ ...ctx, settings: config });
   const { groups, transactions, queues } = coordinators;
   const services: ConnectionServices = {
@@ -58,7 +59,6 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
   };
   const writer = new TurnWriter();
   const logLimit = new LogLimit(ctx.clock);
-  let allGone: (() => void) | undefined;
 
   function accept(socket: Socket, from: Peer): void {
     const { host, certificate } = from;
@@ -79,12 +79,17 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
       host,
       log: new ClientLog(logLimit, ctx.logger.child({ peer }), host),
     });
-    const own = port.attach(connection);
-    open.set(connection, { socket: own, identity, peer, since: ctx.clock.monotonic() });
-    own.once('close', () => {
-      open.delete(connection);
-      if (open.size === 0) allGone?.();
+    const since = ctx.clock.monotonic();
+    const describe = (): ConnectedClient => ({
+      protocol: 'kafka',
+      clientId: connection.clientId,
+      user: identity.principal?.name ?? '',
+      peer,
+      connectedMs: Math.round(ctx.clock.monotonic() - since),
     });
+    const client: Client = { connection, socket: port.attach(connection), identity, describe };
+    open.add(client);
+    client.socket.once('close', () => open.delete(client));
   }
 
   function mayConnect(host: string, principal: Principal | undefined): boolean {
@@ -105,14 +110,14 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
     sweep = ctx.clock.timer(SWEEP_MS, () => {
       const now = ctx.clock.monotonic();
       // paced, because thousands of connections can time out together
-      void new Pace(ctx.clock).map(open.keys(), (connection) => connection.expire(now));
+      void new Pace(ctx.clock).map(open, ({ connection }) => connection.expire(now));
       coordinators.openIfUsed();
       scheduleSweep();
     });
   }
 
   ctx.authenticator?.onChange(() => {
-    for (const [connection, { identity }] of open)
+    for (const { connection, identity } of open)
       if (identity.principal !== undefined && ctx.authenticator?.isValid?.(identity.principal) === false)
         connection.close('refused', 'its login is no longer valid');
   });
@@ -137,7 +142,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
   scheduleSweep();
   coordinators.openIfUsed();
   const unwatchIsolation = watchIsolation(ctx, () => {
-    for (const connection of open.keys()) connection.isolated();
+    for (const { connection } of open) connection.isolated();
   });
   let released: Promise<void> | undefined;
   const close = async (): Promise<void> => {
@@ -146,7 +151,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
     readAhead.close();
     filtered.close();
     stop();
-    for (const [connection, { socket }] of open) {
+    for (const { connection, socket } of open) {
       connection.close('shutdown');
       socket.destroy();
     }
@@ -159,35 +164,22 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
     listeners: () => listeners,
     async drain() {
       stop();
-      for (const connection of open.keys()) connection.drain();
-      if (open.size === 0) return;
-      await new Promise<void>((resolve) => {
-        allGone = resolve;
-      });
+      for (const { connection } of open) connection.drain();
+      await open.allClosed();
     },
     close,
     groups: consumerGroups(groups, ctx.storage),
     clients: {
-      *list() {
-        const now = ctx.clock.monotonic();
-        for (const [{ clientId }, { identity, peer, since }] of open) {
-          const user = identity.principal?.name ?? '';
-          yield { protocol: 'kafka', clientId, user, peer, connectedMs: Math.round(now - since) };
-        }
-      },
-      disconnect(clientId) {
-        const own = [...open.keys()].filter((connection) => connection.clientId === clientId);
-        for (const connection of own) connection.close('refused', 'disconnected by an operator');
-        return own.length;
-      },
+      list: () => open.list(),
+      disconnect: (clientId) =>
+        open.disconnect(clientId, ({ connection }) => connection.close('refused', 'disconnected by an operator')),
     },
   };
 }
 
 interface Client {
+  readonly connection: Connection;
   readonly socket: Socket;
   readonly identity: Identity;
-  readonly peer: string;
-  /** Monotonic ms. */
-  readonly since: number;
+  describe(): ConnectedClient;
 }
