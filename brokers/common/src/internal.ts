@@ -2,3 +2,4 @@
 
 export { ConnectionGate } from './net/connection-gate.ts';
 export { ConnectionSet } from './net/connection-set.ts';
+export { ChunkBuffer } from './net/chunk-buffer.ts';
