@@ -4,13 +4,14 @@
  */
 import type { Duplex } from 'node:stream';
 import { type ClientLog, CorkedWriter, type Deadline, type Peer, TurnBudget } from '@robustmq/broker-common';
+import { ChunkBuffer } from '@robustmq/broker-common/internal';
 import type { ConnectedClient, Login, Principal, QuotaMeter, Timer } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { MAX_LOGIN_FRAME_BYTES } from '../limits.ts';
 import type { HostSession } from '../model/port.ts';
 import type { AmqpServices, ClientConnection } from '../services.ts';
 import { ConditionError } from './condition.ts';
-import { AMQP_FRAME, frameStart, HEADER_BYTES, ReceiveBuffer, readFrame, SASL_FRAME } from './frames.ts';
+import { AMQP_FRAME, frameStart, HEADER_BYTES, readFrame, SASL_FRAME, takeFrame } from './frames.ts';
 import { Handshake, type Mechanism, written } from './handshake.ts';
 import type { Transport } from './link.ts';
 import { loginOf } from './login.ts';
@@ -38,7 +39,7 @@ export class Connection implements ClientConnection, Deadline {
   readonly #log: ClientLog;
   readonly #peer: Peer;
   readonly #writer: CorkedWriter;
-  readonly #received = new ReceiveBuffer();
+  readonly #received = new ChunkBuffer();
   readonly #sessions = new Map<number, Session>();
   readonly #budget: TurnBudget;
   readonly #since: number;
@@ -146,7 +147,7 @@ export class Connection implements ClientConnection, Deadline {
     if (this.#phase === 'nothing') return;
     this.#services.traffic.bytes.received.value += chunk.length;
     if (this.#phase === 'frames') this.#handshake?.resetIdleTimer();
-    this.#received.add(chunk);
+    this.#received.push(chunk);
     if (!this.#services.reading.run(() => this.#read(), chunk.length)) this.#stream.pause();
     this.#slowDown(this.#meter?.take({ bytesIn: chunk.length }));
   }
@@ -168,7 +169,7 @@ export class Connection implements ClientConnection, Deadline {
         }
         const maxBytes = Math.min(settings.maxFrameBytes, this.#principal ? Infinity : MAX_LOGIN_FRAME_BYTES);
         const isHeader = this.#phase === 'first header' || this.#phase === 'header';
-        const bytes = isHeader ? this.#received.take(HEADER_BYTES) : this.#received.takeFrame(maxBytes);
+        const bytes = isHeader ? this.#received.take(HEADER_BYTES) : takeFrame(this.#received, maxBytes);
         if (bytes === undefined) {
           if (this.#stream.readableEnded) this.#hangUp();
           break;

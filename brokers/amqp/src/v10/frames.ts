@@ -1,6 +1,7 @@
 /**
  *     frame = size(4) offset(1, in words) type(1) channel(2) extended-header [performative payload]
  */
+import type { ChunkBuffer } from '@robustmq/broker-common/internal';
 import { ConditionError } from './condition.ts';
 import { decode, encode, Fields, type Typed } from './values.ts';
 
@@ -17,42 +18,13 @@ export interface Frame {
   readonly payload: Buffer;
 }
 
-/** Bytes that were received but not yet processed. */
-export class ReceiveBuffer {
-  #chunks: Buffer[] = [];
-  #bytes = 0;
-
-  add(chunk: Buffer): void {
-    this.#chunks.push(chunk);
-    this.#bytes += chunk.length;
-  }
-
-  take(bytes: number): Buffer | undefined {
-    const first = this.#peek(bytes);
-    if (first === undefined) return undefined;
-    this.#bytes -= bytes;
-    if (first.length === bytes) this.#chunks.shift();
-    else this.#chunks[0] = first.subarray(bytes);
-    return first.subarray(0, bytes);
-  }
-
-  /** An oversized frame is rejected as soon as its first four bytes arrive. */
-  takeFrame(maxBytes: number): Buffer | undefined {
-    const size = this.#peek(4)?.readUInt32BE();
-    if (size === undefined) return undefined;
-    if (size < HEADER_BYTES || size > maxBytes)
-      throw new ConditionError(
-        'amqp:connection:framing-error',
-        `a frame must have 8 to ${maxBytes} bytes, not ${size}`,
-      );
-    return this.take(size);
-  }
-
-  #peek(bytes: number): Buffer | undefined {
-    if (this.#bytes < bytes) return undefined;
-    if ((this.#chunks[0]?.length ?? 0) < bytes) this.#chunks = [Buffer.concat(this.#chunks, this.#bytes)];
-    return this.#chunks[0];
-  }
+/** Returns the next frame if it is complete. An oversized frame is rejected as soon as its first four bytes arrive. */
+export function takeFrame(received: ChunkBuffer, maxBytes: number): Buffer | undefined {
+  if (!received.gather(4)) return undefined;
+  const size = received.bytes.readUInt32BE(received.offset);
+  if (size < HEADER_BYTES || size > maxBytes)
+    throw new ConditionError('amqp:connection:framing-error', `a frame must have 8 to ${maxBytes} bytes, not ${size}`);
+  return received.take(size);
 }
 
 export function readFrame(bytes: Buffer): Frame {

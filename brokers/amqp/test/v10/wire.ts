@@ -3,13 +3,14 @@
  */
 import { Duplex } from 'node:stream';
 import { ClientLog, DeadlineSweep, FewATurn, LogLimit } from '@robustmq/broker-common';
+import { ChunkBuffer } from '@robustmq/broker-common/internal';
 import { type Logger, MemoryShare, systemClock, systemRandom } from '@robustmq/core';
 import type { Message } from '../../src/model/message.ts';
 import type { Consumer, HostSession, Queue } from '../../src/model/port.ts';
 import type { AmqpServices } from '../../src/services.ts';
 import type { AmqpSettings } from '../../src/settings.ts';
 import { Connection } from '../../src/v10/connection.ts';
-import { type Frame, frameStart, ReceiveBuffer, readFrame } from '../../src/v10/frames.ts';
+import { type Frame, frameStart, readFrame, takeFrame } from '../../src/v10/frames.ts';
 import { CODE, composite, described, encode, type Typed, types } from '../../src/v10/values.ts';
 
 export const { wrap_uint: uint, wrap_boolean: flag, wrap_string: text } = types;
@@ -62,7 +63,7 @@ export class Wire {
   readonly stream: Duplex;
   /** What `publish` returns. */
   backpressure: Promise<void> | undefined;
-  readonly #received = new ReceiveBuffer();
+  readonly #received = new ChunkBuffer();
   #changed: (() => void) | undefined;
   #unread: (() => void) | undefined;
   #isReading = true;
@@ -130,11 +131,11 @@ export class Wire {
   }
 
   #receive(chunk: Buffer): void {
-    this.#received.add(chunk);
+    this.#received.push(chunk);
     for (;;) {
       let bytes: Buffer | undefined;
       try {
-        bytes = this.#received.takeFrame(2 ** 24);
+        bytes = takeFrame(this.#received, 2 ** 24);
       } catch {
         // a protocol header, read as a frame size, exceeds the limit
         if (this.#received.take(8)?.toString('latin1', 0, 4) === 'AMQP') continue;
