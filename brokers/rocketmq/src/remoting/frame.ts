@@ -5,6 +5,7 @@
  *     remark |
  *                              fields length i32 | (name length i16 | name | value length i32 | value)*
  */
+import { ChunkBuffer } from '@robustmq/broker-common/internal';
 
 export type Fields = Readonly<Record<string, string | undefined>>;
 
@@ -50,78 +51,47 @@ export class FrameError extends Error {}
 
 /** Splits a socket's bytes into commands. Only a frame that spans chunks is copied, and only once. */
 export class FrameReader {
-  #chunk: Buffer = Buffer.alloc(0);
-  #at = 0;
-  #more: Buffer[] = [];
-  /** Bytes received but not yet consumed. */
-  #bytes = 0;
+  readonly #received = new ChunkBuffer();
   /** The size of the frame that has begun to arrive; 0 while it is not known. */
   awaited = 0;
 
   push(chunk: Buffer): void {
-    if (this.#bytes === 0) {
-      this.#chunk = chunk;
-      this.#at = 0;
-    } else this.#more.push(chunk);
-    this.#bytes += chunk.length;
+    this.#received.push(chunk);
   }
 
   /** Returns `undefined` if more bytes must arrive first. @throws FrameError */
   next(maxFrameBytes: number): Command | undefined {
-    if (this.#bytes < Math.max(this.awaited, 8)) return undefined;
-    this.#join(8);
-    const size = 4 + this.#chunk.readUInt32BE(this.#at);
-    const word = this.#chunk.readUInt32BE(this.#at + 4);
+    const received = this.#received;
+    if (received.length < this.awaited || !received.gather(8)) return undefined;
+    const size = 4 + received.bytes.readUInt32BE(received.offset);
+    const word = received.bytes.readUInt32BE(received.offset + 4);
     const headerBytes = word & 0xff_ffff;
     if (word >>> 24 > 1 || 8 + headerBytes > size) throw new FrameError("this is not RocketMQ's remoting protocol");
     if (size > maxFrameBytes) throw new FrameError(`a frame has ${size} bytes, the limit is ${maxFrameBytes}`);
     if (headerBytes > MAX_HEADER_BYTES)
       throw new FrameError(`a header has ${headerBytes} bytes, the limit is ${MAX_HEADER_BYTES}`);
     this.awaited = size;
-    if (this.#bytes < size) return undefined;
-    this.#join(size);
+    if (!received.gather(size)) return undefined;
     const command = this.#decode(size);
-    this.#at += size;
-    this.#bytes -= size;
+    received.skip(size);
     this.awaited = 0;
     return command;
   }
 
   /** Returns the incoming frame without its body, or `undefined` until its header has arrived. @throws FrameError */
   peekHeader(): Command | undefined {
-    const bytes = 8 + this.#chunk.readUIntBE(this.#at + 5, 3);
-    if (this.#bytes < bytes) return undefined;
-    this.#join(bytes);
-    return this.#decode(bytes);
+    const received = this.#received;
+    const size = 8 + received.bytes.readUIntBE(received.offset + 5, 3);
+    return received.gather(size) ? this.#decode(size) : undefined;
   }
 
   #decode(size: number): Command {
-    const chunk = this.#chunk;
-    const from = this.#at + 8;
-    const to = from + chunk.readUIntBE(this.#at + 5, 3);
-    const body = chunk.subarray(to, this.#at + size);
-    if (chunk[this.#at + 4] === 1) return fromBinary(chunk, from, to, body);
-    return fromJson(chunk.toString('utf8', from, to), body, size);
-  }
-
-  /** Makes the next `bytes` contiguous. They must have arrived. */
-  #join(bytes: number): void {
-    let have = this.#chunk.length - this.#at;
-    if (have >= bytes) return;
-    const parts = have > 0 ? [this.#chunk.subarray(this.#at)] : [];
-    let used = 0;
-    for (const chunk of this.#more) {
-      if (have >= bytes) break;
-      // use a first chunk whole, but take only the missing bytes from later ones
-      const taken = parts.length === 0 ? chunk.length : Math.min(chunk.length, bytes - have);
-      parts.push(chunk.subarray(0, taken));
-      have += taken;
-      if (taken < chunk.length) this.#more[used] = chunk.subarray(taken);
-      else used++;
-    }
-    this.#more.splice(0, used);
-    this.#chunk = parts.length === 1 && parts[0] !== undefined ? parts[0] : Buffer.concat(parts, have);
-    this.#at = 0;
+    const { bytes, offset } = this.#received;
+    const from = offset + 8;
+    const to = from + bytes.readUIntBE(offset + 5, 3);
+    const body = bytes.subarray(to, offset + size);
+    if (bytes[offset + 4] === 1) return fromBinary(bytes, from, to, body);
+    return fromJson(bytes.toString('utf8', from, to), body, size);
   }
 }
 
