@@ -3,3 +3,4 @@
 export { ConnectionGate } from './net/connection-gate.ts';
 export { ConnectionSet } from './net/connection-set.ts';
 export { ChunkBuffer } from './net/chunk-buffer.ts';
+export { ClientSocket } from './net/client-socket.ts';

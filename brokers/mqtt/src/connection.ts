@@ -6,7 +6,6 @@ import type { Duplex } from 'node:stream';
 import {
   ANONYMOUS,
   type ClientLog,
-  CorkedWriter,
   type Deadline,
   type GroupSeat,
   inTime,
@@ -16,6 +15,7 @@ import {
   type Place,
   TurnBudget,
 } from '@robustmq/broker-common';
+import { ClientSocket } from '@robustmq/broker-common/internal';
 import {
   type ConnectedClient,
   isStorageError,
@@ -77,9 +77,7 @@ export class Connection implements SessionPort, Deadline {
   #principal: Principal | undefined;
   #meter: QuotaMeter | undefined;
   readonly #since: number;
-  /** The stream from any listener: TCP, TLS or WebSocket. */
-  readonly #socket: Duplex;
-  readonly #writer: CorkedWriter;
+  readonly #socket: ClientSocket;
   readonly #framer: Framer;
   readonly #subscriber: Subscriber;
   readonly #reservation: PacketRoom;
@@ -101,34 +99,32 @@ export class Connection implements SessionPort, Deadline {
   #held = false;
   /** Received data is waiting for the next event loop iteration. */
   #isYielding = false;
-  #paused = false;
   /** Bytes of packets other than PUBLISH that were written since the socket last kept up. */
   #replyBytes = 0;
   #ended = false;
   /** Set while the peer has disconnected but its last packets are still being processed. */
   #hangUp: { readonly finish: () => void; readonly dueAt: number } | undefined;
 
-  constructor(socket: Duplex, services: MqttServices, log: ClientLog, peer: Peer) {
+  constructor(stream: Duplex, services: MqttServices, log: ClientLog, peer: Peer) {
     const { settings, clock } = services;
     this.#services = services;
     this.#log = log;
     this.#peer = peer;
     this.#since = clock.monotonic();
-    this.#socket = socket;
-    this.#writer = new CorkedWriter(socket);
+    this.#socket = new ClientSocket(stream);
     this.#framer = new Framer(settings.maxPacketBytes);
     this.session = new Session(settings, this, clock);
     this.#subscriber = new Subscriber(this.session, services);
     this.#reservation = new PacketRoom(services.memory, clock);
     this.#idleDeadline = clock.monotonic() + settings.connectTimeoutMs;
     services.sweep.add(this);
-    socket.on('data', (chunk: Buffer) => this.#onData(chunk));
-    socket.on('drain', () => this.#onDrain());
-    socket.on('end', () =>
+    stream.on('data', (chunk: Buffer) => this.#onData(chunk));
+    stream.on('drain', () => this.#onDrain());
+    stream.on('end', () =>
       services.leaving.run(() => this.#afterLastPacket(() => this.session.lost('the client hung up'))),
     );
-    socket.on('error', () => {}); // 'close' follows
-    socket.on('close', () => services.leaving.run(() => this.#afterLastPacket(() => this.#onClose())));
+    stream.on('error', () => {}); // 'close' follows
+    stream.on('close', () => services.leaving.run(() => this.#afterLastPacket(() => this.#onClose())));
   }
 
   get #address(): string {
@@ -142,7 +138,7 @@ export class Connection implements SessionPort, Deadline {
 
   /** Bytes held for this client. */
   get backlog(): number {
-    return this.#writer.backlog + this.session.queuedBytes;
+    return this.#socket.backlog + this.session.queuedBytes;
   }
 
   /** Called by the deadline sweep. */
@@ -161,7 +157,7 @@ export class Connection implements SessionPort, Deadline {
 
   send(packet: Outgoing, version: Version | undefined = this.session.version): void {
     const { packets, messages, bytes } = this.#services.traffic;
-    const bytesOut = writePacket(this.#writer, packet, version ?? 4);
+    const bytesOut = writePacket(this.#socket.writer, packet, version ?? 4);
     bytes.sent.value += bytesOut;
     packets.sent.value++;
     if (packet.type === 'publish') {
@@ -173,8 +169,8 @@ export class Connection implements SessionPort, Deadline {
       }
     }
     // Paho C reads only the first packet of a WebSocket message
-    if (this.#peer.isWebSocket) this.#writer.flushAsOne();
-    if (this.#writer.backlog <= SOFT_BACKLOG_BYTES) this.#replyBytes = 0;
+    if (this.#peer.isWebSocket) this.#socket.writer.flushAsOne();
+    if (this.#socket.backlog <= SOFT_BACKLOG_BYTES) this.#replyBytes = 0;
     else {
       this.session.writable(false);
       if (packet.type !== 'publish') this.#replyBytes += bytesOut;
@@ -324,10 +320,7 @@ export class Connection implements SessionPort, Deadline {
     if (will !== undefined && this.#persistent === undefined && this.authorize('write', will.message.topic))
       sessions.cleanups.add(this.session.clientId, wills.publish(willMessage(will, clock), this.#principal));
     this.#clean?.leave();
-    this.#writer.flush();
-    // the socket ends by itself when the client disconnects; a second end() would create a needless error
-    if (!this.#socket.writableEnded) this.#socket.end();
-    this.#socket.resume(); // read and discard further input, so that the peer gets our last packets instead of a reset
+    this.#socket.end();
     this.#idleDeadline = clock.monotonic() + LINGER_MS;
     this.#validUntil = Number.POSITIVE_INFINITY;
     this.#finishHangUp();
@@ -608,15 +601,10 @@ export class Connection implements SessionPort, Deadline {
   /** Reads the socket only while its packets can be processed. */
   #setFlow(): void {
     if (this.#ended) return;
-    const hasReplyBacklog = Math.min(this.#replyBytes, this.#writer.backlog) > HARD_BACKLOG_BYTES;
+    const hasReplyBacklog = Math.min(this.#replyBytes, this.#socket.backlog) > HARD_BACKLOG_BYTES;
     const pause = this.#blocked || this.#held || this.#isYielding || hasReplyBacklog;
-    if (pause === this.#paused) return;
-    this.#paused = pause;
-    if (pause) this.#socket.pause();
-    else {
-      this.#socket.resume();
-      this.#connected(); // the pause does not count as the client's silence
-    }
+    // the pause does not count as the client's silence
+    if (this.#socket.setPaused(pause) && !pause) this.#connected();
   }
 
   /**
