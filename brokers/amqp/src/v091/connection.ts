@@ -1,6 +1,7 @@
 /** The I/O layer around one AMQP 0-9-1 session: the socket, read flow control, heartbeats and quotas. */
 import type { Duplex } from 'node:stream';
-import { type ClientLog, CorkedWriter, type Deadline, PacketRoom, type Peer } from '@robustmq/broker-common';
+import { type ClientLog, type Deadline, PacketRoom, type Peer } from '@robustmq/broker-common';
+import { ClientSocket } from '@robustmq/broker-common/internal';
 import { type ConnectedClient, type QuotaMeter, sleep } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
@@ -33,8 +34,7 @@ export class Connection implements ClientConnection, Transport, Deadline {
   readonly session: Session;
   isWritable = true;
   readonly #services: AmqpServices;
-  readonly #socket: Duplex;
-  readonly #writer: CorkedWriter;
+  readonly #socket: ClientSocket;
   readonly #framer: Framer;
   readonly #reservation: PacketRoom;
   readonly #since: number;
@@ -53,18 +53,16 @@ export class Connection implements ClientConnection, Transport, Deadline {
   #isOverQuota = false;
   #isHeld = false;
   #isReading = false;
-  #isPaused = true;
   #hasHungUp = false;
   #isDestroyed = false;
 
-  /** `socket` must be paused, with its protocol header unread. */
-  constructor(socket: Duplex, services: AmqpServices, log: ClientLog, peer: Peer) {
+  /** `stream` must be paused, with its protocol header unread. */
+  constructor(stream: Duplex, services: AmqpServices, log: ClientLog, peer: Peer) {
     const { settings, clock } = services;
     this.peer = peer;
     this.log = log;
     this.#services = services;
-    this.#socket = socket;
-    this.#writer = new CorkedWriter(socket);
+    this.#socket = new ClientSocket(stream);
     this.#framer = new Framer(settings.maxFrameBytes);
     this.#reservation = new PacketRoom(services.memory, clock);
     this.#since = clock.monotonic();
@@ -72,11 +70,11 @@ export class Connection implements ClientConnection, Transport, Deadline {
     this.#endsAt = this.#since + settings.connectTimeoutMs;
     this.session = new Session(services, this);
     services.sweep.add(this);
-    socket.read(HEADER_BYTES);
-    socket.on('data', (chunk: Buffer) => this.#onData(chunk));
-    socket.on('drain', () => this.#onDrain());
-    socket.on('end', () => this.#onHangUp());
-    socket.on('close', () => this.#onHangUp());
+    stream.read(HEADER_BYTES);
+    stream.on('data', (chunk: Buffer) => this.#onData(chunk));
+    stream.on('drain', () => this.#onDrain());
+    stream.on('end', () => this.#onHangUp());
+    stream.on('close', () => this.#onHangUp());
     this.session.begin();
     this.#setFlow();
   }
@@ -130,7 +128,7 @@ export class Connection implements ClientConnection, Transport, Deadline {
 
   kick(why: string): void {
     this.session.fail(new AmqpError('CONNECTION_FORCED', why));
-    this.#writer.flush();
+    this.#socket.writer.flush();
   }
 
   async destroy(): Promise<void> {
@@ -146,9 +144,9 @@ export class Connection implements ClientConnection, Transport, Deadline {
   send(channel: number, method: Method, content?: Message): void {
     if (this.#hasHungUp || this.#isDestroyed) return;
     const { traffic, clock } = this.#services;
-    const bytesOut = writeFrames(this.#writer, this.session.tuning.frameMax, channel, method, content);
+    const bytesOut = writeFrames(this.#socket.writer, this.session.tuning.frameMax, channel, method, content);
     traffic.bytes.sent.value += bytesOut;
-    if (this.#writer.backlog > SOFT_BACKLOG_BYTES) {
+    if (this.#socket.backlog > SOFT_BACKLOG_BYTES) {
       // the kernel may accept everything at once, in which case no 'drain' event need follow
       this.#drainCheck ??= setImmediate(() => {
         this.#drainCheck = undefined;
@@ -283,23 +281,23 @@ export class Connection implements ClientConnection, Transport, Deadline {
     this.#nextHeartbeatAt = NEVER;
     this.#reservation.close();
     if (state !== 'closed') return;
-    this.#writer.flush();
     // amqp091-go treats an end of stream right after close-ok as a lost connection
-    if (!this.session.awaitsHangUp && !this.#socket.writableEnded) this.#socket.end();
+    if (this.session.awaitsHangUp) this.#socket.writer.flush();
+    else this.#socket.end();
   }
 
   /** Runs twice per heartbeat timeout. A peer that is silent for two timeouts is disconnected. */
   #heartbeat(now: number): void {
     const timeoutMs = this.session.tuning.heartbeat * 1000;
     // the peer may have sent data while we were not reading
-    if (this.#isPaused && this.#unreadReplyBytes <= MAX_UNREAD_REPLY_BYTES) this.#lastReceivedAt = now;
+    if (this.#socket.isPaused && this.#unreadReplyBytes <= MAX_UNREAD_REPLY_BYTES) this.#lastReceivedAt = now;
     this.#nextHeartbeatAt = now + timeoutMs / 2;
     if (now - this.#lastReceivedAt > 2 * timeoutMs) this.#drop('nothing received for two heartbeat timeouts');
-    else if (this.#writer.backlog === 0) this.#writer.write(HEARTBEAT);
+    else if (this.#socket.backlog === 0) this.#socket.writer.write(HEARTBEAT);
   }
 
   #onDrain(): void {
-    if (this.#hasHungUp || this.#isDestroyed || this.#writer.backlog > SOFT_BACKLOG_BYTES) return;
+    if (this.#hasHungUp || this.#isDestroyed || this.#socket.backlog > SOFT_BACKLOG_BYTES) return;
     this.#unreadReplyBytes = 0;
     this.progressed();
     if (this.isWritable || this.#isOverQuota) return;
@@ -312,11 +310,7 @@ export class Connection implements ClientConnection, Transport, Deadline {
    * gets our last frames instead of a reset.
    */
   #setFlow(): void {
-    const pause = this.session.state !== 'closed' && !this.#takesFrames;
-    if (pause === this.#isPaused) return;
-    this.#isPaused = pause;
-    if (pause) this.#socket.pause();
-    else this.#socket.resume();
+    this.#socket.setPaused(this.session.state !== 'closed' && !this.#takesFrames);
   }
 
   /** Messages and acknowledgements received before the disconnect are still processed. */
