@@ -3,8 +3,8 @@
  * Frames are processed one at a time.
  */
 import type { Duplex } from 'node:stream';
-import { type ClientLog, CorkedWriter, type Deadline, type Peer, TurnBudget } from '@robustmq/broker-common';
-import { ChunkBuffer } from '@robustmq/broker-common/internal';
+import { type ClientLog, type Deadline, type Peer, TurnBudget } from '@robustmq/broker-common';
+import { ChunkBuffer, ClientSocket } from '@robustmq/broker-common/internal';
 import type { ConnectedClient, Login, Principal, QuotaMeter, Timer } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { MAX_LOGIN_FRAME_BYTES } from '../limits.ts';
@@ -34,11 +34,10 @@ const LINGER_MS = 1000;
 type Phase = 'first header' | 'sasl-init' | 'sasl-response' | 'header' | 'open' | 'frames' | 'nothing';
 
 export class Connection implements ClientConnection, Deadline {
-  readonly #stream: Duplex;
+  readonly #socket: ClientSocket;
   readonly #services: AmqpServices;
   readonly #log: ClientLog;
   readonly #peer: Peer;
-  readonly #writer: CorkedWriter;
   readonly #received = new ChunkBuffer();
   readonly #sessions = new Map<number, Session>();
   readonly #budget: TurnBudget;
@@ -65,11 +64,10 @@ export class Connection implements ClientConnection, Deadline {
   #hostSessionClosed: Promise<void> | undefined;
 
   constructor(stream: Duplex, services: AmqpServices, log: ClientLog, peer: Peer) {
-    this.#stream = stream;
+    this.#socket = new ClientSocket(stream);
     this.#services = services;
     this.#log = log;
     this.#peer = peer;
-    this.#writer = new CorkedWriter(stream);
     this.#budget = new TurnBudget(services.clock);
     this.#since = services.clock.monotonic();
     this.#dueAt = this.#since + services.settings.connectTimeoutMs;
@@ -125,13 +123,13 @@ export class Connection implements ClientConnection, Deadline {
   }
 
   destroy(): Promise<void> {
-    this.#stream.destroy();
+    this.#socket.destroy();
     return this.#release();
   }
 
   expired(): void {
     const now = this.#services.clock.monotonic();
-    if (this.#phase !== 'frames' || this.#transport === undefined) this.#stream.destroy();
+    if (this.#phase !== 'frames' || this.#transport === undefined) this.#socket.destroy();
     else if (this.#loginEndsAt <= now) this.#fail(new AmqpError('ACCESS_REFUSED', 'the token has expired'));
     else if (this.#transport.partialBytes.dueAt <= now)
       this.#fail(new ConditionError('amqp:resource-limit-exceeded', 'a large message did not arrive in time'));
@@ -148,7 +146,7 @@ export class Connection implements ClientConnection, Deadline {
     this.#services.traffic.bytes.received.value += chunk.length;
     if (this.#phase === 'frames') this.#handshake?.resetIdleTimer();
     this.#received.push(chunk);
-    if (!this.#services.reading.run(() => this.#read(), chunk.length)) this.#stream.pause();
+    if (!this.#services.reading.run(() => this.#read(), chunk.length)) this.#socket.setPaused(true);
     this.#slowDown(this.#meter?.take({ bytesIn: chunk.length }));
   }
 
@@ -157,9 +155,9 @@ export class Connection implements ClientConnection, Deadline {
     try {
       while (this.#phase !== 'nothing') {
         // stop answering a client that sends requests but does not read
-        const isStuck = this.#writer.backlog > settings.maxMessageBytes + 2 * FULL_BYTES && this.#awaitDrain();
+        const isStuck = this.#socket.backlog > settings.maxMessageBytes + 2 * FULL_BYTES && this.#awaitDrain();
         if (this.#waiting !== undefined || this.#throttle !== undefined || this.#isHeld || isStuck) {
-          this.#stream.pause();
+          this.#socket.setPaused(true);
           return;
         }
         const wait = this.#transport?.partialBytes.reserve();
@@ -171,7 +169,7 @@ export class Connection implements ClientConnection, Deadline {
         const isHeader = this.#phase === 'first header' || this.#phase === 'header';
         const bytes = isHeader ? this.#received.take(HEADER_BYTES) : takeFrame(this.#received, maxBytes);
         if (bytes === undefined) {
-          if (this.#stream.readableEnded) this.#hangUp();
+          if (this.#socket.stream.readableEnded) this.#hangUp();
           break;
         }
         const work = isHeader ? this.#header(bytes) : this.#frame(bytes);
@@ -180,7 +178,7 @@ export class Connection implements ClientConnection, Deadline {
     } catch (error) {
       this.#fail(error);
     }
-    this.#stream.resume();
+    this.#socket.setPaused(false);
   }
 
   #waitFor(work: Promise<void> | undefined): void {
@@ -306,7 +304,7 @@ export class Connection implements ClientConnection, Deadline {
         for (const piece of payload) this.#write(piece);
       },
       canSend: () => {
-        this.#isFull ||= this.#writer.backlog > FULL_BYTES && this.#awaitDrain();
+        this.#isFull ||= this.#socket.backlog > FULL_BYTES && this.#awaitDrain();
         return !this.#isFull && this.#throttle === undefined && this.#phase === 'frames';
       },
       publishing: () => {
@@ -351,12 +349,12 @@ export class Connection implements ClientConnection, Deadline {
 
   #write(bytes: Uint8Array): void {
     this.#services.traffic.bytes.sent.value += bytes.length;
-    this.#writer.write(bytes);
+    this.#socket.writer.write(bytes);
   }
 
   /** A socket that accepts everything at once emits no `drain`. */
   #awaitDrain(): true {
-    setImmediate(() => this.#stream.writableNeedDrain || this.#resume());
+    setImmediate(() => this.#socket.stream.writableNeedDrain || this.#resume());
     return true;
   }
 
@@ -386,10 +384,9 @@ export class Connection implements ClientConnection, Deadline {
 
   #hangUp(): void {
     void this.#release();
-    if (this.#stream.writableEnded || this.#stream.destroyed) return;
-    this.#writer.flush();
-    this.#stream.end();
-    this.#stream.resume();
+    const { stream } = this.#socket;
+    if (stream.writableEnded || stream.destroyed) return;
+    this.#socket.end();
     this.#dueAt = this.#services.clock.monotonic() + LINGER_MS;
   }
 
