@@ -3,7 +3,6 @@ import { isIPv4, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import {
   type ClientLog,
-  CorkedWriter,
   type Deadline,
   type DeadlineSweep,
   type FewATurn,
@@ -11,6 +10,7 @@ import {
   type Peer,
   TurnBudget,
 } from '@robustmq/broker-common';
+import { ClientSocket } from '@robustmq/broker-common/internal';
 import type { ConnectedClient } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
 import type { Services } from '../frontend.ts';
@@ -59,11 +59,10 @@ export class Connection implements Client, Deadline {
   readonly registrations: Registrations = new Registrations(this);
   readonly commits: Commits;
   readonly signal: AbortSignal;
-  readonly #stream: Duplex;
+  readonly #socket: ClientSocket;
   readonly #shared: Shared;
   readonly #log: ClientLog;
   readonly #reader = new FrameReader();
-  readonly #writer: CorkedWriter;
   readonly #reservation: PacketRoom;
   readonly #budget: TurnBudget;
   readonly #polls = new AbortController();
@@ -100,10 +99,9 @@ export class Connection implements Client, Deadline {
     this.commits = new Commits(model, ctx.clock);
     this.signal = this.#polls.signal;
     setMaxListeners(0, this.signal);
-    this.#stream = stream;
+    this.#socket = new ClientSocket(stream);
     this.#shared = shared;
     this.#log = log;
-    this.#writer = new CorkedWriter(stream);
     this.#reservation = new PacketRoom(ctx.memory, ctx.clock);
     this.#budget = new TurnBudget(ctx.clock);
     this.#maxFrameBytes = Math.max(FRAME_BYTES, ctx.config.maxMessageBytes + 1_048_576);
@@ -120,7 +118,7 @@ export class Connection implements Client, Deadline {
   }
 
   get isBehind(): boolean {
-    return !this.#stream.destroyed && this.#writer.backlog > MAX_BACKLOG_BYTES;
+    return !this.#socket.stream.destroyed && this.#socket.backlog > MAX_BACKLOG_BYTES;
   }
 
   get dueAt(): number {
@@ -174,7 +172,7 @@ export class Connection implements Client, Deadline {
   }
 
   destroy(): void {
-    this.#stream.destroy();
+    this.#socket.destroy();
     void this.stop();
   }
 
@@ -183,7 +181,7 @@ export class Connection implements Client, Deadline {
     this.#activeAt = this.ctx.clock.monotonic();
     this.#reader.push(chunk);
     this.#waits++;
-    if (!this.#shared.reading.run(this.#resume, chunk.length)) this.#stream.pause();
+    if (!this.#shared.reading.run(this.#resume, chunk.length)) this.#socket.setPaused(true);
   }
 
   readonly #resume = (): void => {
@@ -217,10 +215,7 @@ export class Connection implements Client, Deadline {
       this.destroy();
     }
     if (this.#state === 'stopped' && this.#requests + this.#pulls === 0) this.#close();
-    else if (this.#state === 'open' && this.#mayBegin() === this.#stream.isPaused()) {
-      if (this.#stream.isPaused()) this.#stream.resume();
-      else this.#stream.pause();
-    }
+    else if (this.#state === 'open') this.#socket.setPaused(!this.#mayBegin());
   }
 
   #mayBegin(): boolean {
@@ -321,7 +316,7 @@ export class Connection implements Client, Deadline {
       if (isPull) this.#pulls--;
       else this.#requests--;
       this.#requestBytes -= bytes;
-      if (this.#state !== 'open' || this.#stream.isPaused()) this.#work();
+      if (this.#state !== 'open' || this.#socket.isPaused) this.#work();
     };
     response.then(
       (answer) => {
@@ -354,13 +349,13 @@ export class Connection implements Client, Deadline {
 
   #write(head: Uint8Array, body: Uint8Array | undefined): void {
     if (this.#state === 'closed') return;
-    this.#writer.write(head);
-    if (body !== undefined && body.length > 0) this.#writer.write(body);
+    this.#socket.writer.write(head);
+    if (body !== undefined && body.length > 0) this.#socket.writer.write(body);
   }
 
   #close(): void {
     this.#state = 'closed';
-    this.#writer.flush();
+    this.#socket.writer.flush();
     this.#reservation.close();
     this.registrations.close();
     this.cluster.requesters.delete(this);
@@ -369,9 +364,10 @@ export class Connection implements Client, Deadline {
       this.#shared.closed(this);
       this.#isGone();
     };
-    if (this.#stream.destroyed) forget();
+    const { stream } = this.#socket;
+    if (stream.destroyed) forget();
     // keep reading, because closing a socket with unread bytes resets it and may lose the last responses
-    else this.#stream.once('close', forget).resume().end(this.#isGone);
+    else stream.once('close', forget).resume().end(this.#isGone);
   }
 }
 
