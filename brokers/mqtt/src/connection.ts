@@ -1,39 +1,29 @@
-/**
- * The I/O layer around one session. It decodes and encodes packets, and forwards the session's requests to the rest of
- * the broker.
- */
+/** One MQTT client. It forwards its session's requests to the rest of the broker: login, publishing and subscribing. */
 import type { Duplex } from 'node:stream';
 import {
   ANONYMOUS,
   type ClientLog,
-  type Deadline,
   type GroupSeat,
-  inTime,
   type Message,
-  PacketRoom,
   type Peer,
   type Place,
-  TurnBudget,
 } from '@robustmq/broker-common';
-import { ClientSocket } from '@robustmq/broker-common/internal';
 import {
   type ConnectedClient,
   isStorageError,
   type Principal,
-  type QuotaMeter,
   RobustError,
   type Shard,
   type StorageError,
   sleep,
 } from '@robustmq/core';
-import { Framer } from './codec/framer.ts';
+import { Condition, settlesWithin } from '@robustmq/core/internal';
 import type { Version } from './codec/packet/connect.ts';
-import { decodePacket, type Outgoing, writePacket } from './codec/packet/packet.ts';
+import type { Outgoing } from './codec/packet/packet.ts';
 import { REASON } from './codec/reason-codes.ts';
 import { isDelayedName } from './delayed.ts';
 import { ConnectRefused } from './errors.ts';
 import { onOpened } from './handlers/connect.ts';
-import { handle } from './handlers/handle.ts';
 import { onStored } from './handlers/publish.ts';
 import { onSubscribed } from './handlers/subscribe.ts';
 import { onUnsubscribed } from './handlers/unsubscribe.ts';
@@ -49,18 +39,8 @@ import { FAILURE, Session } from './session/session.ts';
 import { storedWill, willMessage } from './session/will.ts';
 import { Subscriber } from './subscriber.ts';
 import { SysTopics } from './sys-topics.ts';
+import { Transport, type TransportOwner } from './transport.ts';
 
-/** Deliveries stop while more than this waits for the socket. */
-const SOFT_BACKLOG_BYTES = 262_144;
-/**
- * Reading stops while more than this many bytes of replies wait for the socket. Deliveries do not count, because a
- * client on a slow link must still be read.
- */
-const HARD_BACKLOG_BYTES = 1_048_576;
-/** How long a peer may take to disconnect after we have closed our side. */
-const LINGER_MS = 2000;
-/** How long the remaining packets of a disconnected peer may wait for storage. */
-const LAST_PACKETS_MS = 30_000;
 /** Maximum QoS 2 messages from one client that are being stored at once. */
 const MAX_RECEIVING = 100;
 const RETRY_MS = 20;
@@ -68,42 +48,27 @@ const RETRY_MS = 20;
 const OWN_MESSAGES_MS = 5000;
 export const TAKEN_OVER = 'another connection uses this client id';
 
-export class Connection implements SessionPort, Deadline {
+export class Connection implements SessionPort, TransportOwner {
   readonly session: Session;
   readonly #services: MqttServices;
   readonly #log: ClientLog;
   readonly #peer: Peer;
   /** Set once its CONNECT is authenticated. */
   #principal: Principal | undefined;
-  #meter: QuotaMeter | undefined;
   readonly #since: number;
-  readonly #socket: ClientSocket;
-  readonly #framer: Framer;
+  readonly #transport: Transport;
   readonly #subscriber: Subscriber;
-  readonly #reservation: PacketRoom;
-  #budget: TurnBudget | undefined;
   /** Set if the session outlives this connection. */
   #persistent: PersistentSession | undefined;
   /** Set in a cluster if the session ends with this connection. */
   #clean: CleanSession | undefined;
   /** QoS 2 messages that are being stored for the persistent session. */
   #receiving = 0;
-  #wakeReceiving: (() => void) | undefined;
+  /** Created on first use, because most connections never wait for it. */
+  #receivingFell: Condition | undefined;
   /** The shards that it has published to since its last SUBSCRIBE. */
   #shards: Set<Shard> | undefined;
-  #idleDeadline: number;
-  /** When its token expires. */
-  #validUntil = Number.POSITIVE_INFINITY;
-  /** A packet is waiting for storage or memory, so later packets are not processed. */
-  #blocked = false;
-  #held = false;
-  /** Received data is waiting for the next event loop iteration. */
-  #isYielding = false;
-  /** Bytes of packets other than PUBLISH that were written since the socket last kept up. */
-  #replyBytes = 0;
   #ended = false;
-  /** Set while the peer has disconnected but its last packets are still being processed. */
-  #hangUp: { readonly finish: () => void; readonly dueAt: number } | undefined;
 
   constructor(stream: Duplex, services: MqttServices, log: ClientLog, peer: Peer) {
     const { settings, clock } = services;
@@ -111,70 +76,22 @@ export class Connection implements SessionPort, Deadline {
     this.#log = log;
     this.#peer = peer;
     this.#since = clock.monotonic();
-    this.#socket = new ClientSocket(stream);
-    this.#framer = new Framer(settings.maxPacketBytes);
     this.session = new Session(settings, this, clock);
     this.#subscriber = new Subscriber(this.session, services);
-    this.#reservation = new PacketRoom(services.memory, clock);
-    this.#idleDeadline = clock.monotonic() + settings.connectTimeoutMs;
-    services.sweep.add(this);
-    stream.on('data', (chunk: Buffer) => this.#onData(chunk));
-    stream.on('drain', () => this.#onDrain());
-    stream.on('end', () =>
-      services.leaving.run(() => this.#afterLastPacket(() => this.session.lost('the client hung up'))),
-    );
-    stream.on('error', () => {}); // 'close' follows
-    stream.on('close', () => services.leaving.run(() => this.#afterLastPacket(() => this.#onClose())));
+    this.#transport = new Transport(stream, services, peer, this);
   }
 
   get #address(): string {
     return `${this.#peer.host}:${this.#peer.port}`;
   }
 
-  /** The monotonic time at which silence, or a stalled packet, closes the connection. */
-  get dueAt(): number {
-    return Math.min(this.#hangUp?.dueAt ?? this.#idleDeadline, this.#reservation.dueAt, this.#validUntil);
-  }
-
   /** Bytes held for this client. */
   get backlog(): number {
-    return this.#socket.backlog + this.session.queuedBytes;
-  }
-
-  /** Called by the deadline sweep. */
-  expired(): void {
-    if (this.#ended) this.#socket.destroy();
-    else if (this.#hangUp !== undefined) this.#finishHangUp();
-    else if (this.#validUntil <= this.#services.clock.monotonic()) this.#kickInvalidLogin();
-    else if (this.#reservation.dueAt <= this.#services.clock.monotonic())
-      this.session.kick(REASON.implementationSpecific, 'a large packet did not arrive in time');
-    else if (this.#blocked || this.#held || this.#isYielding)
-      this.#connected(); // the client may have sent data while we were not reading
-    else if (this.session.connected)
-      this.session.kick(REASON.keepAliveTimeout, 'nothing received for 1.5 keep alive intervals');
-    else this.session.lost('no CONNECT in time');
+    return this.#transport.backlog + this.session.queuedBytes;
   }
 
   send(packet: Outgoing, version: Version | undefined = this.session.version): void {
-    const { packets, messages, bytes } = this.#services.traffic;
-    const bytesOut = writePacket(this.#socket.writer, packet, version ?? 4);
-    bytes.sent.value += bytesOut;
-    packets.sent.value++;
-    if (packet.type === 'publish') {
-      messages.sent.value++;
-      const waitMs = this.#meter?.take({ bytesOut, messagesOut: 1 }) ?? 0;
-      if (waitMs > 0) {
-        this.session.writable(false);
-        this.#services.clock.timer(waitMs, () => this.#onDrain());
-      }
-    }
-    // Paho C reads only the first packet of a WebSocket message
-    if (this.#peer.isWebSocket) this.#socket.writer.flushAsOne();
-    if (this.#socket.backlog <= SOFT_BACKLOG_BYTES) this.#replyBytes = 0;
-    else {
-      this.session.writable(false);
-      if (packet.type !== 'publish') this.#replyBytes += bytesOut;
-    }
+    this.#transport.send(packet, version);
   }
 
   open(request: SessionRequest): void {
@@ -192,7 +109,7 @@ export class Connection implements SessionPort, Deadline {
       found instanceof Promise
         ? found.then((principal) => this.#enter(request, principal))
         : this.#enter(request, found);
-    if (opening !== undefined) this.#block(opening);
+    if (opening !== undefined) this.#transport.block(opening);
   }
 
   messageExpired(): void {
@@ -228,7 +145,7 @@ export class Connection implements SessionPort, Deadline {
   /** Rechecks permissions after users or rules have changed. */
   checkRights(): void {
     if (this.#principal !== undefined && !this.#services.isValid(this.#principal)) {
-      this.#kickInvalidLogin();
+      this.kickInvalidLogin();
       return;
     }
     for (const filter of this.#subscriber.readable())
@@ -238,7 +155,7 @@ export class Connection implements SessionPort, Deadline {
       }
   }
 
-  #kickInvalidLogin(): void {
+  kickInvalidLogin(): void {
     this.session.kick(REASON.notAuthorized, 'its login is no longer valid');
   }
 
@@ -254,11 +171,11 @@ export class Connection implements SessionPort, Deadline {
       return;
     }
     if (message.qos === 2 && this.#persistent !== undefined) {
-      this.#block(this.#receive(this.#persistent, message, token, packetId));
+      this.#transport.block(this.#receive(this.#persistent, message, token, packetId));
       return;
     }
     const waiting = publishing.publish(message, this.#sender, this, token);
-    if (waiting !== undefined) this.#block(waiting);
+    if (waiting !== undefined) this.#transport.block(waiting);
   }
 
   get #sender(): Sender {
@@ -276,7 +193,7 @@ export class Connection implements SessionPort, Deadline {
   }
 
   subscribe(packetId: number, requests: readonly (SubscriptionRequest | undefined)[], codes: readonly number[]): void {
-    this.#block(this.#subscribe(packetId, requests, codes));
+    this.#transport.block(this.#subscribe(packetId, requests, codes));
   }
 
   unsubscribe(packetId: number, filters: readonly string[]): void {
@@ -285,7 +202,7 @@ export class Connection implements SessionPort, Deadline {
     );
     if (this.#persistent === undefined) onUnsubscribed(this.session, packetId, codes);
     else
-      this.#block(this.#persistent.subscribed([], filters).then(() => onUnsubscribed(this.session, packetId, codes)));
+      this.#transport.block(this.#persistent.subscribed([], filters).then(() => onUnsubscribed(this.session, packetId, codes)));
   }
 
   remember(change: SessionChange, then: () => void): void {
@@ -314,28 +231,27 @@ export class Connection implements SessionPort, Deadline {
     this.#persistent?.leave(end);
     if (awayMs > 0) this.#services.feed.hold(this.#subscriber.inbox, awayMs);
     this.#subscriber.leave(awayMs);
-    this.#reservation.close();
-    this.#wakeReceiving?.();
+    this.#receivingFell?.notifyAll();
     this.#services.detach(this.session.clientId, this);
     if (will !== undefined && this.#persistent === undefined && this.authorize('write', will.message.topic))
       sessions.cleanups.add(this.session.clientId, wills.publish(willMessage(will, clock), this.#principal));
     this.#clean?.leave();
-    this.#socket.end();
-    this.#idleDeadline = clock.monotonic() + LINGER_MS;
-    this.#validUntil = Number.POSITIVE_INFINITY;
-    this.#finishHangUp();
+    this.#transport.end();
   }
 
   /** Stops accepting packets. Those already received are still acknowledged. */
   hold(): void {
-    this.#held = true;
-    this.#setFlow();
+    this.#transport.hold();
   }
 
   /** Closes immediately, without notifying the client. Used at node shutdown. */
   destroy(): void {
     this.session.lost('the node stops');
-    this.#socket.destroy();
+    this.#transport.destroy();
+  }
+
+  socketClosed(): void {
+    this.#services.closed(this);
   }
 
   /** @throws ConnectRefused */
@@ -348,9 +264,7 @@ export class Connection implements SessionPort, Deadline {
         ? new ConnectRefused(version, REASON.notAuthorized, 5, 'it sent no credentials')
         : new ConnectRefused(version, REASON.badUserNameOrPassword, 4, 'wrong user name or password');
     this.#principal = principal;
-    const { clock } = this.#services;
-    if (principal.until !== undefined) this.#validUntil = clock.monotonic() + principal.until - clock.wall();
-    this.#meter = this.#services.meter(principal, clientId);
+    this.#transport.loggedIn(principal, clientId);
     if (will !== undefined && !this.authorize('write', will.message.topic))
       throw new ConnectRefused(version, REASON.notAuthorized, 5, 'it may not publish its will');
     this.#services.attach(clientId, this);
@@ -363,7 +277,7 @@ export class Connection implements SessionPort, Deadline {
     // if no session has ever been stored, there is none to resume or end
     if (request.expiry > 0 || this.#services.sessions.isUsed) return this.#open(request, principal);
     onOpened(this.session, undefined);
-    this.#connected();
+    this.#transport.connected();
     return undefined;
   }
 
@@ -403,7 +317,7 @@ export class Connection implements SessionPort, Deadline {
       if (this.#ended) this.#clean.leave();
     }
     onOpened(this.session, found && foundSession(found, storage));
-    this.#connected();
+    this.#transport.connected();
     if (left === undefined) this.#subscriber.resumeFrom = undefined;
     else if (!this.#ended) await this.#subscriber.resume(left);
     await confirmed;
@@ -416,7 +330,7 @@ export class Connection implements SessionPort, Deadline {
   async #receive(persistent: PersistentSession, message: Message, token: number, packetId: number): Promise<void> {
     const settled = (refusal: RobustError | undefined): void => {
       this.#receiving--;
-      this.#wakeReceiving?.();
+      this.#receivingFell?.notifyAll();
       this.#settled(token, refusal, message.topic, REASON.success);
     };
     const to = { answered: settled, failed: (failure: RobustError) => this.#lostSession(failure) };
@@ -440,10 +354,10 @@ export class Connection implements SessionPort, Deadline {
   }
 
   async #receivingBelow(count: number): Promise<void> {
-    while (this.#receiving >= count && !this.#ended)
-      await new Promise<void>((resolve) => {
-        this.#wakeReceiving = resolve;
-      });
+    while (this.#receiving >= count && !this.#ended) {
+      this.#receivingFell ??= new Condition();
+      await this.#receivingFell.wait();
+    }
   }
 
   #takenOver(hasWill: boolean): void {
@@ -469,7 +383,7 @@ export class Connection implements SessionPort, Deadline {
     try {
       onStored(this.session, token, reason);
     } catch (bug) {
-      this.#failed(bug);
+      this.#transport.failed(bug);
     }
   }
 
@@ -482,7 +396,7 @@ export class Connection implements SessionPort, Deadline {
       const { publishing, clock } = this.#services;
       const stored = Promise.all([publishing.settled(this.#shards), this.#receivingBelow(1)]);
       this.#shards = undefined;
-      await inTime(clock, OWN_MESSAGES_MS, stored);
+      await settlesWithin(clock, OWN_MESSAGES_MS, stored);
       if (this.#ended) return;
     }
     const answers = await this.#subscriber.subscribe(requests, codes);
@@ -502,136 +416,5 @@ export class Connection implements SessionPort, Deadline {
     if (this.session.version !== 5 || sessions.isCluster || publishing.isBridged || feed.hasSubscriber(topic))
       return REASON.success;
     return isDelayedName(topic) ? REASON.success : REASON.noMatchingSubscribers;
-  }
-
-  #onData(chunk: Buffer): void {
-    if (this.#ended) return;
-    const { clock, traffic } = this.#services;
-    traffic.bytes.received.value += chunk.length;
-    if (this.session.connected) this.#idleDeadline = clock.monotonic() + this.session.silenceMs;
-    this.#framer.push(chunk);
-    if (this.#services.reading.run(this.#resume, chunk.length)) return;
-    this.#isYielding = true;
-    this.#setFlow();
-  }
-
-  readonly #resume = (): void => {
-    this.#isYielding = false;
-    if (!this.#ended) this.#read();
-  };
-
-  /** Processes packets until the input is used up or one has to wait. */
-  #read(): void {
-    const { session } = this;
-    const { packets, messages } = this.#services.traffic;
-    try {
-      while (!this.#blocked && !this.#held && !session.closed) {
-        const body = this.#framer.next();
-        if (body === undefined) {
-          this.#reserveMemory();
-          break;
-        }
-        this.#reservation.leave();
-        const packet = decodePacket(this.#framer.firstByte, body, session.version);
-        packets.received.value++;
-        if (packet.type === 'publish') messages.received.value++;
-        handle(session, packet);
-        if (packet.type === 'publish') this.#slowDown(this.#meter?.take({ bytesIn: body.length, messagesIn: 1 }) ?? 0);
-      }
-    } catch (error) {
-      this.#failed(error);
-    }
-    if (this.#hangUp !== undefined && !this.#hasPackets) this.#finishHangUp();
-    this.#setFlow();
-  }
-
-  /** Delays the next packets of a client that is over its quota. */
-  #slowDown(waitMs: number): void {
-    if (waitMs > 0 && !this.#blocked) this.#block(sleep({ clock: this.#services.clock }, waitMs));
-  }
-
-  /** Reserves memory for the partly received packet. */
-  #reserveMemory(): void {
-    const waiting = this.#framer.expected > 0 ? this.#reservation.enter(this.#framer.expected) : undefined;
-    if (waiting !== undefined) this.#block(waiting);
-  }
-
-  #connected(): void {
-    if (!this.session.connected) return;
-    this.#framer.onlyConnect = false;
-    this.#idleDeadline = this.#services.clock.monotonic() + this.session.silenceMs;
-  }
-
-  #failed(error: unknown): void {
-    try {
-      this.session.failed(error);
-    } catch (bug) {
-      this.#services.logger.error({ err: bug }, 'closing an MQTT connection because of an internal broker error');
-      this.session.kick(REASON.unspecifiedError, 'an error in the broker');
-    }
-  }
-
-  #block(until: Promise<void>): void {
-    this.#blocked = true;
-    until.then(
-      () => this.#unblock(),
-      (error: unknown) => {
-        this.#failed(error);
-        this.#unblock();
-      },
-    );
-  }
-
-  #unblock(): void {
-    this.#blocked = false;
-    if (this.#ended) return;
-    // the wait may have ended within the same event loop iteration
-    this.#budget ??= new TurnBudget(this.#services.clock);
-    const turn = this.#framer.hasUnread ? this.#budget.betweenRequests() : undefined;
-    if (turn === undefined) this.#read();
-    else this.#block(turn);
-  }
-
-  #onDrain(): void {
-    if (this.#ended) return;
-    this.session.writable(true);
-    this.#setFlow();
-  }
-
-  /** Reads the socket only while its packets can be processed. */
-  #setFlow(): void {
-    if (this.#ended) return;
-    const hasReplyBacklog = Math.min(this.#replyBytes, this.#socket.backlog) > HARD_BACKLOG_BYTES;
-    const pause = this.#blocked || this.#held || this.#isYielding || hasReplyBacklog;
-    // the pause does not count as the client's silence
-    if (this.#socket.setPaused(pause) && !pause) this.#connected();
-  }
-
-  /**
-   * Node reports the end of a socket even while it is paused. Packets received before that are processed first:
-   * messages, and a DISCONNECT that cancels the will.
-   */
-  #afterLastPacket(finish: () => void): void {
-    this.#hangUp = { finish, dueAt: this.#services.clock.monotonic() + LAST_PACKETS_MS };
-    if (this.#hasPackets) this.session.writable(false);
-    else this.#finishHangUp();
-  }
-
-  /** A lone CONNECT or a partial packet is not worth waiting for. */
-  get #hasPackets(): boolean {
-    if (this.#ended || !(this.#blocked || this.#isYielding)) return false;
-    return this.#framer.hasUnread || (this.session.connected && this.#framer.expected === 0);
-  }
-
-  #finishHangUp(): void {
-    const hangUp = this.#hangUp;
-    this.#hangUp = undefined;
-    hangUp?.finish();
-  }
-
-  #onClose(): void {
-    this.session.lost('the connection broke');
-    this.#services.sweep.delete(this);
-    this.#services.closed(this);
   }
 }

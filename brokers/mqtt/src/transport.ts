@@ -1,0 +1,280 @@
+import type { Duplex } from 'node:stream';
+import { type Deadline, PacketRoom, type Peer, TurnBudget } from '@robustmq/broker-common';
+import { ClientSocket } from '@robustmq/broker-common/internal';
+import { type Principal, type QuotaMeter, sleep } from '@robustmq/core';
+import { Framer } from './codec/framer.ts';
+import type { Version } from './codec/packet/connect.ts';
+import { decodePacket, type Outgoing, writePacket } from './codec/packet/packet.ts';
+import { REASON } from './codec/reason-codes.ts';
+import { handle } from './handlers/handle.ts';
+import type { MqttServices } from './services.ts';
+import type { Session } from './session/session.ts';
+
+/** Deliveries stop while more than this waits for the socket. */
+const SOFT_BACKLOG_BYTES = 262_144;
+/**
+ * Reading stops while more than this many bytes of replies wait for the socket. Deliveries do not count, because a
+ * client on a slow link must still be read.
+ */
+const HARD_BACKLOG_BYTES = 1_048_576;
+/** How long a peer may take to disconnect after we have closed our side. */
+const LINGER_MS = 2000;
+/** How long the remaining packets of a disconnected peer may wait for storage. */
+const LAST_PACKETS_MS = 30_000;
+
+export interface TransportOwner {
+  readonly session: Session;
+  readonly hasEnded: boolean;
+  kickInvalidLogin(): void;
+  socketClosed(): void;
+}
+
+/** The I/O layer around one session: packet decoding and encoding, backpressure, quotas and deadlines. */
+export class Transport implements Deadline {
+  readonly #owner: TransportOwner;
+  readonly #session: Session;
+  readonly #services: MqttServices;
+  readonly #peer: Peer;
+  readonly #socket: ClientSocket;
+  readonly #framer: Framer;
+  readonly #reservation: PacketRoom;
+  #budget: TurnBudget | undefined;
+  #meter: QuotaMeter | undefined;
+  #idleDeadline: number;
+  /** When its token expires. */
+  #validUntil = Number.POSITIVE_INFINITY;
+  /** A packet is waiting for storage or memory, so later packets are not processed. */
+  #blocked = false;
+  #held = false;
+  /** Received data is waiting for the next event loop iteration. */
+  #isYielding = false;
+  /** Bytes of packets other than PUBLISH that were written since the socket last kept up. */
+  #replyBytes = 0;
+  /** Set while the peer has disconnected but its last packets are still being processed. */
+  #hangUp: { readonly finish: () => void; readonly dueAt: number } | undefined;
+
+  constructor(stream: Duplex, services: MqttServices, peer: Peer, owner: TransportOwner) {
+    const { settings, clock } = services;
+    this.#owner = owner;
+    this.#session = owner.session;
+    this.#services = services;
+    this.#peer = peer;
+    this.#socket = new ClientSocket(stream);
+    this.#framer = new Framer(settings.maxPacketBytes);
+    this.#reservation = new PacketRoom(services.memory, clock);
+    this.#idleDeadline = clock.monotonic() + settings.connectTimeoutMs;
+    services.sweep.add(this);
+    stream.on('data', (chunk: Buffer) => this.#onData(chunk));
+    stream.on('drain', () => this.#onDrain());
+    stream.on('end', () =>
+      services.leaving.run(() => this.#afterLastPacket(() => this.#session.lost('the client hung up'))),
+    );
+    stream.on('error', () => {}); // 'close' follows
+    stream.on('close', () => services.leaving.run(() => this.#afterLastPacket(() => this.#onClose())));
+  }
+
+  /** The monotonic time at which silence, or a stalled packet, closes the connection. */
+  get dueAt(): number {
+    return Math.min(this.#hangUp?.dueAt ?? this.#idleDeadline, this.#reservation.dueAt, this.#validUntil);
+  }
+
+  /** Bytes not yet handed to the kernel. */
+  get backlog(): number {
+    return this.#socket.backlog;
+  }
+
+  /** Called by the deadline sweep. */
+  expired(): void {
+    if (this.#owner.hasEnded) this.#socket.destroy();
+    else if (this.#hangUp !== undefined) this.#finishHangUp();
+    else if (this.#validUntil <= this.#services.clock.monotonic()) this.#owner.kickInvalidLogin();
+    else if (this.#reservation.dueAt <= this.#services.clock.monotonic())
+      this.#session.kick(REASON.implementationSpecific, 'a large packet did not arrive in time');
+    else if (this.#blocked || this.#held || this.#isYielding)
+      this.connected(); // the client may have sent data while we were not reading
+    else if (this.#session.connected)
+      this.#session.kick(REASON.keepAliveTimeout, 'nothing received for 1.5 keep alive intervals');
+    else this.#session.lost('no CONNECT in time');
+  }
+
+  send(packet: Outgoing, version: Version | undefined): void {
+    const { packets, messages, bytes } = this.#services.traffic;
+    const bytesOut = writePacket(this.#socket.writer, packet, version ?? 4);
+    bytes.sent.value += bytesOut;
+    packets.sent.value++;
+    if (packet.type === 'publish') {
+      messages.sent.value++;
+      const waitMs = this.#meter?.take({ bytesOut, messagesOut: 1 }) ?? 0;
+      if (waitMs > 0) {
+        this.#session.writable(false);
+        this.#services.clock.timer(waitMs, () => this.#onDrain());
+      }
+    }
+    // Paho C reads only the first packet of a WebSocket message
+    if (this.#peer.isWebSocket) this.#socket.writer.flushAsOne();
+    if (this.#socket.backlog <= SOFT_BACKLOG_BYTES) this.#replyBytes = 0;
+    else {
+      this.#session.writable(false);
+      if (packet.type !== 'publish') this.#replyBytes += bytesOut;
+    }
+  }
+
+  /** Applies the token expiry and the quotas of a login. */
+  loggedIn(principal: Principal, clientId: string): void {
+    const { clock } = this.#services;
+    if (principal.until !== undefined) this.#validUntil = clock.monotonic() + principal.until - clock.wall();
+    this.#meter = this.#services.meter(principal, clientId);
+  }
+
+  /** Accepts all packet types and restarts the keep alive timeout, if the session is connected. */
+  connected(): void {
+    if (!this.#session.connected) return;
+    this.#framer.onlyConnect = false;
+    this.#idleDeadline = this.#services.clock.monotonic() + this.#session.silenceMs;
+  }
+
+  failed(error: unknown): void {
+    try {
+      this.#session.failed(error);
+    } catch (bug) {
+      this.#services.logger.error({ err: bug }, 'closing an MQTT connection because of an internal broker error');
+      this.#session.kick(REASON.unspecifiedError, 'an error in the broker');
+    }
+  }
+
+  /** Processes no further packets until the promise settles. */
+  block(until: Promise<void>): void {
+    this.#blocked = true;
+    until.then(
+      () => this.#unblock(),
+      (error: unknown) => {
+        this.failed(error);
+        this.#unblock();
+      },
+    );
+  }
+
+  /** Stops processing packets permanently. */
+  hold(): void {
+    this.#held = true;
+    this.#setFlow();
+  }
+
+  /** Closes our side after the session has ended. */
+  end(): void {
+    this.#reservation.close();
+    this.#socket.end();
+    this.#idleDeadline = this.#services.clock.monotonic() + LINGER_MS;
+    this.#validUntil = Number.POSITIVE_INFINITY;
+    this.#finishHangUp();
+  }
+
+  destroy(): void {
+    this.#socket.destroy();
+  }
+
+  #onData(chunk: Buffer): void {
+    if (this.#owner.hasEnded) return;
+    const { clock, traffic } = this.#services;
+    traffic.bytes.received.value += chunk.length;
+    if (this.#session.connected) this.#idleDeadline = clock.monotonic() + this.#session.silenceMs;
+    this.#framer.push(chunk);
+    if (this.#services.reading.run(this.#resume, chunk.length)) return;
+    this.#isYielding = true;
+    this.#setFlow();
+  }
+
+  readonly #resume = (): void => {
+    this.#isYielding = false;
+    if (!this.#owner.hasEnded) this.#read();
+  };
+
+  /** Processes packets until the input is used up or one has to wait. */
+  #read(): void {
+    const session = this.#session;
+    const { packets, messages } = this.#services.traffic;
+    try {
+      while (!this.#blocked && !this.#held && !session.closed) {
+        const body = this.#framer.next();
+        if (body === undefined) {
+          this.#reserveMemory();
+          break;
+        }
+        this.#reservation.leave();
+        const packet = decodePacket(this.#framer.firstByte, body, session.version);
+        packets.received.value++;
+        if (packet.type === 'publish') messages.received.value++;
+        handle(session, packet);
+        if (packet.type === 'publish') this.#slowDown(this.#meter?.take({ bytesIn: body.length, messagesIn: 1 }) ?? 0);
+      }
+    } catch (error) {
+      this.failed(error);
+    }
+    if (this.#hangUp !== undefined && !this.#hasPackets) this.#finishHangUp();
+    this.#setFlow();
+  }
+
+  /** Delays the next packets of a client that is over its quota. */
+  #slowDown(waitMs: number): void {
+    if (waitMs > 0 && !this.#blocked) this.block(sleep({ clock: this.#services.clock }, waitMs));
+  }
+
+  /** Reserves memory for the partly received packet. */
+  #reserveMemory(): void {
+    const waiting = this.#framer.expected > 0 ? this.#reservation.enter(this.#framer.expected) : undefined;
+    if (waiting !== undefined) this.block(waiting);
+  }
+
+  #unblock(): void {
+    this.#blocked = false;
+    if (this.#owner.hasEnded) return;
+    // the wait may have ended within the same event loop iteration
+    this.#budget ??= new TurnBudget(this.#services.clock);
+    const turn = this.#framer.hasUnread ? this.#budget.betweenRequests() : undefined;
+    if (turn === undefined) this.#read();
+    else this.block(turn);
+  }
+
+  #onDrain(): void {
+    if (this.#owner.hasEnded) return;
+    this.#session.writable(true);
+    this.#setFlow();
+  }
+
+  /** Reads the socket only while its packets can be processed. */
+  #setFlow(): void {
+    if (this.#owner.hasEnded) return;
+    const hasReplyBacklog = Math.min(this.#replyBytes, this.#socket.backlog) > HARD_BACKLOG_BYTES;
+    const pause = this.#blocked || this.#held || this.#isYielding || hasReplyBacklog;
+    // the pause does not count as the client's silence
+    if (this.#socket.setPaused(pause) && !pause) this.connected();
+  }
+
+  /**
+   * Node reports the end of a socket even while it is paused. Packets received before that are processed first:
+   * messages, and a DISCONNECT that cancels the will.
+   */
+  #afterLastPacket(finish: () => void): void {
+    this.#hangUp = { finish, dueAt: this.#services.clock.monotonic() + LAST_PACKETS_MS };
+    if (this.#hasPackets) this.#session.writable(false);
+    else this.#finishHangUp();
+  }
+
+  /** A lone CONNECT or a partial packet is not worth waiting for. */
+  get #hasPackets(): boolean {
+    if (this.#owner.hasEnded || !(this.#blocked || this.#isYielding)) return false;
+    return this.#framer.hasUnread || (this.#session.connected && this.#framer.expected === 0);
+  }
+
+  #finishHangUp(): void {
+    const hangUp = this.#hangUp;
+    this.#hangUp = undefined;
+    hangUp?.finish();
+  }
+
+  #onClose(): void {
+    this.#session.lost('the connection broke');
+    this.#services.sweep.delete(this);
+    this.#owner.socketClosed();
+  }
+}
