@@ -1,19 +1,14 @@
 import { type ClientLog, TurnBudget } from '@robustmq/broker-common';
 import { describeError, type Timer } from '@robustmq/core';
 import type { Identity } from './access/identity.ts';
-import { type Answer, CLOSE_CONNECTION } from './api/api.ts';
-import { unsupportedApiVersions } from './api/api-versions.ts';
 import type { ApiRegistry } from './api/registry.ts';
 import { KafkaProtocolError, malformed } from './errors.ts';
 import { ADMISSION_BYTES, Frames } from './frames.ts';
-import { API_VERSIONS_KEY, decodePaced, encodePaced, readRequestHeader, skipHeaderTags } from './messages.ts';
 import type { CloseReason } from './metrics.ts';
 import type { Receiver } from './net/direct-socket.ts';
-import { PendingRequest, type RequestHost, type Slot } from './pending-request.ts';
-import { codecOf } from './schema/compile.ts';
-import type { Decoded, MessageTable } from './schema/table.ts';
+import type { RequestHost, Slot } from './pending-request.ts';
+import { PRODUCE_KEY, RequestDispatcher } from './request-dispatcher.ts';
 import type { Endpoint, Services } from './services.ts';
-import { Reader } from './wire/reader.ts';
 
 /** The socket operations that a connection needs. */
 export interface ConnectionPort {
@@ -50,10 +45,6 @@ const ISOLATED_GRACE_MS = 500;
 const CHEAP_REQUESTS = 256;
 const CHEAP_MS = 2;
 
-const PRODUCE_KEY = 0;
-const FETCH_KEY = 1;
-/** SaslHandshake, ApiVersions, SaslAuthenticate. */
-const BEFORE_LOGIN: ReadonlySet<number> = new Set([17, 18, 36]);
 /**
  * The request size limit before login, like Kafka's `sasl.server.max.receive.size`. Unauthenticated clients must not
  * use up the memory for producers.
@@ -75,6 +66,7 @@ export class Connection implements Receiver {
   readonly #port: ConnectionPort;
   readonly #log: ClientLog;
   readonly #host: RequestHost;
+  readonly #dispatcher: RequestDispatcher;
   readonly #frames: Frames;
   readonly #budget: TurnBudget;
   #slots: Slot[] = [];
@@ -90,8 +82,6 @@ export class Connection implements Receiver {
   #reading = true;
   #draining = false;
   #closed = false;
-  /** Its last Produce had acks=0. */
-  #wantsNoAcks = false;
   /** Limits how long the remaining requests of a disconnected acks=0 producer may run. */
   #lastRequests: Timer | undefined;
   #abort: AbortController | undefined;
@@ -128,6 +118,11 @@ export class Connection implements Receiver {
         services.output.hold(bytes);
       },
     };
+    this.#dispatcher = new RequestDispatcher(this.#host, services.apis, peer.log, {
+      settle: (slot, parts) => this.#settle(slot, parts),
+      refuse: (why) => this.close('refused', why),
+      fail: (error) => this.#fail(error),
+    });
     this.#frames = new Frames(services.settings.maxRequestBytes, services.frames);
     this.#budget = new TurnBudget(services.clock);
     this.#lastActive = services.clock.monotonic();
@@ -199,7 +194,7 @@ export class Connection implements Receiver {
    * everything it sent delivered, so its remaining requests are still processed. Other clients resend theirs.
    */
   hungUp(): void {
-    if (!this.#wantsNoAcks) this.close('client');
+    if (!this.#dispatcher.wantsNoAcks) this.close('client');
     if (this.#closed) return;
     this.#lastRequests ??= this.#services.clock.timer(LAST_REQUESTS_MS, () => this.close('client'));
     this.outputFull(false);
@@ -330,101 +325,11 @@ export class Connection implements Receiver {
     this.#admittedBytes = 0;
     this.#slots.push(slot);
     try {
-      if (this.#host.identity.expectsBareToken) this.#orFail(slot, this.#takeToken(frame, slot).finally(this.#hold()));
-      else this.#dispatch(frame, slot);
+      this.#dispatcher.start(slot);
     } catch (error) {
       this.#settle(slot, []);
       throw error;
     }
-  }
-
-  /** SASL after a version 0 handshake: `int32 size, token` in each direction, with no way to report a failure. */
-  async #takeToken(frame: Buffer, slot: Slot): Promise<void> {
-    const step = await this.#host.identity.step(Buffer.from(frame));
-    if (step === undefined || step.is === 'refused') {
-      this.#settle(slot, []);
-      this.close('refused', step?.why);
-      return;
-    }
-    const answer = Buffer.concat([Buffer.alloc(4), Buffer.from(step.answer)]);
-    answer.writeInt32BE(answer.length - 4);
-    this.#settle(slot, [answer]);
-  }
-
-  #dispatch(frame: Buffer, slot: Slot): void {
-    const reader = new Reader(frame);
-    const header = readRequestHeader(reader);
-    this.#log.clientId = header.clientId;
-    const entry = this.#services.apis.get(header.apiKey);
-    if (entry === undefined) throw malformed(`API key ${header.apiKey} is not supported`);
-    if (header.apiVersion < entry.min || header.apiVersion > entry.max) {
-      // KIP-511: a newer client gets the supported versions in the one format that every client can read
-      if (header.apiKey !== API_VERSIONS_KEY)
-        throw malformed(
-          `version ${header.apiVersion} of ${entry.api.name} is not supported, use ${entry.min} to ${entry.max}`,
-        );
-      this.#settle(slot, unsupportedApiVersions(header, this.#services.apis));
-      return;
-    }
-    const refusal = BEFORE_LOGIN.has(header.apiKey) ? undefined : this.#host.identity.refusal(this.#services.clock);
-    if (refusal !== undefined) {
-      this.#settle(slot, []);
-      this.close('refused', `${entry.api.name} ${refusal}`);
-      return;
-    }
-    const codec = codecOf(entry.api.request, header.apiVersion);
-    if (codec.flexible) skipHeaderTags(reader);
-    const pending = new PendingRequest(this.#host, slot, entry, header);
-    const request = decodePaced(codec, frame, reader, pending);
-    if (!(request instanceof Promise)) {
-      this.#handle(pending, request);
-      return;
-    }
-    // later requests on this connection must not overtake this one
-    const release = this.#hold();
-    this.#orFail(slot, request.then((whole) => this.#handle(pending, whole)).finally(release));
-  }
-
-  #handle(pending: PendingRequest, request: Decoded<MessageTable>): void {
-    const { api } = pending.entry;
-    if (api.key === PRODUCE_KEY) this.#wantsNoAcks = 'acks' in request && request.acks === 0;
-    const metrics = this.#services.metrics.api(api.name);
-    const since = this.#services.clock.monotonic();
-    metrics.requests.value++;
-    const answered = (answer: Answer<MessageTable>): void | Promise<void> => {
-      metrics.seconds.observe((this.#services.clock.monotonic() - since) / 1000);
-      return this.#answer(pending, this.#throttled(pending, answer));
-    };
-    const answer = api.handle(request, pending);
-    const done = answer instanceof Promise ? answer.then(answered) : answered(answer);
-    if (done !== undefined) this.#orFail(pending.slot, done);
-  }
-
-  /** Reports the throttle time to a client that is over its quota, and pauses its requests for that long. */
-  #throttled({ slot, header }: PendingRequest, answer: Answer<MessageTable>): Answer<MessageTable> {
-    if (header.apiKey > FETCH_KEY) return answer;
-    const { requestBytes: bytesIn, heldBytes: bytesOut, records } = slot;
-    const use = header.apiKey === PRODUCE_KEY ? { bytesIn, messagesIn: records } : { bytesOut, messagesOut: records };
-    const throttleTimeMs = this.#host.identity.charge(this.clientId, use);
-    if (throttleTimeMs === 0) return answer;
-    this.#services.clock.timer(throttleTimeMs, this.#hold());
-    return typeof answer === 'symbol' ? answer : { ...answer, throttleTimeMs };
-  }
-
-  #answer(pending: PendingRequest, answer: Answer<MessageTable>): void | Promise<void> {
-    const { slot, entry, header } = pending;
-    const parts = typeof answer === 'symbol' ? [] : encodePaced(entry.api, header, answer, pending);
-    if (parts instanceof Promise) return parts.then((whole) => this.#settle(slot, whole));
-    this.#settle(slot, parts);
-    if (answer === CLOSE_CONNECTION) this.close('refused', 'a request that expects no response failed');
-  }
-
-  /** Closes the connection if building the response fails. */
-  #orFail(slot: Slot, done: Promise<void>): void {
-    done.catch((error: unknown) => {
-      if (!slot.done) this.#settle(slot, []);
-      this.#fail(error);
-    });
   }
 
   #signal(): AbortSignal {
