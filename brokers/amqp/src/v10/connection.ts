@@ -6,6 +6,7 @@ import type { Duplex } from 'node:stream';
 import { type ClientLog, type Deadline, type Peer, TurnBudget } from '@robustmq/broker-common';
 import { ChunkBuffer, ClientSocket } from '@robustmq/broker-common/internal';
 import type { ConnectedClient, Login, Principal, QuotaMeter, Timer } from '@robustmq/core';
+import { Condition } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import { MAX_LOGIN_FRAME_BYTES } from '../limits.ts';
 import type { HostSession } from '../model/port.ts';
@@ -15,16 +16,13 @@ import { AMQP_FRAME, frameStart, HEADER_BYTES, readFrame, SASL_FRAME, takeFrame 
 import { Handshake, type Mechanism, written } from './handshake.ts';
 import type { Transport } from './link.ts';
 import { loginOf } from './login.ts';
+import { readOpen } from './open.ts';
 import { PartialBytes } from './partial-bytes.ts';
-import { Session } from './session.ts';
-import { CODE, composite, type Fields } from './values.ts';
+import { Sessions } from './sessions.ts';
+import { CODE, type Fields } from './values.ts';
 
 const AMQP_HEADER = Buffer.from('AMQP\x00\x01\x00\x00', 'latin1');
 const SASL_HEADER = Buffer.from('AMQP\x03\x01\x00\x00', 'latin1');
-const MIN_FRAME_BYTES = 512;
-const MIN_IDLE_TIMEOUT_MS = 100;
-/** Half of it has to fit in a Node timer. */
-const MAX_IDLE_TIMEOUT_MS = 2 ** 32 - 2;
 /** No message is delivered while this many bytes are waiting for the socket. */
 const FULL_BYTES = 1_048_576;
 /** How long a client may take to disconnect after the broker has closed its side. */
@@ -39,7 +37,7 @@ export class Connection implements ClientConnection, Deadline {
   readonly #log: ClientLog;
   readonly #peer: Peer;
   readonly #received = new ChunkBuffer();
-  readonly #sessions = new Map<number, Session>();
+  readonly #sessions: Sessions;
   readonly #budget: TurnBudget;
   readonly #since: number;
   #dueAt: number;
@@ -60,7 +58,7 @@ export class Connection implements ClientConnection, Deadline {
   #isFull = false;
   #isHeld = false;
   #publishing = 0;
-  #answered: (() => void) | undefined;
+  readonly #answered = new Condition();
   #hostSessionClosed: Promise<void> | undefined;
 
   constructor(stream: Duplex, services: AmqpServices, log: ClientLog, peer: Peer) {
@@ -68,6 +66,7 @@ export class Connection implements ClientConnection, Deadline {
     this.#services = services;
     this.#log = log;
     this.#peer = peer;
+    this.#sessions = new Sessions(services.settings.maxChannels);
     this.#budget = new TurnBudget(services.clock);
     this.#since = services.clock.monotonic();
     this.#dueAt = this.#since + services.settings.connectTimeoutMs;
@@ -102,7 +101,7 @@ export class Connection implements ClientConnection, Deadline {
   checkRights(): void {
     if (this.#principal !== undefined && !this.#services.isValid(this.#principal))
       this.#fail(new AmqpError('ACCESS_REFUSED', 'the user was deleted, or the login is no longer valid'));
-    for (const session of this.#sessions.values()) session.checkRights();
+    this.#sessions.checkRights();
     try {
       this.#transport?.host.checkHost();
     } catch (error) {
@@ -112,10 +111,7 @@ export class Connection implements ClientConnection, Deadline {
 
   async hold(): Promise<void> {
     this.#isHeld = true;
-    if (this.#publishing > 0 && this.#phase !== 'nothing')
-      await new Promise<void>((resolve) => {
-        this.#answered = resolve;
-      });
+    if (this.#publishing > 0 && this.#phase !== 'nothing') await this.#answered.wait();
   }
 
   kick(why: string): void {
@@ -247,7 +243,7 @@ export class Connection implements ClientConnection, Deadline {
       if (performative === undefined) return undefined;
       if (this.#transport !== undefined) {
         if (performative.code !== CODE.close)
-          return this.#sessionFrame(this.#transport, channel, performative, payload);
+          return this.#sessions.receive(this.#transport, channel, performative, payload);
         return this.#close(bytes);
       }
       if (performative.code === CODE.open) return this.#open(performative, bytes);
@@ -263,20 +259,12 @@ export class Connection implements ClientConnection, Deadline {
 
   async #open(open: Fields, frame: Buffer): Promise<void> {
     const { hosts, settings, clock } = this.#services;
-    const clientId = open.text(0) ?? '';
-    const hostname = open.text(1) ?? '';
-    const maxFrameBytes = Math.min(open.uint(2) ?? settings.maxFrameBytes, settings.maxFrameBytes);
-    const idleMs = open.uint(4) || MIN_IDLE_TIMEOUT_MS;
-    if (maxFrameBytes < MIN_FRAME_BYTES)
-      throw new ConditionError('amqp:invalid-field', `max-frame-size must be at least ${MIN_FRAME_BYTES}`);
-    if (idleMs < MIN_IDLE_TIMEOUT_MS || idleMs > MAX_IDLE_TIMEOUT_MS)
-      throw new ConditionError('amqp:invalid-field', `idle-time-out must be ${MIN_IDLE_TIMEOUT_MS} ms to 49 days`);
+    const { clientId, vhost, maxFrameBytes } = readOpen(open, settings.maxFrameBytes);
     if (this.#principal === undefined) throw new AmqpError('ACCESS_REFUSED', 'log in first');
     this.#log.clientId = clientId;
     this.#clientId = clientId;
     const principal = { ...this.#principal, clientId };
     if (principal.until !== undefined) this.#loginEndsAt = clock.monotonic() + principal.until - clock.wall();
-    const vhost = hostname.startsWith('vhost:') ? hostname.slice('vhost:'.length) : '/';
     const host = await hosts.open(vhost, principal, this.#user);
     if (this.#phase === 'nothing') return host.close();
     this.#transport = this.#transportTo(host, maxFrameBytes);
@@ -313,29 +301,13 @@ export class Connection implements ClientConnection, Deadline {
         this.#slowDown(this.#meter?.take({ messagesIn: 1 }));
       },
       published: () => {
-        if (--this.#publishing === 0) this.#answered?.();
+        if (--this.#publishing === 0) this.#answered.notifyAll();
       },
       delivered: (bytesOut) => {
         traffic.messages.sent.value++;
         this.#slowDown(this.#meter?.take({ messagesOut: 1, bytesOut }));
       },
     };
-  }
-
-  #sessionFrame(transport: Transport, channel: number, frame: Fields, payload: Buffer): Promise<void> | undefined {
-    const session = this.#sessions.get(channel);
-    if (session === undefined) {
-      const { maxChannels } = this.#services.settings;
-      if (frame.code !== CODE.begin)
-        throw new ConditionError('amqp:illegal-state', `channel ${channel} has no session`);
-      if (channel >= maxChannels)
-        throw new ConditionError('amqp:connection:framing-error', `the highest channel is ${maxChannels - 1}`);
-      this.#sessions.set(channel, new Session(transport, channel, frame));
-      return undefined;
-    }
-    if (frame.code !== CODE.end) return session.receive(frame, payload);
-    this.#sessions.delete(channel);
-    return session.close().then(() => transport.write(channel, composite(CODE.end)));
   }
 
   /** By the time the client gets the reply, its deliveries are requeued and its exclusive queues are deleted. */
@@ -368,7 +340,7 @@ export class Connection implements ClientConnection, Deadline {
 
   #resume(): void {
     this.#isFull = false;
-    for (const session of this.#sessions.values()) session.pump();
+    this.#sessions.pump();
     this.#read();
   }
 
@@ -394,14 +366,13 @@ export class Connection implements ClientConnection, Deadline {
     this.#phase = 'nothing';
     this.#throttle?.cancel();
     this.#transport?.partialBytes.close();
-    this.#answered?.();
+    this.#answered.notifyAll();
     await Promise.all([this.#closeHostSession(), this.#waiting]);
   }
 
   #closeHostSession(): Promise<void> {
-    const sessions = [...this.#sessions.values()];
-    this.#sessions.clear();
-    this.#hostSessionClosed ??= Promise.all(sessions.map((session) => session.close()))
+    this.#hostSessionClosed ??= this.#sessions
+      .close()
       .then(() => this.#transport?.host.close())
       .catch((error) => this.#log.warn({ err: error }, 'could not clean up after a connection'));
     return this.#hostSessionClosed;
