@@ -12,12 +12,11 @@ import {
   type ConnectedClient,
   isStorageError,
   type Principal,
-  RobustError,
+  type RobustError,
   type Shard,
   type StorageError,
-  sleep,
 } from '@robustmq/core';
-import { Condition, settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin } from '@robustmq/core/internal';
 import type { Version } from './codec/packet/connect.ts';
 import type { Outgoing } from './codec/packet/packet.ts';
 import { REASON } from './codec/reason-codes.ts';
@@ -28,6 +27,7 @@ import { onStored } from './handlers/publish.ts';
 import { onSubscribed } from './handlers/subscribe.ts';
 import { onUnsubscribed } from './handlers/unsubscribe.ts';
 import type { Sender } from './publishing.ts';
+import { Qos2Receiver } from './qos2-receiver.ts';
 import { publishReason } from './reasons.ts';
 import type { MqttServices } from './services.ts';
 import { CleanSession } from './session/clean-session.ts';
@@ -41,9 +41,6 @@ import { Subscriber } from './subscriber.ts';
 import { SysTopics } from './sys-topics.ts';
 import { Transport, type TransportOwner } from './transport.ts';
 
-/** Maximum QoS 2 messages from one client that are being stored at once. */
-const MAX_RECEIVING = 100;
-const RETRY_MS = 20;
 /** How long a SUBSCRIBE waits for the client's earlier messages to be stored. */
 const OWN_MESSAGES_MS = 5000;
 export const TAKEN_OVER = 'another connection uses this client id';
@@ -62,10 +59,8 @@ export class Connection implements SessionPort, TransportOwner {
   #persistent: PersistentSession | undefined;
   /** Set in a cluster if the session ends with this connection. */
   #clean: CleanSession | undefined;
-  /** QoS 2 messages that are being stored for the persistent session. */
-  #receiving = 0;
-  /** Created on first use, because most connections never wait for it. */
-  #receivingFell: Condition | undefined;
+  /** Set once the persistent session has received a QoS 2 message. */
+  #qos2: Qos2Receiver | undefined;
   /** The shards that it has published to since its last SUBSCRIBE. */
   #shards: Set<Shard> | undefined;
   #ended = false;
@@ -231,7 +226,7 @@ export class Connection implements SessionPort, TransportOwner {
     this.#persistent?.leave(end);
     if (awayMs > 0) this.#services.feed.hold(this.#subscriber.inbox, awayMs);
     this.#subscriber.leave(awayMs);
-    this.#receivingFell?.notifyAll();
+    this.#qos2?.close();
     this.#services.detach(this.session.clientId, this);
     if (will !== undefined && this.#persistent === undefined && this.authorize('write', will.message.topic))
       sessions.cleanups.add(this.session.clientId, wills.publish(willMessage(will, clock), this.#principal));
@@ -323,41 +318,13 @@ export class Connection implements SessionPort, TransportOwner {
     await confirmed;
   }
 
-  /**
-   * Handles a QoS 2 message of a persistent session, whose packet id is stored with it. Resolves when the next packet
-   * may be processed. That is before the message is stored, so that several can share a transaction.
-   */
-  async #receive(persistent: PersistentSession, message: Message, token: number, packetId: number): Promise<void> {
-    const settled = (refusal: RobustError | undefined): void => {
-      this.#receiving--;
-      this.#receivingFell?.notifyAll();
-      this.#settled(token, refusal, message.topic, REASON.success);
-    };
-    const to = { answered: settled, failed: (failure: RobustError) => this.#lostSession(failure) };
-    this.#receiving++;
-    try {
-      const publish = await this.#services.publishing.prepare(message, this.#sender);
-      for (;;)
-        try {
-          persistent.receive(packetId, publish, to);
-          break;
-        } catch (error) {
-          if (!isStorageError(error, 'BACKPRESSURE')) throw error;
-          await sleep({ clock: this.#services.clock }, RETRY_MS);
-        }
-    } catch (error) {
-      if (isStorageError(error)) settled(error);
-      else if (error instanceof RobustError) this.#lostSession(error);
-      else throw error;
-    }
-    await this.#receivingBelow(MAX_RECEIVING);
-  }
-
-  async #receivingBelow(count: number): Promise<void> {
-    while (this.#receiving >= count && !this.#ended) {
-      this.#receivingFell ??= new Condition();
-      await this.#receivingFell.wait();
-    }
+  /** Handles a QoS 2 message of a persistent session. Resolves when the next packet may be processed. */
+  #receive(persistent: PersistentSession, message: Message, token: number, packetId: number): Promise<void> {
+    this.#qos2 ??= new Qos2Receiver(persistent, this.#services);
+    return this.#qos2.receive(message, packetId, this.#sender, {
+      answered: (refusal) => this.#settled(token, refusal, message.topic, REASON.success),
+      failed: (failure) => this.#lostSession(failure),
+    });
   }
 
   #takenOver(hasWill: boolean): void {
@@ -394,7 +361,7 @@ export class Connection implements SessionPort, TransportOwner {
   ): Promise<void> {
     if (this.#shards !== undefined) {
       const { publishing, clock } = this.#services;
-      const stored = Promise.all([publishing.settled(this.#shards), this.#receivingBelow(1)]);
+      const stored = Promise.all([publishing.settled(this.#shards), this.#qos2?.allStored()]);
       this.#shards = undefined;
       await settlesWithin(clock, OWN_MESSAGES_MS, stored);
       if (this.#ended) return;

@@ -1,0 +1,76 @@
+import type { Message } from '@robustmq/broker-common';
+import { isStorageError, RobustError, sleep } from '@robustmq/core';
+import { Condition } from '@robustmq/core/internal';
+import type { Sender } from './publishing.ts';
+import type { MqttServices } from './services.ts';
+import type { PersistentSession } from './session/persistent-session.ts';
+
+/** Maximum QoS 2 messages from one client that are being stored at once. */
+const MAX_RECEIVING = 100;
+const RETRY_MS = 20;
+
+interface Outcome {
+  /** The message was stored or refused. */
+  answered(refusal: RobustError | undefined): void;
+  /** The session can no longer be stored. */
+  failed(failure: RobustError): void;
+}
+
+/** Stores the QoS 2 messages of a persistent session together with their packet ids, a limited number at a time. */
+export class Qos2Receiver {
+  readonly #session: PersistentSession;
+  readonly #services: MqttServices;
+  readonly #changed = new Condition();
+  #receiving = 0;
+  #isClosed = false;
+
+  constructor(session: PersistentSession, services: MqttServices) {
+    this.#session = session;
+    this.#services = services;
+  }
+
+  /**
+   * Resolves when the next packet may be processed. That is before the message is stored, so that several can share a
+   * transaction.
+   */
+  async receive(message: Message, packetId: number, sender: Sender, outcome: Outcome): Promise<void> {
+    const { publishing, clock } = this.#services;
+    const answered = (refusal: RobustError | undefined): void => {
+      this.#receiving--;
+      this.#changed.notifyAll();
+      outcome.answered(refusal);
+    };
+    const to = { answered, failed: outcome.failed };
+    this.#receiving++;
+    try {
+      const publish = await publishing.prepare(message, sender);
+      for (;;)
+        try {
+          this.#session.receive(packetId, publish, to);
+          break;
+        } catch (error) {
+          if (!isStorageError(error, 'BACKPRESSURE')) throw error;
+          await sleep({ clock }, RETRY_MS);
+        }
+    } catch (error) {
+      if (isStorageError(error)) answered(error);
+      else if (error instanceof RobustError) outcome.failed(error);
+      else throw error;
+    }
+    await this.#below(MAX_RECEIVING);
+  }
+
+  /** Resolves when every message is stored or refused, or the connection has ended. */
+  allStored(): Promise<void> {
+    return this.#below(1);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#changed.notifyAll();
+  }
+
+  async #below(count: number): Promise<void> {
+    while (this.#receiving >= count && !this.#isClosed) await this.#changed.wait();
+  }
+}
