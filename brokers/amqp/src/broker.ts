@@ -132,7 +132,8 @@ export class AmqpBroker implements Broker {
 
   readonly clients: ConnectedClients = {
     list: () => this.#connections.list(),
-    disconnect: (clientId) => this.#connections.disconnect(clientId, (each) => each.kick('disconnected by an operator')),
+    disconnect: (clientId) =>
+      this.#connections.disconnect(clientId, (each) => each.kick('disconnected by an operator')),
   };
 
   async drain(): Promise<void> {

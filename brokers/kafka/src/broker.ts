@@ -1,7 +1,14 @@
 import type { Socket } from 'node:net';
 import { ANONYMOUS, ClientLog, LogLimit, openListeners, type Peer, watchIsolation } from '@robustmq/broker-common';
 import { ConnectionSet } from '@robustmq/broker-common/internal';
-import { type Broker, type BrokerContext, type ConnectedClient, Pace, type Principal, type Timer } from '@robustmq/core';
+import {
+  type Broker,
+  type BrokerContext,
+  type ConnectedClient,
+  Pace,
+  type Principal,
+  type Timer,
+} from '@robustmq/core';
 import { Identity } from './access/identity.ts';
 import { apis } from './api/registry.ts';
 import { Connection, type ConnectionServices } from './connection.ts';

@@ -1,14 +1,14 @@
 import type { ClientLog } from '@robustmq/broker-common';
 import { type Answer, CLOSE_CONNECTION } from './api/api.ts';
 import { unsupportedApiVersions } from './api/api-versions.ts';
-import { API_VERSIONS_KEY, decodePaced, encodePaced, readRequestHeader, skipHeaderTags } from './messages.ts';
-import { codecOf } from './schema/compile.ts';
-import type { Decoded, MessageTable } from './schema/table.ts';
-import { Reader } from './wire/reader.ts';
 import type { ApiRegistry } from './api/registry.ts';
 import { malformed } from './errors.ts';
+import { API_VERSIONS_KEY, decodePaced, encodePaced, readRequestHeader, skipHeaderTags } from './messages.ts';
 import { PendingRequest, type RequestHost, type Slot } from './pending-request.ts';
+import { codecOf } from './schema/compile.ts';
+import type { Decoded, MessageTable } from './schema/table.ts';
 import type { Services } from './services.ts';
+import { Reader } from './wire/reader.ts';
 
 export const PRODUCE_KEY = 0;
 const FETCH_KEY = 1;
@@ -46,7 +46,8 @@ export class RequestDispatcher {
   /** Starts the request in `slot`. If this throws, the caller must settle the slot. */
   start(slot: Slot): void {
     const { frame } = slot;
-    if (this.#host.identity.expectsBareToken) this.#orFail(slot, this.#takeToken(frame, slot).finally(this.#host.hold()));
+    if (this.#host.identity.expectsBareToken)
+      this.#orFail(slot, this.#takeToken(frame, slot).finally(this.#host.hold()));
     else this.#dispatch(frame, slot);
   }
 

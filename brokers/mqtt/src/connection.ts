@@ -197,7 +197,9 @@ export class Connection implements SessionPort, TransportOwner {
     );
     if (this.#persistent === undefined) onUnsubscribed(this.session, packetId, codes);
     else
-      this.#transport.block(this.#persistent.subscribed([], filters).then(() => onUnsubscribed(this.session, packetId, codes)));
+      this.#transport.block(
+        this.#persistent.subscribed([], filters).then(() => onUnsubscribed(this.session, packetId, codes)),
+      );
   }
 
   remember(change: SessionChange, then: () => void): void {
@@ -320,11 +322,11 @@ export class Connection implements SessionPort, TransportOwner {
 
   /** Handles a QoS 2 message of a persistent session. Resolves when the next packet may be processed. */
   #receive(persistent: PersistentSession, message: Message, token: number, packetId: number): Promise<void> {
-    this.#qos2 ??= new Qos2Receiver(persistent, this.#services);
-    return this.#qos2.receive(message, packetId, this.#sender, {
-      answered: (refusal) => this.#settled(token, refusal, message.topic, REASON.success),
+    this.#qos2 ??= new Qos2Receiver(persistent, this.#services, {
+      answered: (answeredToken, refusal, topic) => this.#settled(answeredToken, refusal, topic, REASON.success),
       failed: (failure) => this.#lostSession(failure),
     });
+    return this.#qos2.receive(message, token, packetId, this.#sender);
   }
 
   #takenOver(hasWill: boolean): void {

@@ -9,9 +9,9 @@ import type { PersistentSession } from './session/persistent-session.ts';
 const MAX_RECEIVING = 100;
 const RETRY_MS = 20;
 
-interface Outcome {
-  /** The message was stored or refused. */
-  answered(refusal: RobustError | undefined): void;
+interface Outcomes {
+  /** A message was stored or refused. */
+  answered(token: number, refusal: RobustError | undefined, topic: string): void;
   /** The session can no longer be stored. */
   failed(failure: RobustError): void;
 }
@@ -20,27 +20,29 @@ interface Outcome {
 export class Qos2Receiver {
   readonly #session: PersistentSession;
   readonly #services: MqttServices;
+  readonly #outcomes: Outcomes;
   readonly #changed = new Condition();
   #receiving = 0;
   #isClosed = false;
 
-  constructor(session: PersistentSession, services: MqttServices) {
+  constructor(session: PersistentSession, services: MqttServices, outcomes: Outcomes) {
     this.#session = session;
     this.#services = services;
+    this.#outcomes = outcomes;
   }
 
   /**
    * Resolves when the next packet may be processed. That is before the message is stored, so that several can share a
    * transaction.
    */
-  async receive(message: Message, packetId: number, sender: Sender, outcome: Outcome): Promise<void> {
+  async receive(message: Message, token: number, packetId: number, sender: Sender): Promise<void> {
     const { publishing, clock } = this.#services;
     const answered = (refusal: RobustError | undefined): void => {
       this.#receiving--;
       this.#changed.notifyAll();
-      outcome.answered(refusal);
+      this.#outcomes.answered(token, refusal, message.topic);
     };
-    const to = { answered, failed: outcome.failed };
+    const to = { answered, failed: this.#outcomes.failed };
     this.#receiving++;
     try {
       const publish = await publishing.prepare(message, sender);
@@ -54,7 +56,7 @@ export class Qos2Receiver {
         }
     } catch (error) {
       if (isStorageError(error)) answered(error);
-      else if (error instanceof RobustError) outcome.failed(error);
+      else if (error instanceof RobustError) this.#outcomes.failed(error);
       else throw error;
     }
     await this.#below(MAX_RECEIVING);

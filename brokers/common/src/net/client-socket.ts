@@ -32,8 +32,8 @@ export class ClientSocket {
   }
 
   /**
-   * Sends pending writes and closes our side. Reading continues, and the caller must discard the input: closing a socket
-   * with unread bytes resets it, and the peer may lose our last packets.
+   * Sends pending writes and closes our side. Reading continues, and the caller must discard the input: closing a
+   * socket with unread bytes resets it, and the peer may lose our last packets.
    */
   end(): void {
     this.writer.flush();
