@@ -18,6 +18,7 @@ import type { Topology } from '../topology/topology.ts';
 import { isShortString } from '../v10/field-values.ts';
 import { encodeTable } from '../v091/codec/field-table.ts';
 import { toAmqp } from './convert.ts';
+import { errorMessage } from '@robustmq/core/internal';
 
 /** Bytes reserved in a content header frame for all properties except the headers. */
 const PROPERTY_BYTES = 1024;
@@ -98,7 +99,7 @@ function checkSize({ routingKey, properties: { headers = NO_FIELDS }, body }: Me
 function toStorageError(error: unknown): StorageError {
   if (isStorageError(error)) return error;
   if (error === 'refused') return new StorageError('BACKPRESSURE', 'an AMQP queue is full or cannot store the message');
-  const message = error instanceof Error ? error.message : String(error);
+  const message = errorMessage(error);
   const isDenied = error instanceof AmqpError && error.reply === 'ACCESS_REFUSED';
   const cause = isDenied ? new RobustError('NOT_AUTHORIZED', message) : error;
   return new StorageError('IO_ERROR', message, { cause, outcome: 'none' });

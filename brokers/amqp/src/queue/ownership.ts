@@ -1,5 +1,5 @@
-import { inTime } from '@robustmq/broker-common';
 import type { Clock, Shard } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 
 /** Longer than Meta takes on a busy node. */
 const CONFIRM_TIMEOUT_MS = 2000;
@@ -28,7 +28,7 @@ export class Ownership {
   async confirm(): Promise<boolean> {
     if (this.#isOverdue) return false;
     const confirmed = this.#first.confirm?.();
-    if (confirmed === undefined || (await inTime(this.#clock, CONFIRM_TIMEOUT_MS, confirmed))) return true;
+    if (confirmed === undefined || (await settlesWithin(this.#clock, CONFIRM_TIMEOUT_MS, confirmed))) return true;
     this.#isOverdue = true;
     const settled = (): void => {
       this.#isOverdue = false;

@@ -3,14 +3,7 @@
  * topic. Writes run one at a time and lag behind deliveries, so messages acknowledged just before a crash are delivered
  * again.
  */
-import {
-  type DispatchedQueue,
-  type Forwarded,
-  inTime,
-  mistakeIn,
-  type QueueAdvance,
-  type Steps,
-} from '@robustmq/broker-common';
+import { type DispatchedQueue, type Forwarded, mistakeIn, type QueueAdvance, type Steps } from '@robustmq/broker-common';
 import { StorageError, sleep, type Timer } from '@robustmq/core';
 import type { DeadLetterTarget } from '../model/stored-queue.ts';
 import { toRecord } from '../record/record.ts';
@@ -25,6 +18,7 @@ import { rulesOf } from './rules.ts';
 import { TargetCapacity } from './target-capacity.ts';
 import { isMadeFor, moveHold } from './topic-claim.ts';
 import { progressOf, shardFor, topicNameOf } from './topics.ts';
+import { settlesWithin } from '@robustmq/core/internal';
 
 /** The pause between two writes of a busy queue. */
 const PAUSE_MS = 20;
@@ -127,7 +121,7 @@ export class ProgressWriter {
         .then(endTurn)
         .catch((err: unknown) => this.#shared.logger.debug({ err }, 'a queue stopped without saving its state'));
     };
-    await inTime(this.#shared.clock, STOP_TIMEOUT_MS, last());
+    await settlesWithin(this.#shared.clock, STOP_TIMEOUT_MS, last());
     for (const { reject } of this.#waiting.splice(0)) reject(queueMovedError(this.#spec));
   }
 

@@ -1,5 +1,5 @@
 /** One session with a queue that another node serves. See relay-protocol.ts. */
-import { decodeValue, encodeValue, inTime } from '@robustmq/broker-common';
+import { decodeValue, encodeValue } from '@robustmq/broker-common';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { Consumer, Delivery, PublishSink, QueueCounts, Subscription } from '../model/port.ts';
@@ -19,6 +19,7 @@ import {
   type RelayResponse,
   takeBatch,
 } from './relay-protocol.ts';
+import { settlesWithin } from '@robustmq/core/internal';
 
 /** Maximum deliveries in flight to one consumer. */
 const MAX_CREDIT = 256;
@@ -123,7 +124,7 @@ export class Relay implements QueueServer {
     this.#isStopping = true;
     this.#consumers.clear();
     if (!this.#isFirst && !this.isQueueDeleted) this.#send({ type: 'end' });
-    await inTime(this.#shared.clock, STOP_TIMEOUT_MS, Promise.resolve(this.#sending));
+    await settlesWithin(this.#shared.clock, STOP_TIMEOUT_MS, Promise.resolve(this.#sending));
     this.#end();
   }
 

@@ -1,4 +1,4 @@
-import { inTime, type Steps } from '@robustmq/broker-common';
+import { type Steps } from '@robustmq/broker-common';
 import type { Message } from '../model/message.ts';
 import type { PublishSink, QueueCounts } from '../model/port.ts';
 import type { Backing, QueueServices, QueueSpec } from './backing.ts';
@@ -7,6 +7,7 @@ import { deadLetterOf } from './death.ts';
 import { QueueDispatcher, type QueueServer } from './dispatcher.ts';
 import { ITEM_BYTES } from './ready-list.ts';
 import { refusesWhenFull } from './rules.ts';
+import { settlesWithin } from '@robustmq/core/internal';
 
 /** Bytes of messages that may wait for admission before publishers are paused. */
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;
@@ -37,7 +38,7 @@ export class ServedQueue extends QueueDispatcher implements QueueServer {
 
   override async counts(flush = false): Promise<QueueCounts> {
     const counts = await super.counts();
-    if (flush) await inTime(this.#shared.clock, FLUSH_TIMEOUT_MS, this.#flush());
+    if (flush) await settlesWithin(this.#shared.clock, FLUSH_TIMEOUT_MS, this.#flush());
     return counts;
   }
 

@@ -1,5 +1,6 @@
 /** Clients and their users match on these texts, so they are RabbitMQ's. */
 import { AmqpError } from '../errors.ts';
+import { errorMessage } from '@robustmq/core/internal';
 
 export type Kind = 'exchange' | 'queue';
 
@@ -37,5 +38,5 @@ export function hostGone(vhost: string): AmqpError {
 /** Wraps errors that have no reply code, such as storage errors. */
 export function asAmqpError(error: unknown): AmqpError {
   if (error instanceof AmqpError) return error;
-  return new AmqpError('INTERNAL_ERROR', error instanceof Error ? error.message : String(error));
+  return new AmqpError('INTERNAL_ERROR', errorMessage(error));
 }

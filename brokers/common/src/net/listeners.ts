@@ -9,6 +9,7 @@ import { readProxyHeader } from './proxy-header.ts';
 import { TcpListener } from './tcp-listener.ts';
 import { needsCertificate, readTlsFiles, watchTlsFiles } from './tls-files.ts';
 import { certifiedName, TlsHandshake } from './tls-handshake.ts';
+import { errorMessage } from '@robustmq/core/internal';
 
 /** The total timeout for the PROXY header, TLS and HTTP upgrade that precede the broker's protocol. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
@@ -137,7 +138,7 @@ async function openOne(settings: ListenerSettings, options: ListenersOptions, li
       // a health check
       if (isBalancer && error === CLOSED_WITHOUT_DATA) return;
       limiter.failed.value++;
-      const why = error instanceof Error ? error.message : String(error);
+      const why = errorMessage(error);
       new ClientLog(limit, logger, peer.host).ended(
         { peer: `${peer.host}:${peer.port}`, listener: setting, why },
         'a connection closed before the protocol started',

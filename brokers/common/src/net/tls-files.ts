@@ -4,6 +4,7 @@ import { createSecureContext, type SecureContextOptions, type TlsOptions } from 
 import { type Clock, type Listener, type Logger, RobustError, type Timer } from '@robustmq/core';
 import type { TlsValues } from '@robustmq/core/config';
 import { expiryWarnings } from './certificate-expiry.ts';
+import { errorMessage } from '@robustmq/core/internal';
 
 /** Slow polling is enough, because certificates are renewed weeks before they expire. */
 const POLL_INTERVAL_MS = 10_000;
@@ -18,7 +19,7 @@ export function readTlsFiles(settings: TlsValues, setting: string): SecureContex
     try {
       return readFileSync(path);
     } catch (cause) {
-      throw invalid(`${setting}.${name}: ${messageOf(cause)}`, cause);
+      throw invalid(`${setting}.${name}: ${errorMessage(cause)}`, cause);
     }
   };
   const ca = read('clientAuthorities');
@@ -38,7 +39,7 @@ export function readTlsFiles(settings: TlsValues, setting: string): SecureContex
     if (!new X509Certificate(context.cert ?? '').checkPrivateKey(createPrivateKey(context.key ?? '')))
       throw new Error('the key does not match the certificate');
   } catch (cause) {
-    throw invalid(`${setting}: ${settings.certificate} and ${settings.key} cannot be used: ${messageOf(cause)}`, cause);
+    throw invalid(`${setting}: ${settings.certificate} and ${settings.key} cannot be used: ${errorMessage(cause)}`, cause);
   }
   return context;
 }
@@ -126,8 +127,4 @@ function invalid(message: string, cause?: unknown): RobustError {
     cause,
     hint: 'Give PEM files that this user may read, a key without a passphrase, and the certificate that belongs to it',
   });
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

@@ -1,5 +1,5 @@
 import type { Clock, Nodes } from '@robustmq/core';
-import { inTime } from './in-time.ts';
+import { settlesWithin } from '@robustmq/core/internal';
 
 /** How often to check that the called node is still the owner. */
 const POLL_INTERVAL_MS = 500;
@@ -21,7 +21,7 @@ export async function askOwner(
   const over = new AbortController();
   try {
     const answer = nodes.call(node, service, request, { signal: over.signal });
-    while (!(await inTime(clock, POLL_INTERVAL_MS, answer))) if (owner() !== node) return undefined;
+    while (!(await settlesWithin(clock, POLL_INTERVAL_MS, answer))) if (owner() !== node) return undefined;
     return await answer;
   } finally {
     over.abort();

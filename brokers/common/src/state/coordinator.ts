@@ -12,9 +12,9 @@ import {
 } from '@robustmq/core';
 import { shardOf } from '../topics/partitioner.ts';
 import { notCoordinator } from './errors.ts';
-import { inTime } from './in-time.ts';
 import type { Machine } from './machine.ts';
 import { ShardMachine, type ShardMachineOptions } from './shard-machine.ts';
+import { settlesWithin } from '@robustmq/core/internal';
 
 /** The longest timer delay. Node fires a timer of more than 24.8 days immediately. */
 const MAX_SLEEP_MS = 3_600_000;
@@ -137,7 +137,7 @@ export class Coordinator<State, Command, Out> {
    */
   loading(shard: number, timeoutMs: number): Promise<unknown> | undefined {
     const machine = this.#machines.get(shard);
-    return machine?.isLoading ? inTime(this.#options.clock, timeoutMs, machine.loaded) : undefined;
+    return machine?.isLoading ? settlesWithin(this.#options.clock, timeoutMs, machine.loaded) : undefined;
   }
 
   /** The shards that this node coordinates. */
@@ -162,7 +162,7 @@ export class Coordinator<State, Command, Out> {
   async #close(): Promise<void> {
     this.#timer?.cancel();
     const settled = [...this.#machines.values()].map((machine) => machine.settle());
-    await inTime(this.#options.clock, CLOSE_TIMEOUT_MS, Promise.all(settled));
+    await settlesWithin(this.#options.clock, CLOSE_TIMEOUT_MS, Promise.all(settled));
     this.#unfollow();
     for (const { shard } of [...this.#machines.values()]) this.#lose(shard);
   }

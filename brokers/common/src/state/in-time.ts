@@ -1,14 +1,11 @@
-import type { Clock, Timer } from '@robustmq/core';
+import type { Clock } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 
-/** Whether `promise` resolves within `ms`. A later result is ignored. @throws if it rejects within that time */
-export async function inTime(clock: Clock, ms: number, promise: Promise<unknown>): Promise<boolean> {
-  let timer: Timer | undefined;
-  const late = new Promise<boolean>((resolve) => {
-    timer = clock.timer(ms, () => resolve(false));
-  });
-  try {
-    return await Promise.race([promise.then(() => true), late]);
-  } finally {
-    timer?.cancel();
-  }
+/**
+ * Whether `promise` resolves within `ms`. A later result is ignored.
+ * @throws if it rejects within that time
+ * @deprecated Race the promise against `clock.timer`.
+ */
+export function inTime(clock: Clock, ms: number, promise: Promise<unknown>): Promise<boolean> {
+  return settlesWithin(clock, ms, promise);
 }

@@ -9,9 +9,9 @@
 import { type Clock, isStorageError, type Logger, type Nodes, type Random, StorageError } from '@robustmq/core';
 import { askOwner } from './ask-owner.ts';
 import type { Coordinator } from './coordinator.ts';
-import { inTime } from './in-time.ts';
 import { type Asked, Lane, type Outcome, runAll } from './lane.ts';
 import { decodeValue, encodeValue } from './values.ts';
+import { settlesWithin } from '@robustmq/core/internal';
 
 /** How long commands wait for state to load before they are resent. */
 const LOAD_TIMEOUT_MS = 10_000;
@@ -87,7 +87,7 @@ export class Lanes<Command extends Asked> {
 
   /** Waits a limited time for requests in flight. */
   async close(): Promise<void> {
-    await inTime(this.#options.clock, CLOSE_TIMEOUT_MS, Promise.all(this.#running));
+    await settlesWithin(this.#options.clock, CLOSE_TIMEOUT_MS, Promise.all(this.#running));
     this.#isClosed = true;
     this.#unserve();
   }

@@ -17,12 +17,12 @@ import {
   StorageError,
 } from '@robustmq/core';
 import { stillLoading, whereOf } from './errors.ts';
-import { inTime } from './in-time.ts';
 import { load } from './load.ts';
 import type { Machine, Publication, StateRecord, Step } from './machine.ts';
 import { bytesOf, StepQueue } from './step-queue.ts';
 import { type TargetNote, withNotes } from './target-notes.ts';
 import { TransactionalPublisher } from './transactional-publisher.ts';
+import { settlesWithin } from '@robustmq/core/internal';
 
 const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 10_000;
@@ -277,7 +277,7 @@ export class ShardMachine<State, Command, Out> {
 
   /** An empty shard is acquired on first use. Acquiring it at startup would cost one Meta commit per shard. */
   async #ownUnused(): Promise<void> {
-    const isOurs = await inTime(this.#options.clock, OWN_TIMEOUT_MS, this.shard.own());
+    const isOurs = await settlesWithin(this.#options.clock, OWN_TIMEOUT_MS, this.shard.own());
     if (!isOurs || (await this.shard.offsets()).committed > 0) throw stillLoading(this.shard);
   }
 }

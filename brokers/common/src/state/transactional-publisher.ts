@@ -22,11 +22,11 @@ import {
   sleep,
 } from '@robustmq/core';
 import { whereOf } from './errors.ts';
-import { inTime } from './in-time.ts';
 import type { Publication, Publish, StateRecord } from './machine.ts';
 import { FIRST_RETRY_MS, nextRetryDelay, retried } from './retried.ts';
 import { endNoted, mistakeIn, sizeOf, Target } from './target.ts';
 import { noteDeletion, noteRecord, type TargetNote } from './target-notes.ts';
+import { settlesWithin } from '@robustmq/core/internal';
 
 /** Maximum steps per transaction. Their records go into one atomic append. */
 const MAX_STEPS_PER_TRANSACTION = 50;
@@ -203,7 +203,7 @@ export class TransactionalPublisher<Out> {
     const { clock } = this.#options;
     const isDone = async (part: Part): Promise<boolean> => {
       try {
-        const isInTime = await inTime(clock, this.#remainingMs(since), Promise.resolve(work(part)));
+        const isInTime = await settlesWithin(clock, this.#remainingMs(since), Promise.resolve(work(part)));
         if (!isInTime) part.error = shardTimeout(part.shard);
       } catch (error) {
         if (isStorageError(error, 'PRODUCER_FENCED')) throw error;
@@ -219,7 +219,7 @@ export class TransactionalPublisher<Out> {
   async #prepare(part: Part, since: number): Promise<void> {
     const { storage, clock } = this.#options;
     const ending = this.#endings.get(part.key);
-    if (ending !== undefined && !(await inTime(clock, this.#remainingMs(ending.since), ending.ended)))
+    if (ending !== undefined && !(await settlesWithin(clock, this.#remainingMs(ending.since), ending.ended)))
       throw shardTimeout(part.shard);
     part.target =
       this.#targets.get(part.key) ??

@@ -13,6 +13,7 @@ import { reportChange } from '../api/changes.ts';
 import { isFailure } from '../api/partition.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { withQueue } from './queue-for.ts';
+import { errorMessage } from '@robustmq/core/internal';
 
 /** Kafka's DYNAMIC_GROUP_CONFIG. */
 const SET_ON_GROUP = 8;
@@ -72,7 +73,7 @@ function changesOf(asked: readonly ConfigChange[]): QueueChanges | KafkaFailure 
     try {
       checkQueueChanges(changes);
     } catch (error) {
-      return failure('INVALID_CONFIG', `${name} can't be ${JSON.stringify(value)}: ${(error as Error).message}`);
+      return failure('INVALID_CONFIG', `${name} can't be ${JSON.stringify(value)}: ${errorMessage(error)}`);
     }
   }
   return changes;

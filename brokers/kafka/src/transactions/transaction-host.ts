@@ -1,4 +1,4 @@
-import { type HostOptions, inTime, retried, StateHost } from '@robustmq/broker-common';
+import { type HostOptions, retried, StateHost } from '@robustmq/broker-common';
 import { type Counter, Pace, StorageError } from '@robustmq/core';
 import type { ErrorName } from '../error-codes.ts';
 import type { GroupCommand } from '../groups/group-machine.ts';
@@ -13,6 +13,7 @@ import {
   transactionMachine,
   type VerifyCommand,
 } from './transaction-machine.ts';
+import { settlesWithin } from '@robustmq/core/internal';
 
 /** How long a response waits for the transaction's markers to be written. */
 const END_TIMEOUT_MS = 2000;
@@ -61,7 +62,7 @@ export class TransactionHost {
   async change(id: string, change: Change): Promise<TransitionResult> {
     const ruling = await this.state.request<TransitionResult>(id, (to) => ({ ...change, id, to }));
     const ending = change.type === 'describe' ? undefined : this.#endings.get(id);
-    if (ending !== undefined) await inTime(this.#options.clock, END_TIMEOUT_MS, ending);
+    if (ending !== undefined) await settlesWithin(this.#options.clock, END_TIMEOUT_MS, ending);
     return ruling;
   }
 

@@ -1,5 +1,5 @@
-import { inTime } from '@robustmq/broker-common';
 import type { Clock } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 
 /** A shard that accepts no messages must not lock a client out. */
 const WAIT_MS = 5000;
@@ -27,10 +27,10 @@ export class Cleanups {
   /** Resolves when the client's cleanups are done, or after the timeout. Returns `undefined` if none is pending. */
   wait(client: string, timeoutMs: number = WAIT_MS): Promise<unknown> | undefined {
     const pending = this.#byClient.get(client);
-    return pending && inTime(this.#clock, timeoutMs, pending);
+    return pending && settlesWithin(this.#clock, timeoutMs, pending);
   }
 
   async waitForAll(): Promise<void> {
-    if (this.#byClient.size > 0) await inTime(this.#clock, WAIT_MS, Promise.all(this.#byClient.values()));
+    if (this.#byClient.size > 0) await settlesWithin(this.#clock, WAIT_MS, Promise.all(this.#byClient.values()));
   }
 }

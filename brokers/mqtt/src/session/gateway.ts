@@ -3,7 +3,7 @@
  * session commands are sent there. The owner also tracks clients without a persistent session, since a client id is
  * unique in the cluster.
  */
-import { decodeValue, encodeValue, inTime, type Lane, Lanes, type LanesOptions } from '@robustmq/broker-common';
+import { decodeValue, encodeValue, type Lane, Lanes, type LanesOptions } from '@robustmq/broker-common';
 import {
   type Clock,
   isStorageError,
@@ -25,6 +25,7 @@ import {
   type SessionChannel,
   type TakenOver,
 } from './session-channel.ts';
+import { settlesWithin } from '@robustmq/core/internal';
 
 /** How long a client waits for its session to have an owner. */
 const CONNECT_TIMEOUT_MS = 20_000;
@@ -118,12 +119,12 @@ export class Gateway {
         if (isStorageError(err, 'FENCED')) takenOver(false);
         else this.#options.logger.debug({ err }, 'failed to register a client id with its owner');
       });
-      const confirmed = inTime(this.#options.clock, CONFIRM_MS, settled);
+      const confirmed = settlesWithin(this.#options.clock, CONFIRM_MS, settled);
       // its previous connection probably had a will too, which another node may be publishing
       if (request.will !== undefined) await confirmed;
       return { isStored: false, found: undefined, way, confirmed };
     }
-    if (await inTime(this.#options.clock, CONNECT_TIMEOUT_MS, opening)) return { ...(await opening), way };
+    if (await settlesWithin(this.#options.clock, CONNECT_TIMEOUT_MS, opening)) return { ...(await opening), way };
     way.isOver = true;
     // if the session opens after all, its client is already gone
     const leave = ({ found }: ConnectAnswer): void => {

@@ -2,6 +2,7 @@
 import protobuf from 'protobufjs';
 import { MESSAGES } from './messages.ts';
 import { Refused } from './status.ts';
+import { errorMessage } from '@robustmq/core/internal';
 
 /**
  * A field takes two bytes on the wire but a hundred in memory. This limit allows 1,024 messages with 50 properties
@@ -90,7 +91,7 @@ function refusalOf(name: Name, error: unknown): Refused {
   if (error instanceof Refused) return error;
   return new Refused(
     'BAD_REQUEST',
-    `the request is not a valid ${name}: ${error instanceof Error ? error.message : error}`,
+    `the request is not a valid ${name}: ${errorMessage(error)}`,
   );
 }
 

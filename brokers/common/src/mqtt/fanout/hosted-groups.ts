@@ -1,5 +1,4 @@
 import { type Clock, type StorageAdapter, StorageError, type Timer } from '@robustmq/core';
-import { inTime } from '../../state/in-time.ts';
 import {
   type LeaveRequest,
   packPlace,
@@ -10,6 +9,7 @@ import {
   unpackPlaces,
 } from './group-requests.ts';
 import type { GroupMember, Place, SharedDelivery, SharedGroup, SharedGroups } from './shared-groups.ts';
+import { settlesWithin } from '@robustmq/core/internal';
 
 /** How long a member's poll waits for a message. */
 const LONG_POLL_MS = 5000;
@@ -191,7 +191,7 @@ class RemoteMember implements GroupMember {
       const arrived = new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
-      await inTime(this.#clock, CHECK_INTERVAL_MS, arrived);
+      await settlesWithin(this.#clock, CHECK_INTERVAL_MS, arrived);
     }
   }
 
