@@ -21,6 +21,7 @@ import { consumerTimeoutIn, refusesWhenFull } from './rules.ts';
 import { ServedQueue } from './served.ts';
 import { Stream } from './stream.ts';
 import { topicNameOf } from './topics.ts';
+import { Backoff } from '@robustmq/core/internal';
 
 /** How long a call waits for a queue that is moving between nodes. */
 const CALL_TIMEOUT_MS = 30_000;
@@ -241,7 +242,8 @@ export class QueueHandle implements StoredQueue {
     const where = `queue '${name}' in vhost '${vhost}'`;
     await this.#inFlight.settled();
     const since = clock.monotonic();
-    for (let delayMs = RETRY_MS; !this.#isClosed; delayMs = Math.min(2 * delayMs, MAX_RETRY_MS)) {
+    const backoff = new Backoff(RETRY_MS, MAX_RETRY_MS);
+    while (!this.#isClosed) {
       const hasTopic = this.#writer === undefined || this.#topic !== undefined;
       let why = hasTopic ? 'no node serves it' : `its topic ${this.topicName} is gone`;
       try {
@@ -254,7 +256,7 @@ export class QueueHandle implements StoredQueue {
       }
       if (clock.monotonic() - since >= (hasTopic ? CALL_TIMEOUT_MS : TOPIC_TIMEOUT_MS))
         throw new AmqpError('NOT_FOUND', `${where} is unavailable: ${why}`);
-      await sleep({ clock }, delayMs);
+      await sleep({ clock }, backoff.next());
     }
     throw new AmqpError('NOT_FOUND', `no ${where}`);
   }
@@ -271,8 +273,9 @@ export class QueueHandle implements StoredQueue {
     if (this.#isAttaching) return;
     this.#isAttaching = true;
     const next = (): Attached | undefined => [...this.#attached].find(({ subscription }) => subscription === undefined);
-    for (let delayMs = RETRY_MS; next() !== undefined; delayMs = Math.min(2 * delayMs, MAX_RETRY_MS)) {
-      await sleep({ clock: this.#shared.clock }, delayMs);
+    const backoff = new Backoff(RETRY_MS, MAX_RETRY_MS);
+    while (next() !== undefined) {
+      await sleep({ clock: this.#shared.clock }, backoff.next());
       const server = this.#resolveServer();
       for (const attached of this.#attached) {
         if (server === undefined || server !== this.#server) break;

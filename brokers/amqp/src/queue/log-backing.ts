@@ -17,6 +17,7 @@ import { ProgressWriter } from './progress-writer.ts';
 import type { Item } from './ready-list.ts';
 import { NEVER } from './rules.ts';
 import { initProgress, progressOf } from './topics.ts';
+import { Backoff } from '@robustmq/core/internal';
 
 /** Per-queue limits on the count and memory of messages that are delivered but not finished. */
 const MAX_UNFINISHED = 100_000;
@@ -193,20 +194,21 @@ export class LogBacking implements Backing {
   async #run(): Promise<void> {
     const { clock, logger } = this.#shared;
     const pace = new Pace(clock);
-    for (let delayMs = RETRY_MS; !this.#isStopped; ) {
+    const backoff = new Backoff(RETRY_MS, MAX_RETRY_MS);
+    while (!this.#isStopped) {
       const tasks = this.#tasks.splice(0);
       try {
         await this.#round(tasks, pace);
-        delayMs = RETRY_MS;
+        backoff.reset();
         if (!this.#hasWork()) await this.#sleepUntilWoken();
       } catch (err) {
         for (const task of tasks) task.failed(this.#isStopped ? queueMovedError(this.#spec) : err);
         if (this.#isStopped) return;
+        const delayMs = backoff.next();
         const level = delayMs < MAX_RETRY_MS && 2 * delayMs >= MAX_RETRY_MS ? 'warn' : 'debug';
         logger[level]({ err, queue: this.#spec.identity.name }, 'failed to read a queue; retrying');
         this.#mayHaveNewRecords = true;
         await sleep({ clock }, delayMs);
-        delayMs = Math.min(2 * delayMs, MAX_RETRY_MS);
       }
     }
   }

@@ -1,6 +1,7 @@
 import { type BrokerContext, sleep } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { Peers } from './peers.ts';
+import { Backoff } from '@robustmq/core/internal';
 
 const TIMEOUT_MS = 30_000;
 const MAX_PAUSE_MS = 200;
@@ -38,14 +39,15 @@ export class NameLocks {
   async #claim<T>(key: string, work: () => Promise<T>): Promise<T> {
     const { clock, random } = this.#ctx;
     const until = clock.monotonic() + TIMEOUT_MS;
-    for (let pauseMs = 10; clock.monotonic() < until; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
+    const backoff = new Backoff(10, MAX_PAUSE_MS);
+    while (clock.monotonic() < until) {
       this.#claimed.add(key);
       try {
         if (!(await this.#peers?.callAll('isBusy', key))?.includes(true)) return await work();
       } finally {
         this.#claimed.delete(key);
       }
-      await sleep(this.#ctx, Math.ceil(random.next() * pauseMs));
+      await sleep(this.#ctx, Math.ceil(random.next() * backoff.next()));
     }
     throw new AmqpError('RESOURCE_LOCKED', 'another node is still declaring or deleting this queue; try again');
   }

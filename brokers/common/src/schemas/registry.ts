@@ -18,6 +18,7 @@ import {
 import { type Change, MAX_REMOVED_PER_COMMIT, SchemaStore, type StoreOptions } from './store.ts';
 import { JobFailed } from './supervised-worker.ts';
 import { clientKey, SchemaThread } from './thread.ts';
+import { Backoff } from '@robustmq/core/internal';
 
 type SettingsChange = { readonly [Name in keyof SubjectSettings]?: SubjectSettings[Name] | undefined };
 
@@ -227,12 +228,13 @@ export class SchemaRegistry {
   #change<Result>(decide: () => Decision<Result>): Promise<Result> {
     const { clock, random } = this.#options;
     return this.#changing.run(async () => {
+      const backoff = new Backoff(1, MAX_BACKOFF_MS);
       for (let tries = 0; tries < MAX_ATTEMPTS; tries++) {
         await this.#store.catchUp();
         const { revision } = this.#store;
         const { result, change } = decide();
         if (change === undefined || (await this.#store.commit(change, revision))) return result;
-        await sleep({ clock }, random.next() * Math.min(MAX_BACKOFF_MS, 2 ** tries));
+        await sleep({ clock }, random.next() * backoff.next());
       }
       throw new StorageError('META_UNAVAILABLE', 'the change kept conflicting with schema changes on other nodes', {
         outcome: 'none',

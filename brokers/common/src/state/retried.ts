@@ -1,6 +1,7 @@
 import { type Clock, isStorageError, RobustError, sleep } from '@robustmq/core';
+import { Backoff } from '@robustmq/core/internal';
 
-export const FIRST_RETRY_MS = 50;
+const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 5000;
 /** The maximum delay for a shard that is moving to another node, which is usually quick. */
 const MOVING_RETRY_MS = 250;
@@ -10,21 +11,27 @@ export function isOwnerUnavailable(error: unknown): boolean {
   return isStorageError(error, 'NODE_DOWN', 'NOT_OWNER', 'TIMEOUT', 'CLOSED');
 }
 
-/** The next retry delay after `error`, given the previous `delay`. */
-export function nextRetryDelay(delay: number, error: unknown): number {
-  return Math.min(2 * delay, isOwnerUnavailable(error) ? MOVING_RETRY_MS : MAX_RETRY_MS);
+/** Backoff for calls to a shard. Its delays stay short while the shard is moving to another node. */
+export class ShardBackoff {
+  readonly #backoff = new Backoff(FIRST_RETRY_MS, MAX_RETRY_MS);
+
+  /** Returns the delay before retrying a call that failed with `error`. */
+  after(error: unknown): number {
+    return this.#backoff.next(isOwnerUnavailable(error) ? MOVING_RETRY_MS : MAX_RETRY_MS);
+  }
 }
 
 /** @throws an error that is not retryable, or the last error once `giveUpAt` is reached */
 export async function retried<Result>(clock: Clock, giveUpAt: number, call: () => Promise<Result>): Promise<Result> {
-  for (let delay = FIRST_RETRY_MS; ; ) {
+  const backoff = new ShardBackoff();
+  for (;;) {
     try {
       return await call();
     } catch (error) {
       const isRetryable = error instanceof RobustError && error.retryable && !isStorageError(error, 'CLOSED');
+      const delay = backoff.after(error);
       if (!isRetryable || clock.monotonic() + delay >= giveUpAt) throw error;
       await sleep({ clock }, delay);
-      delay = nextRetryDelay(delay, error);
     }
   }
 }

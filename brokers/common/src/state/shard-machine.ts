@@ -22,7 +22,7 @@ import type { Machine, Publication, StateRecord, Step } from './machine.ts';
 import { bytesOf, StepQueue } from './step-queue.ts';
 import { type TargetNote, withNotes } from './target-notes.ts';
 import { TransactionalPublisher } from './transactional-publisher.ts';
-import { settlesWithin } from '@robustmq/core/internal';
+import { settlesWithin, Backoff } from '@robustmq/core/internal';
 
 const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 10_000;
@@ -59,7 +59,7 @@ export class ShardMachine<State, Command, Out> {
   readonly #stop = new AbortController();
   #serving: Serving<State, Out> | undefined;
   #dueAt = Number.POSITIVE_INFINITY;
-  #retryMs = FIRST_RETRY_MS;
+  readonly #backoff = new Backoff(FIRST_RETRY_MS, MAX_RETRY_MS);
   /** Callers waiting for the load to finish. */
   #waiting: (() => void)[] = [];
   /** Whether the load failure has been logged. */
@@ -186,7 +186,7 @@ export class ShardMachine<State, Command, Out> {
     );
     this.#fail(stillLoading(this.shard, error));
     // an append in flight may still succeed, and the reload must include it
-    void serving.steps.settled.then(() => this.#scheduleLoad(this.#retryMs));
+    void serving.steps.settled.then(() => this.#scheduleLoad(this.#backoff.next()));
   }
 
   #fail(failure: RobustError): void {
@@ -202,7 +202,6 @@ export class ShardMachine<State, Command, Out> {
   }
 
   #scheduleLoad(delayMs: number): void {
-    this.#retryMs = Math.min(2 * this.#retryMs, MAX_RETRY_MS);
     this.#options.clock.timer(delayMs, () => void this.#load());
   }
 
@@ -235,7 +234,8 @@ export class ShardMachine<State, Command, Out> {
       this.#options.logger.error({ shard: whereOf(this.shard), err: error }, 'cannot load coordinator state; retrying');
     this.#isFailureLogged = true;
     const isRetryable = error instanceof RobustError && error.retryable;
-    this.#scheduleLoad(isRetryable ? this.#retryMs : PERMANENT_ERROR_RETRY_MS);
+    const delayMs = this.#backoff.next();
+    this.#scheduleLoad(isRetryable ? delayMs : PERMANENT_ERROR_RETRY_MS);
   }
 
   #serve(state: State, notes: Iterable<TargetNote>, isOwned: boolean): void {
@@ -249,7 +249,7 @@ export class ShardMachine<State, Command, Out> {
       deliver,
       appended: () => {
         counters.appends.value++;
-        this.#retryMs = FIRST_RETRY_MS;
+        this.#backoff.reset();
       },
       failed: (error) => this.#drop(serving, error),
     });

@@ -23,7 +23,7 @@ import {
 } from '@robustmq/core';
 import { whereOf } from './errors.ts';
 import type { Publication, Publish, StateRecord } from './machine.ts';
-import { FIRST_RETRY_MS, nextRetryDelay, retried } from './retried.ts';
+import { retried, ShardBackoff } from './retried.ts';
 import { endNoted, mistakeIn, sizeOf, Target } from './target.ts';
 import { noteDeletion, noteRecord, type TargetNote } from './target-notes.ts';
 import { settlesWithin } from '@robustmq/core/internal';
@@ -303,7 +303,8 @@ export class TransactionalPublisher<Out> {
     const { clock, logger } = this.#options;
     const since = clock.monotonic();
     let isLogged = false;
-    for (let delay = FIRST_RETRY_MS; !this.#isEnded; ) {
+    const backoff = new ShardBackoff();
+    while (!this.#isEnded) {
       try {
         return await end();
       } catch (error) {
@@ -315,8 +316,7 @@ export class TransactionalPublisher<Out> {
           isLogged = true;
           logger.warn({ shard: key, err: error }, 'cannot end a transaction yet; readers of the shard are blocked');
         }
-        await sleep({ clock }, delay);
-        delay = nextRetryDelay(delay, error);
+        await sleep({ clock }, backoff.after(error));
       }
     }
   }
