@@ -26,6 +26,7 @@ import { resend } from './session/send-again.ts';
 import type { Session } from './session/session.ts';
 import { groupName, sharedParts, writtenFilter } from './session/shared-filter.ts';
 import { SysTopics } from './sys-topics.ts';
+import { Condition } from '@robustmq/core/internal';
 
 interface SharedSubscription {
   /** The name of its group: the name in `$share/name/filter`, plus its record filter if it has one. */
@@ -68,7 +69,7 @@ export class Subscriber implements DeliverySink, GroupMember {
   resumeFrom: Positions | undefined;
   /** QoS 2 messages below these offsets were sent before the node was killed. */
   readonly #done = new Map<Shard, number>();
-  #wake: (() => void)[] = [];
+  readonly #capacityChanged = new Condition();
 
   constructor(session: Session, services: MqttServices) {
     this.#session = session;
@@ -260,7 +261,7 @@ export class Subscriber implements DeliverySink, GroupMember {
 
   /** Called when the queue has capacity again. */
   pump(): void {
-    for (const wake of this.#wake.splice(0)) wake();
+    this.#capacityChanged.notifyAll();
     if (this.#pendingSys.size > 0) this.#sendSys();
     this.inbox.pump();
     for (const { group } of this.#shared.values()) group.pump();
@@ -282,7 +283,7 @@ export class Subscriber implements DeliverySink, GroupMember {
     for (const { name, subscription, group } of this.#shared.values())
       shared.leave(name, subscription.filter, this, this.#session.left(group), awayMs);
     this.#shared.clear();
-    for (const wake of this.#wake.splice(0)) wake();
+    this.#capacityChanged.notifyAll();
   }
 
   get #maxSubscriptions(): number {
@@ -322,7 +323,7 @@ export class Subscriber implements DeliverySink, GroupMember {
 
   /** Resolves to true when there is capacity, or to false when the connection has ended. */
   async #waitForCapacity(hasRoom: () => boolean): Promise<boolean> {
-    while (!hasRoom() && !this.inbox.closed) await new Promise<void>((resolve) => this.#wake.push(resolve));
+    while (!hasRoom() && !this.inbox.closed) await this.#capacityChanged.wait();
     return !this.inbox.closed;
   }
 

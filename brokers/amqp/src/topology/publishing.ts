@@ -12,6 +12,7 @@ import { type DirectReplies, isReplyQueue, REPLY_TO } from './direct-replies.ts'
 import { integerOf, textOf } from './fields.ts';
 import { asAmqpError, named, notFound } from './refusals.ts';
 import { type Destinations, KEY_HEADERS, route } from './route.ts';
+import { Condition } from '@robustmq/core/internal';
 
 type Outcome = Parameters<PublishSink['published']>[1];
 
@@ -55,7 +56,7 @@ export class Publishing {
   /** True while routing the last message spans more than one event loop iteration. */
   #isRouting = false;
   #copyBytes = 0;
-  #onCopiesStored: (() => void) | undefined;
+  readonly #copiesStored = new Condition();
   #waiting = 0;
   #waitingBytes = 0;
   #freshAt = Number.NEGATIVE_INFINITY;
@@ -241,14 +242,12 @@ export class Publishing {
     const bytes = COPY_OVERHEAD_BYTES + sizeInMemory(routed.message);
     const each = new FanOutSink(sink, routed.queues.length, () => {
       this.#copyBytes -= bytes;
-      if (this.#copyBytes > MAX_COPY_BYTES / 2) return;
-      this.#onCopiesStored?.();
-      this.#onCopiesStored = undefined;
+      if (this.#copyBytes <= MAX_COPY_BYTES / 2) this.#copiesStored.notifyAll();
     });
     const fullQueues: Promise<void>[] = [];
     let count = 0;
     for (const known of routed.queues) {
-      if (this.#copyBytes >= MAX_COPY_BYTES) yield new Promise<void>((resolve) => (this.#onCopiesStored = resolve));
+      if (this.#copyBytes >= MAX_COPY_BYTES) yield this.#copiesStored.wait();
       this.#copyBytes += bytes;
       const full = this.#enqueueIn(known, routed, each, token);
       if (full !== undefined) fullQueues.push(full);

@@ -2,6 +2,7 @@ import { AmqpError, REPLY } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import type { Channel } from './channel.ts';
+import { Condition } from '@robustmq/core/internal';
 
 /** Tracks a channel's in-flight publishes, and sends their returns and confirms. */
 export class Publishes implements PublishSink {
@@ -17,7 +18,7 @@ export class Publishes implements PublishSink {
   #confirmedTo = 0;
   /** Tokens to confirm; negative for a nack. */
   #done: number[] = [];
-  #waiting: (() => void)[] = [];
+  readonly #allAnswered = new Condition();
 
   constructor(channel: Channel) {
     this.#channel = channel;
@@ -54,12 +55,12 @@ export class Publishes implements PublishSink {
     if (outcome instanceof AmqpError) channel.fail(outcome, 'basic.publish');
     else if (token > this.#confirmsFrom && this.#done.push(outcome === 'refused' ? -token : token) === 1)
       channel.port.flushSoon(channel);
-    if (this.#pending.size === 0 && this.#waiting.length > 0) for (const wake of this.#waiting.splice(0)) wake();
+    if (this.#pending.size === 0) this.#allAnswered.notifyAll();
   }
 
   /** Resolves when no message is in flight. */
   async answered(): Promise<void> {
-    if (this.#pending.size > 0) await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    if (this.#pending.size > 0) await this.#allAnswered.wait();
   }
 
   /**

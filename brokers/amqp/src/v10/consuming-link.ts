@@ -8,6 +8,7 @@ import type { Session } from './session.ts';
 import { Terminus } from './terminus.ts';
 import { CODE, composite, entriesOf, type Fields, type Typed, types } from './values.ts';
 import { writeMessage } from './write-message.ts';
+import { sleep } from '@robustmq/core';
 
 const STREAM_OFFSET = 'rabbitmq:stream-offset-spec';
 /**
@@ -192,7 +193,7 @@ export class ConsumingLink implements Link, Consumer {
         this.pump();
         break;
       }
-      await new Promise<void>((resolve) => this.#transport.clock.timer(DRAIN_CHECK_MS, resolve));
+      await sleep({ clock: this.#transport.clock }, DRAIN_CHECK_MS);
       idle = before === this.#deliveryCount && this.#session.outgoing.canSend() ? idle + 1 : 0;
     }
     this.#isCheckingDrain = false;

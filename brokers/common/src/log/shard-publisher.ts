@@ -13,6 +13,7 @@ import {
 } from '@robustmq/core';
 import { smallBatches } from '../mqtt/retained/small-batches.ts';
 import type { PublishSink } from './publisher.ts';
+import { Condition } from '@robustmq/core/internal';
 
 export interface PendingRecord {
   readonly record: RecordToWrite;
@@ -62,8 +63,8 @@ export class ShardPublisher {
   #running = false;
   /** Maximum records per append. Lowered while a full queue refuses batches, since a smaller one may fit. */
   #maxRecords = Number.POSITIVE_INFINITY;
-  #capacityWaiters: (() => void)[] = [];
-  #idleWaiters: (() => void)[] = [];
+  readonly #bytesReleased = new Condition();
+  readonly #becameIdle = new Condition();
 
   constructor(shard: Shard, options: ShardPublisherOptions, tell: ShardPublisherEvents) {
     this.#shard = shard;
@@ -88,7 +89,7 @@ export class ShardPublisher {
 
   /** Resolves the next time bytes are released. */
   waitForCapacity(): Promise<void> {
-    return new Promise((resolve) => this.#capacityWaiters.push(resolve));
+    return this.#bytesReleased.wait();
   }
 
   /** Resolves when the records pushed so far have settled, whatever is pushed later. */
@@ -98,7 +99,7 @@ export class ShardPublisher {
   }
 
   async idle(): Promise<void> {
-    if (this.#running) await new Promise<void>((resolve) => this.#idleWaiters.push(resolve));
+    if (this.#running) await this.#becameIdle.wait();
   }
 
   async #run(): Promise<void> {
@@ -121,9 +122,7 @@ export class ShardPublisher {
     }
     this.#running = false;
     this.#events.idle();
-    const idle = this.#idleWaiters;
-    this.#idleWaiters = [];
-    for (const wake of idle) wake();
+    this.#becameIdle.notifyAll();
   }
 
   #launch():
@@ -208,9 +207,7 @@ export class ShardPublisher {
     this.#bytes -= bytes;
     this.#settledCount += group.length;
     this.#options.memory.give(bytes);
-    const waiting = this.#capacityWaiters;
-    this.#capacityWaiters = [];
-    for (const wake of waiting) wake();
+    this.#bytesReleased.notifyAll();
   }
 }
 

@@ -22,7 +22,7 @@ import type { Machine, Publication, StateRecord, Step } from './machine.ts';
 import { bytesOf, StepQueue } from './step-queue.ts';
 import { type TargetNote, withNotes } from './target-notes.ts';
 import { TransactionalPublisher } from './transactional-publisher.ts';
-import { settlesWithin, Backoff } from '@robustmq/core/internal';
+import { settlesWithin, Backoff, Condition } from '@robustmq/core/internal';
 
 const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 10_000;
@@ -60,8 +60,7 @@ export class ShardMachine<State, Command, Out> {
   #serving: Serving<State, Out> | undefined;
   #dueAt = Number.POSITIVE_INFINITY;
   readonly #backoff = new Backoff(FIRST_RETRY_MS, MAX_RETRY_MS);
-  /** Callers waiting for the load to finish. */
-  #waiting: (() => void)[] = [];
+  readonly #loadEnded = new Condition();
   /** Whether the load failure has been logged. */
   #isFailureLogged = false;
 
@@ -77,10 +76,7 @@ export class ShardMachine<State, Command, Out> {
 
   /** Resolves, in call order, when the machine accepts commands or has stopped. */
   get loaded(): Promise<void> {
-    return new Promise((resolve) => {
-      if (this.isLoading && !this.#stop.signal.aborted) this.#waiting.push(resolve);
-      else resolve();
-    });
+    return this.isLoading && !this.#stop.signal.aborted ? this.#loadEnded.wait() : Promise.resolve();
   }
 
   /** When to call {@link tick} next. */
@@ -125,7 +121,7 @@ export class ShardMachine<State, Command, Out> {
   stop(failure: RobustError): void {
     this.#stop.abort();
     this.#fail(failure);
-    this.#endWait();
+    this.#loadEnded.notifyAll();
   }
 
   #applyStep(serving: Serving<State, Out>, step: Step<Out>, now: number): void {
@@ -268,11 +264,7 @@ export class ShardMachine<State, Command, Out> {
     this.#serving = serving;
     this.#isFailureLogged = false;
     rescheduled(this.#dueAt);
-    this.#endWait();
-  }
-
-  #endWait(): void {
-    for (const resolve of this.#waiting.splice(0)) resolve();
+    this.#loadEnded.notifyAll();
   }
 
   /** An empty shard is acquired on first use. Acquiring it at startup would cost one Meta commit per shard. */
