@@ -4,3 +4,4 @@ export { ChunkBuffer } from './net/chunk-buffer.ts';
 export { ClientSocket } from './net/client-socket.ts';
 export { ConnectionGate } from './net/connection-gate.ts';
 export { ConnectionSet } from './net/connection-set.ts';
+export { waitForTopic } from './topics/wait-for-topic.ts';

@@ -7,7 +7,10 @@ import { toRecord } from '../record/record.ts';
 import type { QueueServices, QueueSpec } from './backing.ts';
 import { Fifo } from './fifo.ts';
 import { shardFor, topicNameOf } from './topics.ts';
-import { waitForTopic } from './wait-for-topic.ts';
+import { waitForTopic } from '@robustmq/broker-common/internal';
+
+/** A node may learn of a queue before it learns of its topic. */
+const TOPIC_WAIT = { timeoutMs: 5000, pollIntervalMs: 20 };
 
 interface Pending {
   readonly message: Message;
@@ -43,7 +46,8 @@ export class LogWriter {
 
   /** Never rejects. */
   async #drain(): Promise<void> {
-    const topic = await waitForTopic(this.#shared, this.#topic);
+    const { storage, clock } = this.#shared;
+    const topic = await waitForTopic(clock, TOPIC_WAIT, () => storage.topic(this.#topic));
     for (let pending = this.#waiting.shift(); pending !== undefined; pending = this.#waiting.shift()) {
       if (topic === undefined) pending.sink.published(pending.token, 'refused');
       else for (let room = this.#write(topic, pending); room; room = this.#write(topic, pending)) await room;

@@ -30,6 +30,7 @@ import {
   type Page,
 } from './later-machine.ts';
 import type { ShardPort } from './shard-port.ts';
+import { followTopics } from '../topics/follow-topics.ts';
 
 const SERVICE = 'later';
 /** How long a request waits for a shard that is loading or moving between nodes. */
@@ -245,20 +246,12 @@ export class LaterHost {
     }
   }
 
-  async #followTopics(): Promise<void> {
-    const { signal } = this.#stop;
-    const { storage, clock, logger } = this.#options;
-    while (!signal.aborted)
-      try {
-        for await (const { type, topic } of storage.watch(signal))
-          for (const served of this.#served.values())
-            if (type === 'deleted') this.#endCopies(topic, served);
-            else this.#copy(topic, served);
-        return;
-      } catch (err) {
-        if (!signal.aborted) logger.warn({ err }, 'cannot watch the list of topics; retrying');
-        await sleep({ clock, signal }, WATCH_RETRY_MS);
-      }
+  #followTopics(): Promise<void> {
+    return followTopics(this.#options, { signal: this.#stop.signal, retryMs: WATCH_RETRY_MS }, ({ type, topic }) => {
+      for (const served of this.#served.values())
+        if (type === 'deleted') this.#endCopies(topic, served);
+        else this.#copy(topic, served);
+    });
   }
 
   #call(question: Exclude<HostRequest, { type: 'count' }>): Promise<unknown> {

@@ -1,10 +1,10 @@
 /** Serializes session commands for another node. */
-import { type Clock, type StorageAdapter, StorageError, sleep } from '@robustmq/core';
+import { type Clock, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
 import type { ClientCommand, ReceiveCommand } from './commands.ts';
+import { waitForTopic } from '@robustmq/broker-common/internal';
 
 /** A node may receive messages for a topic before it learns of the topic. */
-const TOPIC_TIMEOUT_MS = 2000;
-const POLL_INTERVAL_MS = 10;
+const TOPIC_WAIT = { timeoutMs: 2000, pollIntervalMs: 10 };
 
 interface PackedMessage {
   readonly topicId: string;
@@ -26,14 +26,14 @@ export async function unpackCommand(
   const command = packed as Omit<ClientCommand, 'to'> & { readonly message: PackedMessage }; // packed above
   if (command.type !== 'receive') return command;
   const { topicId, shard, record } = command.message;
-  const until = clock.monotonic() + TOPIC_TIMEOUT_MS;
-  for (;;) {
-    const topic = storage.topicById(topicId);
-    if (topic !== undefined && shard < topic.shards)
-      return { ...command, message: { shard: storage.shard(topic, shard), record } } as Omit<ReceiveCommand, 'to'>;
-    if (clock.monotonic() >= until) throw new StorageError('TOPIC_UNKNOWN', `no topic ${topicId}`);
-    await sleep({ clock }, POLL_INTERVAL_MS);
-  }
+  const find = (): Topic | undefined => {
+    const known = storage.topicById(topicId);
+    return known !== undefined && shard < known.shards ? known : undefined;
+  };
+  // runs for every forwarded message, so a known topic is not awaited
+  const topic = find() ?? (await waitForTopic(clock, TOPIC_WAIT, find));
+  if (topic === undefined) throw new StorageError('TOPIC_UNKNOWN', `no topic ${topicId}`);
+  return { ...command, message: { shard: storage.shard(topic, shard), record } } as Omit<ReceiveCommand, 'to'>;
 }
 
 /** A rough lower bound that only accounts for large commands. */

@@ -27,6 +27,7 @@ import { NameIndex, NameIndexes } from './name-index.ts';
 import { RecentReads } from './recent-reads.ts';
 import { SharedScan } from './shared-scan.ts';
 import { Match, NO_FIELDS, type Subscription, wants } from './subscription.ts';
+import { followTopics } from '../../topics/follow-topics.ts';
 
 export interface LiveFeedOptions {
   readonly protocol: string;
@@ -110,7 +111,7 @@ export class LiveFeed {
     );
     metrics.gauge('robust_subscriptions', 'Subscriptions of live subscribers', () => this.#trie.size, labels);
     metrics.gauge('robust_tail_readers', 'Shards read for live subscribers', () => this.#tails.size, labels);
-    void this.#follow();
+    void followTopics(options, { signal: this.#stop.signal, retryMs: RETRY_MS }, (event) => this.#onTopic(event));
   }
 
   get tails(): number {
@@ -521,21 +522,7 @@ export class LiveFeed {
     this.#scans.delete(tail.reader);
   }
 
-  /** Follows topic changes. Existing subscriptions read new topics and added shards from the beginning. */
-  async #follow(): Promise<void> {
-    const { storage, logger } = this.#options;
-    while (!this.#stop.signal.aborted) {
-      try {
-        for await (const event of storage.watch(this.#stop.signal)) this.#onTopic(event);
-        return;
-      } catch (err) {
-        if (this.#stop.signal.aborted) return;
-        logger.warn({ err }, 'cannot watch the list of topics; retrying');
-        await this.pause();
-      }
-    }
-  }
-
+  /** Existing subscriptions read new topics and added shards from the beginning. */
   #onTopic({ type, topic }: TopicEvent): void {
     const known = this.#shardsOf.get(topic.id);
     if (type === 'deleted') this.#shardsOf.delete(topic.id);

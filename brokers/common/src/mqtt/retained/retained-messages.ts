@@ -1,20 +1,4 @@
-import {
-  type Clock,
-  type Counter,
-  deletionTime,
-  isStorageError,
-  type Logger,
-  type Metrics,
-  type Nodes,
-  Pace,
-  type Shard,
-  type StorageAdapter,
-  StorageError,
-  type StoredRecord,
-  sleep,
-  type Timer,
-  type Topic,
-} from '@robustmq/core';
+import { type Clock, type Counter, deletionTime, isStorageError, type Logger, type Metrics, type Nodes, Pace, type Shard, type StorageAdapter, StorageError, type StoredRecord, sleep, type Timer, type Topic, type TopicEvent } from '@robustmq/core';
 import type { Filterable } from '../../filter/record-filter.ts';
 import { type About, KeyIndex, nameIn } from '../../log/key-index.ts';
 import { recordsAt } from '../../log/records-at.ts';
@@ -33,6 +17,8 @@ import {
   sourceText,
 } from './retained-records.ts';
 import { sweepRetained } from './retained-sweep.ts';
+import { waitForTopic } from '../../topics/wait-for-topic.ts';
+import { followTopics } from '../../topics/follow-topics.ts';
 
 /** Marks a topic whose retained messages are copied. Other topics are never scanned for them. */
 const ANNOTATION = 'mqtt.retained';
@@ -121,7 +107,7 @@ export class RetainedMessages {
     });
     metrics.gauge('robust_retained_messages', 'Retained messages of MQTT', () => this.count);
     for (const known of storage.topics()) this.#changed(known);
-    void this.#follow();
+    void followTopics(this.#options, { signal: this.#stop.signal, retryMs: RETRY_MS }, (event) => this.#onTopic(event));
     this.#scheduleSweep();
   }
 
@@ -265,9 +251,8 @@ export class RetainedMessages {
 
   /** @throws NOT_OWNER */
   async #waitForLocalCopies({ topicId, homes }: WantedCopies): Promise<void> {
-    const { clock } = this.#options;
-    const until = clock.monotonic() + METADATA_LAG_MS;
-    while (!this.#topics.has(topicId) && clock.monotonic() < until) await sleep({ clock }, POLL_INTERVAL_MS);
+    const wait = { timeoutMs: METADATA_LAG_MS, pollIntervalMs: POLL_INTERVAL_MS };
+    await waitForTopic(this.#options.clock, wait, () => this.#topics.get(topicId));
     for (const home of homes) {
       const copy = this.#copies.get(home);
       await copy?.waitUntilCopied(topicId);
@@ -358,21 +343,9 @@ export class RetainedMessages {
         copy.add(this.#options.storage.shard(topic, shard));
   }
 
-  async #follow(): Promise<void> {
-    const { signal } = this.#stop;
-    const { storage, clock, logger } = this.#options;
-    while (!signal.aborted)
-      try {
-        for await (const { type, topic } of storage.watch(signal)) {
-          if (type !== 'deleted') this.#changed(topic);
-          else if (this.#topics.delete(topic.id)) for (const copy of this.#copies.values()) copy.drop(topic.id);
-        }
-        return;
-      } catch (err) {
-        if (signal.aborted) return;
-        logger.warn({ err }, 'cannot watch the list of topics; retrying');
-        await sleep({ clock }, RETRY_MS);
-      }
+  #onTopic({ type, topic }: TopicEvent): void {
+    if (type !== 'deleted') this.#changed(topic);
+    else if (this.#topics.delete(topic.id)) for (const copy of this.#copies.values()) copy.drop(topic.id);
   }
 }
 
