@@ -1,5 +1,6 @@
 import { batchesIn, openBatch } from '@robustmq/broker-common';
-import { isStorageError, type RecordCursor, type Shard } from '@robustmq/core';
+import { type RecordCursor, type Shard } from '@robustmq/core';
+import { readSkippingTrimmed } from '@robustmq/broker-common/internal';
 
 /**
  * Does one read starting at `from` and passes each record to `visit` until it returns false. A range removed by
@@ -13,12 +14,8 @@ export async function readLog(
   maxBytes: number,
   visit: (record: RecordCursor) => boolean,
 ): Promise<{ readonly next: number; readonly end: number | undefined }> {
-  const read = await shard.read(from, { maxBytes, isolation: 'stable' }).catch((error: unknown) => {
-    if (!isStorageError(error, 'OFFSET_TRIMMED') || error.offsets === undefined) throw error;
-    return error.offsets.start;
-  });
-  if (typeof read === 'number') return { next: read, end: undefined };
-  const end = read.offsets.lastStable;
+  const read = await readSkippingTrimmed(shard, from, { maxBytes, isolation: 'stable' });
+  const end = read.offsets?.lastStable;
   for (const { chunk, at, header } of batchesIn(read, from)) {
     const opened = openBatch(chunk, at, header);
     const cursor = opened instanceof Promise ? await opened : opened;

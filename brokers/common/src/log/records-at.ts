@@ -1,14 +1,7 @@
-import {
-  type Clock,
-  checkShape,
-  isStorageError,
-  nextOffset,
-  Pace,
-  type Shard,
-  type StoredRecord,
-} from '@robustmq/core';
+import { type Clock, checkShape, nextOffset, Pace, type Shard, type StoredRecord } from '@robustmq/core';
 import { retried } from '../state/retried.ts';
 import { openBatch, recordOf } from './records-in.ts';
+import { readSkippingTrimmed } from './read-shard.ts';
 
 /** Size of one read where the wanted records are dense. */
 const READ_BYTES = 65_536;
@@ -43,12 +36,7 @@ export async function* recordsAt(
     const from = wanted(at);
     const isDense = wanted(at + DENSE_RECORDS - 1) - from < DENSE_SPAN;
     const options = { maxBytes: isDense ? READ_BYTES : 1, ...(signal && { signal }) };
-    const read = await retried(clock, clock.monotonic() + patienceMs, () => shard.read(from, options)).catch(
-      (error: unknown) => {
-        if (!isStorageError(error, 'OFFSET_TRIMMED') || error.offsets === undefined) throw error;
-        return { chunks: [], next: error.offsets.start };
-      },
-    );
+    const read = await retried(clock, clock.monotonic() + patienceMs, () => readSkippingTrimmed(shard, from, options));
     const found: StoredRecord[] = [];
     for (const chunk of read.chunks)
       for (let position = 0; position < chunk.length; ) {

@@ -11,6 +11,7 @@ import {
 import { ShardOutage } from '../state/retried.ts';
 import { RecordReader, sliceEnd } from './records-in.ts';
 import { settlesWithin } from '@robustmq/core/internal';
+import { offsetAfterTrim } from './read-shard.ts';
 
 /** Where to begin: at what is committed now, or at a known offset. */
 export type TailStart = 'end' | number;
@@ -159,8 +160,9 @@ export class TailReader {
         this.#wake(false);
       } catch (error) {
         if (signal.aborted) break;
-        if (isStorageError(error, 'OFFSET_TRIMMED') && error.offsets !== undefined) {
-          this.#position = error.offsets.start;
+        const next = offsetAfterTrim(error);
+        if (next !== undefined) {
+          this.#position = next;
           // this may also be the end of the log, where the next read would wait for a minute
           this.#wake(false);
         } else await this.#pause(error);

@@ -2,20 +2,7 @@
  * How a consumer receives messages: the machine says where to read, this node reads there, and the machine assigns
  * those of the messages that are still available.
  */
-import {
-  type Clock,
-  type Counter,
-  deletionTime,
-  expiresAt,
-  isStorageError,
-  nextOffset,
-  Pace,
-  type Shard,
-  type ShardRead,
-  type StorageAdapter,
-  type StoredRecord,
-  sleep,
-} from '@robustmq/core';
+import { type Clock, type Counter, deletionTime, expiresAt, nextOffset, Pace, type Shard, type StorageAdapter, type StoredRecord, sleep } from '@robustmq/core';
 import { batchesIn, openBatch, recordOf } from '../log/records-in.ts';
 import { sizeOf } from '../state/target.ts';
 import { murmur2 } from '../topics/partitioner.ts';
@@ -23,6 +10,7 @@ import type { Ask, Outlook } from './commands.ts';
 import type { Source } from './records.ts';
 import { DEFAULT_MAX_DELIVERIES, type QueueSettings } from './settings.ts';
 import { type Stretch, WINDOW_SIZE } from './window.ts';
+import { readSkippingTrimmed, type SkippingRead } from '../log/read-shard.ts';
 
 /**
  * How often a waiting consumer checks whether messages held by others were released. New messages wake it immediately.
@@ -145,7 +133,7 @@ async function takeFrom(
   budget: DecodeBudget,
   pace: Pace,
 ): Promise<Received | undefined> {
-  const read = await readFrom(shard, from, Math.min(maxBytes, max * BYTES_PER_MESSAGE, MAX_READ_BYTES));
+  const read = await readSkippingTrimmed(shard, from, { maxBytes: Math.min(maxBytes, max * BYTES_PER_MESSAGE, MAX_READ_BYTES), isolation: 'stable' });
   if (read.next <= from) return undefined;
   const { found, to } = await decode(read, from, budget, pace);
   const now = deletionTime(clock);
@@ -186,20 +174,8 @@ const DECODED_HEADER_BYTES = 128;
 /** The bytes that may still be decoded. */
 type DecodeBudget = { bytes: number };
 
-type Read = Pick<ShardRead, 'chunks' | 'aborted' | 'next'>;
-
-/** A range removed by retention is returned as a read without records. */
-async function readFrom(shard: Shard, from: number, maxBytes: number): Promise<Read> {
-  try {
-    return await shard.read(from, { maxBytes, isolation: 'stable' });
-  } catch (error) {
-    if (!isStorageError(error, 'OFFSET_TRIMMED') || error.offsets === undefined) throw error;
-    return { chunks: [], aborted: [], next: error.offsets.start };
-  }
-}
-
 /** Decodes at most one window of records. @throws BATCH_INVALID: a queue never skips what it cannot read */
-async function decode(read: Read, from: number, budget: DecodeBudget, pace: Pace) {
+async function decode(read: SkippingRead, from: number, budget: DecodeBudget, pace: Pace) {
   const found = new Map<number, { readonly record: StoredRecord; readonly batch: Uint8Array }>();
   const isFull = (): boolean => found.size === WINDOW_SIZE || budget.bytes <= 0;
   for (const { chunk, at, header } of batchesIn(read, from)) {

@@ -28,6 +28,7 @@ import { RecentReads } from './recent-reads.ts';
 import { SharedScan } from './shared-scan.ts';
 import { Match, NO_FIELDS, type Subscription, wants } from './subscription.ts';
 import { followTopics } from '../../topics/follow-topics.ts';
+import { offsetAfterTrim } from '../../log/read-shard.ts';
 
 export interface LiveFeedOptions {
   readonly protocol: string;
@@ -346,10 +347,11 @@ export class LiveFeed {
     try {
       return await this.readBehind(tail, from, maxBytes, pace);
     } catch (error) {
-      if (!isStorageError(error, 'OFFSET_TRIMMED') || error.offsets === undefined) return undefined;
+      const next = offsetAfterTrim(error);
+      if (next === undefined) return undefined;
       // retention removed the records before these subscribers read them
-      this.skipped.value += error.offsets.start - from;
-      return { records: [], next: error.offsets.start };
+      this.skipped.value += next - from;
+      return { records: [], next };
     }
   }
 

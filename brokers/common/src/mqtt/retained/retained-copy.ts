@@ -15,6 +15,7 @@ import type { TopicMapping } from '../mapping/mapping.ts';
 import { type FoundMessage, retainedIn } from './retained-in.ts';
 import { type KeyedRecord, messageRecord, reachedRecord, type SourceId, sourceText } from './retained-records.ts';
 import { maxRecordBytes, smallBatches } from './small-batches.ts';
+import { offsetAfterTrim } from '../../log/read-shard.ts';
 
 /** Size of one read from a source. */
 const READ_BYTES = 262_144;
@@ -325,8 +326,8 @@ export class RetainedCopy {
       return found;
     } catch (err) {
       this.#stop.signal.throwIfAborted();
-      if (isStorageError(err, 'OFFSET_TRIMMED') && err.offsets !== undefined)
-        return { messages: [], next: err.offsets.start };
+      const next = offsetAfterTrim(err);
+      if (next !== undefined) return { messages: [], next };
       if (!source.isFailing && !isStorageError(err, 'TOPIC_UNKNOWN'))
         this.#options.logger.warn(
           { topic: shard.topic.name, shard: shard.index, err },

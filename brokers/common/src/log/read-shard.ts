@@ -1,0 +1,21 @@
+/** Reading a shard for consumers that skip the records that retention has removed. */
+import { isStorageError, type ReadOptions, type Shard, type ShardRead } from '@robustmq/core';
+
+/** `offsets` is absent if the read began below the start of the log. */
+export type SkippingRead = Pick<ShardRead, 'chunks' | 'aborted' | 'next'> & Partial<Pick<ShardRead, 'offsets'>>;
+
+/** Like `shard.read`, but a range removed by retention is returned as a read without records. */
+export async function readSkippingTrimmed(shard: Shard, from: number, options: ReadOptions): Promise<SkippingRead> {
+  try {
+    return await shard.read(from, options);
+  } catch (error) {
+    const next = offsetAfterTrim(error);
+    if (next === undefined) throw error;
+    return { chunks: [], aborted: [], next };
+  }
+}
+
+/** The offset to continue at if a read failed because retention removed its records, otherwise `undefined`. */
+export function offsetAfterTrim(error: unknown): number | undefined {
+  return isStorageError(error, 'OFFSET_TRIMMED') ? error.offsets?.start : undefined;
+}
