@@ -43,6 +43,12 @@ export class Loop {
     return this.#stopped || this.sinceProgressMs < Math.max(STUCK_MIN_MS, STUCK_INTERVALS * this.#intervalMs);
   }
 
+  /** Schedules the first round for later. Does nothing if the loop has already started or stopped. */
+  start(delayMs: number = this.#intervalMs): void {
+    if (this.#stopped || this.#running !== undefined) return;
+    this.#timer ??= this.#clock.timer(delayMs, () => this.run());
+  }
+
   /** Starts a round now, or immediately after the current one. */
   run(): void {
     this.#isWholeDue = true;

@@ -1,5 +1,5 @@
 import type { StoredPrincipal } from '@robustmq/broker-common';
-import { type BrokerContext, type Meta, Pace, RobustError, type Timer } from '@robustmq/core';
+import { type BrokerContext, type Meta, Pace, RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { FieldTable } from '../model/message.ts';
 import type { ExchangeDeclaration, QueueDeclaration } from '../model/port.ts';
@@ -32,6 +32,7 @@ import type { AddMqtt } from './publishing.ts';
 import { hostGone, inUse } from './refusals.ts';
 import { type Change, HEAD, MAX_DELETES_PER_COMMIT, TopologyRows } from './rows.ts';
 import { SharedCommits } from './shared-commits.ts';
+import { Loop } from '@robustmq/core/internal';
 
 /** Limit on virtual hosts, exchanges, queues and bindings together. Each node keeps all of them in memory. */
 const MAX_ENTRIES = 1_000_000;
@@ -68,7 +69,8 @@ export class Topology {
   readonly #memory: MemoryEntries;
   readonly #locks: NameLocks;
   readonly #binds = new SharedCommits((change) => this.#commit(change));
-  readonly #timers = new Set<Timer>();
+  readonly #peerCheck: Loop;
+  readonly #repairs: Loop;
   #unserve: (() => void) | undefined;
   #isClosed = false;
 
@@ -82,6 +84,8 @@ export class Topology {
     this.#peers = ctx.nodes && new Peers(ctx, ctx.nodes);
     this.#memory = new MemoryEntries(this.catalog, this.#peers, ctx.random);
     this.#locks = new NameLocks(ctx, this.#peers);
+    this.#peerCheck = this.#maintenance('amqp-peer-check', CHECK_PEERS_MS, () => this.#memory.check());
+    this.#repairs = this.#maintenance('amqp-repair', REPAIR_MS, () => this.repair());
   }
 
   async open(): Promise<void> {
@@ -94,13 +98,14 @@ export class Topology {
       change: ({ key, entry }) => this.#changeLocal(key, entry ?? undefined),
     });
     await Promise.all([this.#peers?.callAll('hello', null), this.#memory.broadcast()]);
-    if (this.#peers !== undefined) this.#repeat(CHECK_PEERS_MS, CHECK_PEERS_MS, () => this.#memory.check());
-    this.#repeat(0, REPAIR_MS, () => this.repair());
+    if (this.#peers !== undefined) this.#peerCheck.start();
+    this.#repairs.start(0);
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    for (const timer of this.#timers) timer.cancel();
+    void this.#peerCheck.stop();
+    void this.#repairs.stop();
     this.delays.close();
     this.#unserve?.();
     await this.#rows.close();
@@ -380,15 +385,13 @@ export class Topology {
       throw refuse(`the arguments are larger than ${MAX_ARGUMENT_BYTES} bytes`);
   }
 
-  #repeat(firstMs: number, thenMs: number, work: () => Promise<void>): void {
-    if (this.#isClosed) return;
-    const timer = this.#ctx.clock.timer(firstMs, () => {
-      this.#timers.delete(timer);
-      work()
-        .catch((err: unknown) => this.#isClosed || this.#ctx.logger.warn({ err }, 'topology maintenance failed'))
-        .finally(() => this.#repeat(thenMs, thenMs, work));
-    });
-    this.#timers.add(timer);
+  #maintenance(name: string, intervalMs: number, work: () => Promise<void>): Loop {
+    const { clock, logger } = this.#ctx;
+    const round = (): Promise<void> =>
+      work().catch((err: unknown) => {
+        if (!this.#isClosed) logger.warn({ err }, 'topology maintenance failed');
+      });
+    return new Loop({ name, intervalMs, clock, logger, round });
   }
 }
 

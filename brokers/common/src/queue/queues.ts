@@ -38,6 +38,7 @@ import {
   type QueueSettings,
 } from './settings.ts';
 import type { DeadReason } from './window.ts';
+import { Loop } from '@robustmq/core/internal';
 
 /** How often a node checks whether another node has started to use queues. */
 const POLL_INTERVAL_MS = 1000;
@@ -70,7 +71,7 @@ export class Queues {
   readonly #host: StateHost<QueueCommand>;
   readonly #counters: Receiver['counters'];
   #timer: Timer | undefined;
-  #cleanupTimer: Timer | undefined;
+  readonly #cleanup: Loop;
   #receiveCount = 0;
   #refCount = 0;
 
@@ -86,8 +87,11 @@ export class Queues {
   }
 
   constructor(options: QueuesOptions) {
-    const { metrics } = options;
+    const { metrics, clock, logger } = options;
     this.#options = options;
+    const round = (): Promise<void> =>
+      this.tidy().catch((err: unknown) => logger.debug({ err }, 'cannot clean up queues now'));
+    this.#cleanup = new Loop({ name: 'queue-cleanup', intervalMs: CLEANUP_INTERVAL_MS, clock, logger, round });
     this.deadLetters = new DeadLetters({ ...options, ask: this.#ask });
     const machine = queueMachine({
       host: { answered: (dying) => void this.deadLetters.bury(dying), failed() {} },
@@ -105,7 +109,7 @@ export class Queues {
     if (--this.#refCount > 0) return;
     shared.delete(this.#options.storage);
     this.#timer?.cancel();
-    this.#cleanupTimer?.cancel();
+    void this.#cleanup.stop();
     await this.#host.close();
   }
 
@@ -308,16 +312,7 @@ export class Queues {
 
   /** Scheduled on first use, so that a node without queues has no timer for them. */
   #scheduleCleanup(): void {
-    const { clock, logger } = this.#options;
-    if (this.#refCount === 0 || this.#cleanupTimer !== undefined) return;
-    this.#cleanupTimer = clock.timer(CLEANUP_INTERVAL_MS, () => {
-      void this.tidy()
-        .catch((err: unknown) => logger.debug({ err }, 'cannot clean up queues now'))
-        .then(() => {
-          this.#cleanupTimer = undefined;
-          this.#scheduleCleanup();
-        });
-    });
+    if (this.#refCount > 0) this.#cleanup.start();
   }
 
   /** Timeouts and dead letters must proceed even if no consumer connects, such as after a restart or a failover. */

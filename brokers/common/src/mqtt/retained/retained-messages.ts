@@ -1,4 +1,4 @@
-import { type Clock, type Counter, deletionTime, isStorageError, type Logger, type Metrics, type Nodes, Pace, type Shard, type StorageAdapter, StorageError, type StoredRecord, sleep, type Timer, type Topic, type TopicEvent } from '@robustmq/core';
+import { type Clock, type Counter, deletionTime, isStorageError, type Logger, type Metrics, type Nodes, Pace, type Shard, type StorageAdapter, StorageError, type StoredRecord, sleep, type Topic, type TopicEvent } from '@robustmq/core';
 import type { Filterable } from '../../filter/record-filter.ts';
 import { type About, KeyIndex, nameIn } from '../../log/key-index.ts';
 import { recordsAt } from '../../log/records-at.ts';
@@ -19,6 +19,7 @@ import {
 import { sweepRetained } from './retained-sweep.ts';
 import { waitForTopic } from '../../topics/wait-for-topic.ts';
 import { followTopics } from '../../topics/follow-topics.ts';
+import { Loop } from '@robustmq/core/internal';
 
 /** Marks a topic whose retained messages are copied. Other topics are never scanned for them. */
 const ANNOTATION = 'mqtt.retained';
@@ -71,7 +72,7 @@ export class RetainedMessages {
   readonly #deleted = new Set<string>();
   readonly #unfollow: () => void;
   readonly #stop = new AbortController();
-  #sweep: Timer | undefined;
+  readonly #sweeps: Loop;
 
   /** Stored messages are loaded in the background. @throws META_UNAVAILABLE */
   static async open(options: RetainedMessagesOptions): Promise<RetainedMessages> {
@@ -108,7 +109,9 @@ export class RetainedMessages {
     metrics.gauge('robust_retained_messages', 'Retained messages of MQTT', () => this.count);
     for (const known of storage.topics()) this.#changed(known);
     void followTopics(this.#options, { signal: this.#stop.signal, retryMs: RETRY_MS }, (event) => this.#onTopic(event));
-    this.#scheduleSweep();
+    const { clock, logger } = this.#options;
+    this.#sweeps = new Loop({ name: 'retained-sweep', intervalMs: SWEEP_MS, clock, logger, round: () => this.#sweep() });
+    this.#sweeps.start();
   }
 
   get count(): number {
@@ -198,7 +201,7 @@ export class RetainedMessages {
 
   async close(): Promise<void> {
     this.#stop.abort();
-    this.#sweep?.cancel();
+    void this.#sweeps.stop();
     this.#remote?.close();
     this.#unfollow();
     for (const copy of this.#copies.values()) copy.stop();
@@ -278,26 +281,21 @@ export class RetainedMessages {
     return { name, source };
   }
 
-  #scheduleSweep(): void {
-    const { clock, logger, storage } = this.#options;
-    if (this.#stop.signal.aborted) return;
-    this.#sweep = clock.timer(SWEEP_MS, () => {
-      sweepRetained({
-        storage,
-        index: this.#index,
-        deleted: this.#deleted,
-        sources: this.#reached.keys(),
-        copyTo: (source) => this.#copies.get(this.#homeOf(source)),
-        settled: async () => {
-          await this.#copied(() => true);
-          return ![...this.#copies.values()].some(({ isFailing }) => isFailing);
-        },
-      })
-        .catch((err: unknown) => {
-          if (!this.#stop.signal.aborted)
-            logger.warn({ err }, 'cannot clean up deleted retained messages; retrying later');
-        })
-        .finally(() => this.#scheduleSweep());
+  /** Never rejects. */
+  #sweep(): Promise<void> {
+    const { logger, storage } = this.#options;
+    return sweepRetained({
+      storage,
+      index: this.#index,
+      deleted: this.#deleted,
+      sources: this.#reached.keys(),
+      copyTo: (source) => this.#copies.get(this.#homeOf(source)),
+      settled: async () => {
+        await this.#copied(() => true);
+        return ![...this.#copies.values()].some(({ isFailing }) => isFailing);
+      },
+    }).catch((err: unknown) => {
+      if (!this.#stop.signal.aborted) logger.warn({ err }, 'cannot clean up deleted retained messages; retrying later');
     });
   }
 
