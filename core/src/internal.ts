@@ -7,5 +7,6 @@ export { settlesWithin } from './async/timeout.ts';
 export { CHANGE_OPERATIONS, wouldAllow } from './authorization.ts';
 export { errorMessage } from './error-message.ts';
 export { scopedMeta } from './guard/scoped-meta.ts';
+export { HeadRow } from './meta/head-row.ts';
 export { rowsOf } from './meta/rows-of.ts';
 export { holdAnnotations, holdOn } from './topics/hold.ts';

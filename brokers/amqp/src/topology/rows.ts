@@ -1,6 +1,6 @@
 import {
   type BrokerContext,
-  FollowedRows,
+  type FollowedRows,
   META_LIMITS,
   type Meta,
   type MetaGuard,
@@ -9,6 +9,7 @@ import {
   StorageError,
 } from '@robustmq/core';
 import type { Entry } from './entries.ts';
+import { HeadRow, settlesWithin } from '@robustmq/core/internal';
 
 export interface Change {
   /** Keys of rows that must still be as this node knows them: at the same revision, or absent. */
@@ -42,22 +43,19 @@ type World = Pick<BrokerContext, 'clock' | 'random' | 'logger'>;
 export class TopologyRows {
   readonly #world: World;
   readonly #meta: RetryingMeta;
-  readonly #waiting = new Set<{ readonly revision: number; readonly resolve: () => void }>();
+  readonly #head: HeadRow;
   #rows: FollowedRows<Row> | undefined;
-  #reached = 0;
-  /** The head read in flight, and the next one, shared by callers that arrived after the first was sent. */
-  #reading: Promise<void> | undefined;
-  #nextReading: Promise<void> | undefined;
 
   constructor(meta: Meta, world: World) {
     this.#world = world;
     this.#meta = new RetryingMeta(meta, world.clock);
+    const read = () => this.#withTimeout(this.#meta.get(HEAD));
+    this.#head = new HeadRow({ key: HEAD, clock: world.clock, timeoutMs: TIMEOUT_MS, read });
   }
 
   async follow(meta: Meta, took: (key: string, entry: Entry | undefined) => void): Promise<void> {
     const { clock, random, logger } = this.#world;
-    let head = 0;
-    this.#rows = await FollowedRows.open({
+    this.#rows = await this.#head.follow({
       meta,
       prefix: '',
       codec,
@@ -65,18 +63,13 @@ export class TopologyRows {
       random,
       logger,
       took: (key, known) => {
-        if (known?.row.kind === 'head') head = known.revision;
-        else took(key, known?.row);
-      },
-      changed: () => {
-        this.#reached = head;
-        for (const waiter of this.#waiting) if (waiter.revision <= head) waiter.resolve();
+        if (known?.row.kind !== 'head') took(key, known?.row);
       },
     });
   }
 
   get reached(): number {
-    return this.#reached;
+    return this.#head.revision;
   }
 
   get(key: string): Entry | undefined {
@@ -86,7 +79,7 @@ export class TopologyRows {
 
   /** True if a listing in progress has delivered this row, but possibly not yet the rows it refers to. */
   isAhead(key: string): boolean {
-    return (this.#rows?.revisionOf(key) ?? 0) > this.#reached;
+    return (this.#rows?.revisionOf(key) ?? 0) > this.#head.revision;
   }
 
   *entries(): IterableIterator<[string, Entry]> {
@@ -107,44 +100,26 @@ export class TopologyRows {
   }
 
   /** Resolves when this node knows everything that was committed before the call. */
-  catchUp(): Promise<void> {
-    if (this.#reading === undefined) {
-      this.#reading = this.#withTimeout(this.#meta.get(HEAD))
-        .then((head) => this.reach(head?.revision ?? 0))
-        .finally(() => (this.#reading = undefined));
-      return this.#reading;
-    }
-    const again = (): Promise<void> => {
-      this.#nextReading = undefined;
-      return this.catchUp();
-    };
-    this.#nextReading ??= this.#reading.then(again, again);
-    return this.#nextReading;
+  async catchUp(): Promise<void> {
+    if (!(await this.#head.catchUp()) && !this.#head.isClosed) throw timedOut();
   }
 
   async reach(revision: number): Promise<void> {
-    if (revision <= this.#reached) return;
-    const waiter = { revision, resolve: () => {} };
-    this.#waiting.add(waiter);
-    try {
-      await this.#withTimeout(new Promise<void>((resolve) => (waiter.resolve = resolve)));
-    } finally {
-      this.#waiting.delete(waiter);
-    }
+    if (!(await this.#head.reach(revision)) && !this.#head.isClosed) throw timedOut();
   }
 
   async close(): Promise<void> {
     this.#meta.close();
     await this.#rows?.close();
-    for (const waiter of this.#waiting) waiter.resolve();
+    this.#head.close();
   }
 
-  #withTimeout<T>(work: Promise<T>): Promise<T> {
-    return new Promise((resolve, reject) => {
-      const timer = this.#world.clock.timer(TIMEOUT_MS, () =>
-        reject(new StorageError('META_UNAVAILABLE', 'the metadata of the cluster does not answer')),
-      );
-      work.then(resolve, reject).finally(() => timer.cancel());
-    });
+  async #withTimeout<T>(work: Promise<T>): Promise<T> {
+    if (!(await settlesWithin(this.#world.clock, TIMEOUT_MS, work))) throw timedOut();
+    return work;
   }
+}
+
+function timedOut(): StorageError {
+  return new StorageError('META_UNAVAILABLE', 'the metadata of the cluster does not answer');
 }

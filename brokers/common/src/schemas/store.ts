@@ -3,19 +3,10 @@
  * is guarded by the head and rewrites it, so the changes of all nodes are totally ordered and each is based on all
  * earlier ones.
  */
-import {
-  type Clock,
-  countWhile,
-  FollowedRows,
-  type Logger,
-  type Meta,
-  type Random,
-  rowCodec,
-  StorageError,
-  sleep,
-} from '@robustmq/core';
+import { type Clock, countWhile, type FollowedRows, type Logger, type Meta, type Random, rowCodec, StorageError } from '@robustmq/core';
 import { digestOf } from '../access/rows.ts';
 import type { StoredSchema, Subject, SubjectSettings } from './schema.ts';
+import { HeadRow } from '@robustmq/core/internal';
 
 export interface StoreOptions {
   readonly meta: Meta;
@@ -45,7 +36,7 @@ type Row = { readonly head: Head } | { readonly schema: StoredSchema } | { reado
 const PREFIX = 'schema/';
 /** Sorts first: a listing has no row that is older than the head it saw. */
 const HEAD = 'head';
-const CATCH_UP = { pauseMs: 5, tries: 2000 };
+const CATCH_UP_TIMEOUT_MS = 10_000;
 
 const codec = rowCodec<Row>('Y', 1, (json) => {
   if (!('head' in json || 'schema' in json || 'subject' in json)) throw new Error('a field is missing');
@@ -54,7 +45,7 @@ const codec = rowCodec<Row>('Y', 1, (json) => {
 
 export class SchemaStore {
   readonly #options: StoreOptions;
-  readonly #closing = new AbortController();
+  readonly #headRow: HeadRow;
   readonly #byKey = new Map<string, Row>();
   readonly #schemas = new Map<number, StoredSchema>();
   readonly #byGuid = new Map<string, StoredSchema>();
@@ -65,29 +56,22 @@ export class SchemaStore {
   #names: string[] | undefined;
   #rows: FollowedRows<Row> | undefined;
   #head: Head = { lastId: 0 };
-  #headRevision = 0;
-  #revision = 0;
   #bytes = 0;
-  #catchingUp: Promise<unknown> = Promise.resolve();
-  #nextCatchUp: Promise<void> | undefined;
 
   private constructor(options: StoreOptions) {
+    const { meta, clock } = options;
     this.#options = options;
+    const read = () => meta.get(PREFIX + HEAD);
+    this.#headRow = new HeadRow({ key: HEAD, clock, timeoutMs: CATCH_UP_TIMEOUT_MS, read });
   }
 
   static async open(options: StoreOptions): Promise<SchemaStore> {
     const store = new SchemaStore(options);
-    store.#rows = await FollowedRows.open({
+    store.#rows = await store.#headRow.follow({
       ...options,
       prefix: PREFIX,
       codec,
-      took: (key, known) => {
-        store.#index(key, known?.row);
-        if (key === HEAD) store.#headRevision = known?.revision ?? 0;
-      },
-      changed: () => {
-        store.#revision = store.#headRevision;
-      },
+      took: (key, known) => store.#index(key, known?.row),
     });
     store.#names = [...store.#subjects.keys()].sort();
     return store;
@@ -95,7 +79,7 @@ export class SchemaStore {
 
   /** The revision of the latest commit that is fully in memory, along with all earlier ones. */
   get revision(): number {
-    return this.#revision;
+    return this.#headRow.revision;
   }
 
   get head(): Head {
@@ -144,15 +128,11 @@ export class SchemaStore {
    * to Meta.
    * @throws META_UNAVAILABLE
    */
-  catchUp(): Promise<void> {
-    // a request already in flight may have been sent too early for this caller
-    this.#nextCatchUp ??= this.#catchingUp.then(() => {
-      this.#nextCatchUp = undefined;
-      const catchingUp = this.#waitForHead();
-      this.#catchingUp = catchingUp.catch(() => {});
-      return catchingUp;
-    });
-    return this.#nextCatchUp;
+  async catchUp(): Promise<void> {
+    if (!(await this.#headRow.catchUp()))
+      throw new StorageError('META_UNAVAILABLE', 'this node has not caught up with the latest schema changes', {
+        outcome: 'none',
+      });
   }
 
   /** @returns false if something was committed after `revision`, on which the change was based */
@@ -173,29 +153,16 @@ export class SchemaStore {
     });
     if (!result.ok) return false;
     // the watch may already have delivered this commit and later ones
-    if (this.#revision < result.revision) {
+    if (this.#headRow.revision < result.revision) {
       for (const [key, row] of rows) this.#rows?.take(key, row, result.revision);
-      this.#revision = result.revision;
+      this.#headRow.applied(result.revision);
     }
     return true;
   }
 
   async close(): Promise<void> {
-    this.#closing.abort();
+    this.#headRow.close();
     await this.#rows?.close();
-  }
-
-  async #waitForHead(): Promise<void> {
-    const { meta, clock } = this.#options;
-    const { signal } = this.#closing;
-    const { revision = 0 } = (await meta.get(PREFIX + HEAD)) ?? {};
-    for (let tries = 0; this.#revision < revision; tries++) {
-      if (tries === CATCH_UP.tries || signal.aborted)
-        throw new StorageError('META_UNAVAILABLE', 'this node has not caught up with the latest schema changes', {
-          outcome: 'none',
-        });
-      await sleep({ clock, signal }, CATCH_UP.pauseMs);
-    }
   }
 
   #index(key: string, row: Row | undefined): void {
