@@ -1,24 +1,11 @@
-import {
-  type Clock,
-  type Counter,
-  isStorageError,
-  type Logger,
-  Pace,
-  type RecordToWrite,
-  type Shard,
-  type StorageAdapter,
-  sleep,
-} from '@robustmq/core';
+import { type Counter, Pace, type RecordToWrite, type Shard, type StorageAdapter, sleep } from '@robustmq/core';
 import { type About, type KeyIndex, nameIn } from '../../log/key-index.ts';
 import { ShardOutage } from '../../state/retried.ts';
-import type { TopicMapping } from '../mapping/mapping.ts';
-import { type FoundMessage, retainedIn } from './retained-in.ts';
-import { type KeyedRecord, messageRecord, reachedRecord, type SourceId, sourceText } from './retained-records.ts';
+import { type FoundMessage } from './retained-in.ts';
+import { type KeyedRecord, messageRecord, reachedRecord, sourceText } from './retained-records.ts';
 import { maxRecordBytes, smallBatches } from './small-batches.ts';
-import { offsetAfterTrim } from '../../log/read-shard.ts';
+import { RetainedSource, type RetainedSourceOptions } from './retained-source.ts';
 
-/** Size of one read from a source. */
-const READ_BYTES = 262_144;
 /** Limit of one append. A single message may be larger. */
 const APPEND_BYTES = 1024 * 1024;
 /** Reserved for the rest of an append that holds a message of the maximum size. */
@@ -34,43 +21,17 @@ const MAX_WAIT_MS = 60_000;
 /** Retry delay for an unreadable source. */
 const FAILING_WAIT_MS = 1000;
 const RETRY_MS = 200;
-/** Topic annotation: since when its retained messages are copied, in ms since 1970. */
-export const RETAINED_SINCE = 'mqtt.retained.since';
-/** Allowance for clock skew: a message's timestamp comes from the node that received it. */
-const MAX_CLOCK_SKEW_MS = 86_400_000;
 
-export interface RetainedCopyOptions {
+export interface RetainedCopyOptions extends RetainedSourceOptions {
   readonly storage: StorageAdapter;
-  readonly mapping: TopicMapping;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  /** How far a source has been copied, according to the part of this shard's log that `index` has read. */
-  reached(source: SourceId): number | undefined;
   /** When true, new names are refused. */
   isFull(): boolean;
   readonly refused: Counter;
 }
 
-interface Source {
-  readonly id: SourceId;
-  readonly shard: Shard;
-  /** Everything below this offset has been copied. -1 if not known yet. */
-  position: number;
-  /** The position stored in the log. */
-  noted: number;
-  /** The source is unreadable. */
-  isFailing: boolean;
-  readonly absence: ShardOutage;
-}
-
-interface Found {
-  readonly messages: readonly FoundMessage[];
-  readonly next: number;
-}
-
 /** A caller waiting for these sources to be copied up to where they ended at the time of the call. */
 interface Waiting {
-  readonly until: readonly { readonly source: Source; readonly offset: number }[];
+  readonly until: readonly { readonly source: RetainedSource; readonly offset: number }[];
   readonly resolve: () => void;
 }
 
@@ -78,7 +39,7 @@ interface Waiting {
 interface Draft {
   /** The latest record of each key. */
   readonly records: Map<string, RecordToWrite>;
-  readonly reached: Map<Source, number>;
+  readonly reached: Map<RetainedSource, number>;
   bytes: number;
 }
 
@@ -102,7 +63,7 @@ export class RetainedCopy {
   readonly shard: Shard;
   readonly #options: RetainedCopyOptions;
   readonly #index: KeyIndex;
-  readonly #sources = new Map<string, Source>();
+  readonly #sources = new Map<string, RetainedSource>();
   readonly #pace: Pace;
   readonly #stop = new AbortController();
   /** Aborted to end a pause. */
@@ -130,16 +91,9 @@ export class RetainedCopy {
 
   /** Adds a shard to copy from. */
   add(shard: Shard): void {
-    const id = { topicId: shard.topic.id, shard: shard.index };
-    if (this.#sources.has(sourceText(id))) return;
-    this.#sources.set(sourceText(id), {
-      id,
-      shard,
-      position: -1,
-      noted: -1,
-      isFailing: false,
-      absence: new ShardOutage(this.#options.clock),
-    });
+    const key = sourceText({ topicId: shard.topic.id, shard: shard.index });
+    if (this.#sources.has(key)) return;
+    this.#sources.set(key, new RetainedSource(shard, this.#options, this.#pace, this.#stop.signal));
     this.#wake();
   }
 
@@ -168,11 +122,11 @@ export class RetainedCopy {
    */
   async waitUntilCopied(topicId: string): Promise<void> {
     const sources = [...this.#sources.values()].filter(
-      ({ id, isFailing, absence }) => id.topicId === topicId && (!isFailing || absence.isShort),
+      ({ id, isFailing, outage }) => id.topicId === topicId && (!isFailing || outage.isShort),
     );
     const ends = await new Pace(this.#options.clock).map(sources, async (source) => ({
       source,
-      offset: await this.#endOf(source),
+      offset: await source.end(),
     }));
     const until = ends.filter(isAhead);
     if (until.length === 0 || this.#isStalled) return;
@@ -180,21 +134,6 @@ export class RetainedCopy {
       this.#waiting.push({ until, resolve });
       this.#wake();
     });
-  }
-
-  /** Returns 0 if the end is unknown. */
-  async #endOf(source: Source): Promise<number> {
-    for (;;)
-      try {
-        const { lastStable } = await source.shard.offsets();
-        if (source.absence.isShort) source.isFailing = false; // the shard is available again
-        return lastStable;
-      } catch (error) {
-        // the copy loop will get the same error and report it
-        source.absence.note(error);
-        if (!source.absence.isShort || this.#stop.signal.aborted) return 0;
-        await sleep(this.#options, RETRY_MS);
-      }
   }
 
   /** Copying has stopped, or is failing and not expected to resume shortly. */
@@ -296,9 +235,10 @@ export class RetainedCopy {
   }
 
   /** Copies one read from the source. */
-  async #copy(source: Source, draft: Draft): Promise<void> {
-    const found = await this.#read(source);
+  async #copy(source: RetainedSource, draft: Draft): Promise<void> {
+    const found = await source.read();
     if (found === undefined) return;
+    if (found.hasMore) this.#isBehind = true;
     for (const message of found.messages) {
       await this.#pace.step();
       draft.reached.set(source, message.offset);
@@ -316,50 +256,11 @@ export class RetainedCopy {
     draft.bytes += bytes;
   }
 
-  /** Returns `undefined` if there is nothing new or the source is unreadable. */
-  async #read(source: Source): Promise<Found | undefined> {
-    const { shard } = source;
-    try {
-      const found = await this.#readNext(source);
-      source.isFailing = false;
-      source.absence.note(undefined);
-      return found;
-    } catch (err) {
-      this.#stop.signal.throwIfAborted();
-      const next = offsetAfterTrim(err);
-      if (next !== undefined) return { messages: [], next };
-      if (!source.isFailing && !isStorageError(err, 'TOPIC_UNKNOWN'))
-        this.#options.logger.warn(
-          { topic: shard.topic.name, shard: shard.index, err },
-          'cannot read the shard; its retained messages are stale until it is readable again',
-        );
-      source.isFailing = true;
-      source.absence.note(err);
-      return undefined;
-    }
-  }
-
-  async #readNext(source: Source): Promise<Found | undefined> {
-    const { shard } = source;
-    const { committed, lastStable } = await shard.offsets();
-    if (source.position < 0)
-      source.position = source.noted = this.#options.reached(source.id) ?? (await firstOffset(shard)) ?? lastStable;
-    const { position } = source;
-    if (lastStable <= position && shard.unavailable !== undefined) throw shard.unavailable;
-    // the engine lost its last records, so these offsets will be reused
-    if (committed < position) return { messages: [], next: committed };
-    if (lastStable <= position) return undefined;
-    const read = await shard.read(position, { maxBytes: READ_BYTES, isolation: 'stable', signal: this.#stop.signal });
-    if (read.next < lastStable) this.#isBehind = true;
-    const messages = await retainedIn(read, position, shard.topic, { ...this.#options, pace: this.#pace });
-    return { messages, next: read.next };
-  }
-
   #isRefused({ message: { topic } }: FoundMessage): boolean {
     return this.#options.isFull() && this.#index.sourcesOf(nameIn(Buffer.from(topic))).length === 0;
   }
 
-  #recordOf({ id }: Source, found: FoundMessage): KeyedRecord {
+  #recordOf({ id }: RetainedSource, found: FoundMessage): KeyedRecord {
     const record = messageRecord(id, found);
     const limit = this.shard.topic.settings.maxMessageBytes - SPARE_BYTES;
     if (maxRecordBytes(record) <= limit) return record;
@@ -410,14 +311,6 @@ export class RetainedCopy {
   }
 }
 
-/**
- * The earliest offset that may have been published since the topic was enrolled, or `undefined` if there is none yet.
- */
-async function firstOffset(shard: Shard): Promise<number | undefined> {
-  const since = Number(shard.topic.annotations?.[RETAINED_SINCE] ?? 0);
-  return (await shard.offsetForTimestamp(Math.max(0, since - MAX_CLOCK_SKEW_MS)))?.offset;
-}
-
-function isAhead({ source, offset }: { readonly source: Source; readonly offset: number }): boolean {
-  return source.position < offset && (!source.isFailing || source.absence.isShort);
+function isAhead({ source, offset }: { readonly source: RetainedSource; readonly offset: number }): boolean {
+  return source.position < offset && (!source.isFailing || source.outage.isShort);
 }

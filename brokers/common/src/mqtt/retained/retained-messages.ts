@@ -7,7 +7,7 @@ import type { TopicMapping } from '../mapping/mapping.ts';
 import { type Message, secondsLeft, withExpiry } from '../message/message.ts';
 import { toRecord } from '../message/record.ts';
 import { RemoteCopies, type WantedCopies } from './remote-copies.ts';
-import { RETAINED_SINCE, RetainedCopy } from './retained-copy.ts';
+import { RetainedCopy } from './retained-copy.ts';
 import {
   parseRetainedKey,
   type RetainedMessage,
@@ -20,6 +20,7 @@ import { sweepRetained } from './retained-sweep.ts';
 import { waitForTopic } from '../../topics/wait-for-topic.ts';
 import { followTopics } from '../../topics/follow-topics.ts';
 import { Loop } from '@robustmq/core/internal';
+import { RETAINED_SINCE } from './retained-source.ts';
 
 /** Marks a topic whose retained messages are copied. Other topics are never scanned for them. */
 const ANNOTATION = 'mqtt.retained';
