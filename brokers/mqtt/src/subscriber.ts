@@ -11,6 +11,7 @@ import {
   type Subscription,
 } from '@robustmq/broker-common';
 import { Pace, type Shard, type Subscriptions } from '@robustmq/core';
+import { Condition } from '@robustmq/core/internal';
 import { REASON } from './codec/reason-codes.ts';
 import { subscribeReason } from './reasons.ts';
 import type { MqttServices } from './services.ts';
@@ -26,7 +27,6 @@ import { resend } from './session/send-again.ts';
 import type { Session } from './session/session.ts';
 import { groupName, sharedParts, writtenFilter } from './session/shared-filter.ts';
 import { SysTopics } from './sys-topics.ts';
-import { Condition } from '@robustmq/core/internal';
 
 interface SharedSubscription {
   /** The name of its group: the name in `$share/name/filter`, plus its record filter if it has one. */

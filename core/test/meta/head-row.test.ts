@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { HeadRow } from '../../src/meta/head-row.ts';
 import { rowCodec } from '../../src/meta/row.ts';
+import { silentLogger } from '../../src/system.ts';
 import { MemoryMeta, SeededRandom, VirtualClock } from '../../src/testing.ts';
-import { silentLogger } from '../../src/world.ts';
 
 const TIMEOUT_MS = 1000;
 const codec = rowCodec<object>('t', 1, (json) => json);

@@ -6,6 +6,7 @@ import {
   TurnBudget,
 } from '@robustmq/broker-common';
 import { type BrokerContext, isStorageError, type Principal, RobustError, StorageError } from '@robustmq/core';
+import { errorMessage } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import { MAX_HEADERS } from '../limits.ts';
 import { type Message, NO_FIELDS } from '../model/message.ts';
@@ -18,7 +19,6 @@ import type { Topology } from '../topology/topology.ts';
 import { isShortString } from '../v10/field-values.ts';
 import { encodeTable } from '../v091/codec/field-table.ts';
 import { toAmqp } from './convert.ts';
-import { errorMessage } from '@robustmq/core/internal';
 
 /** Bytes reserved in a content header frame for all properties except the headers. */
 const PROPERTY_BYTES = 1024;

@@ -3,6 +3,7 @@
  * consumers.
  */
 import { isStorageError, type RecordToWrite, RobustError, StorageError, sleep, type Topic } from '@robustmq/core';
+import { Backoff } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { Consumer, PublishSink, QueueCounts, Subscription } from '../model/port.ts';
@@ -21,7 +22,6 @@ import { consumerTimeoutIn, refusesWhenFull } from './rules.ts';
 import { ServedQueue } from './served.ts';
 import { Stream } from './stream.ts';
 import { topicNameOf } from './topics.ts';
-import { Backoff } from '@robustmq/core/internal';
 
 /** How long a call waits for a queue that is moving between nodes. */
 const CALL_TIMEOUT_MS = 30_000;

@@ -4,6 +4,7 @@
  */
 import { DEFAULT_MAX_DELIVERIES, deadLetterTopicOf } from '@robustmq/broker-common';
 import { Pace, type Shard, sleep, type Topic } from '@robustmq/core';
+import { Backoff } from '@robustmq/core/internal';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import type { Backing, QueueServices, QueueSpec } from './backing.ts';
@@ -17,7 +18,6 @@ import { ProgressWriter } from './progress-writer.ts';
 import type { Item } from './ready-list.ts';
 import { NEVER } from './rules.ts';
 import { initProgress, progressOf } from './topics.ts';
-import { Backoff } from '@robustmq/core/internal';
 
 /** Per-queue limits on the count and memory of messages that are delivered but not finished. */
 const MAX_UNFINISHED = 100_000;

@@ -1,4 +1,5 @@
 import { sizeOf } from '@robustmq/broker-common';
+import { waitForTopic } from '@robustmq/broker-common/internal';
 import { isStorageError, type RecordHeader, type RecordToWrite, type Shard, type Topic } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
@@ -7,7 +8,6 @@ import { toRecord } from '../record/record.ts';
 import type { QueueServices, QueueSpec } from './backing.ts';
 import { Fifo } from './fifo.ts';
 import { shardFor, topicNameOf } from './topics.ts';
-import { waitForTopic } from '@robustmq/broker-common/internal';
 
 /** A node may learn of a queue before it learns of its topic. */
 const TOPIC_WAIT = { timeoutMs: 5000, pollIntervalMs: 20 };

@@ -3,8 +3,15 @@
  * topic. Writes run one at a time and lag behind deliveries, so messages acknowledged just before a crash are delivered
  * again.
  */
-import { type DispatchedQueue, type Forwarded, mistakeIn, type QueueAdvance, type Steps } from '@robustmq/broker-common';
+import {
+  type DispatchedQueue,
+  type Forwarded,
+  mistakeIn,
+  type QueueAdvance,
+  type Steps,
+} from '@robustmq/broker-common';
 import { StorageError, sleep, type Timer } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import type { DeadLetterTarget } from '../model/stored-queue.ts';
 import { toRecord } from '../record/record.ts';
 import type { QueueServices, QueueSpec } from './backing.ts';
@@ -18,7 +25,6 @@ import { rulesOf } from './rules.ts';
 import { TargetCapacity } from './target-capacity.ts';
 import { isMadeFor, moveHold } from './topic-claim.ts';
 import { progressOf, shardFor, topicNameOf } from './topics.ts';
-import { settlesWithin } from '@robustmq/core/internal';
 
 /** The pause between two writes of a busy queue. */
 const PAUSE_MS = 20;

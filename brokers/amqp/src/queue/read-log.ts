@@ -1,6 +1,6 @@
 import { batchesIn, openBatch } from '@robustmq/broker-common';
-import { type RecordCursor, type Shard } from '@robustmq/core';
 import { readSkippingTrimmed } from '@robustmq/broker-common/internal';
+import type { RecordCursor, Shard } from '@robustmq/core';
 
 /**
  * Does one read starting at `from` and passes each record to `visit` until it returns false. A range removed by

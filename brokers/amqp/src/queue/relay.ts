@@ -1,5 +1,6 @@
 /** One session with a queue that another node serves. See relay-protocol.ts. */
 import { decodeValue, encodeValue } from '@robustmq/broker-common';
+import { settlesWithin } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { Consumer, Delivery, PublishSink, QueueCounts, Subscription } from '../model/port.ts';
@@ -19,7 +20,6 @@ import {
   type RelayResponse,
   takeBatch,
 } from './relay-protocol.ts';
-import { settlesWithin } from '@robustmq/core/internal';
 
 /** Maximum deliveries in flight to one consumer. */
 const MAX_CREDIT = 256;

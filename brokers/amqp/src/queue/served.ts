@@ -1,4 +1,5 @@
-import { type Steps } from '@robustmq/broker-common';
+import type { Steps } from '@robustmq/broker-common';
+import { settlesWithin } from '@robustmq/core/internal';
 import type { Message } from '../model/message.ts';
 import type { PublishSink, QueueCounts } from '../model/port.ts';
 import type { Backing, QueueServices, QueueSpec } from './backing.ts';
@@ -7,7 +8,6 @@ import { deadLetterOf } from './death.ts';
 import { QueueDispatcher, type QueueServer } from './dispatcher.ts';
 import { ITEM_BYTES } from './ready-list.ts';
 import { refusesWhenFull } from './rules.ts';
-import { settlesWithin } from '@robustmq/core/internal';
 
 /** Bytes of messages that may wait for admission before publishers are paused. */
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;

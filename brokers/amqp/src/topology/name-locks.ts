@@ -1,7 +1,7 @@
 import { type BrokerContext, sleep } from '@robustmq/core';
+import { Backoff } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { Peers } from './peers.ts';
-import { Backoff } from '@robustmq/core/internal';
 
 const TIMEOUT_MS = 30_000;
 const MAX_PAUSE_MS = 200;

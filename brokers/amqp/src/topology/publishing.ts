@@ -1,5 +1,6 @@
 import { hasSchema, type Steps, TurnBudget } from '@robustmq/broker-common';
 import { isStorageError, SchemaMismatch } from '@robustmq/core';
+import { Condition } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import { MAX_CC_KEYS, MAX_HEADERS, STEPS_PER_YIELD } from '../limits.ts';
 import { type Message, sizeInMemory } from '../model/message.ts';
@@ -12,7 +13,6 @@ import { type DirectReplies, isReplyQueue, REPLY_TO } from './direct-replies.ts'
 import { integerOf, textOf } from './fields.ts';
 import { asAmqpError, named, notFound } from './refusals.ts';
 import { type Destinations, KEY_HEADERS, route } from './route.ts';
-import { Condition } from '@robustmq/core/internal';
 
 type Outcome = Parameters<PublishSink['published']>[1];
 

@@ -1,6 +1,7 @@
 /** Clients and their users match on these texts, so they are RabbitMQ's. */
-import { AmqpError } from '../errors.ts';
+
 import { errorMessage } from '@robustmq/core/internal';
+import { AmqpError } from '../errors.ts';
 
 export type Kind = 'exchange' | 'queue';
 

@@ -8,8 +8,8 @@ import {
   rowCodec,
   StorageError,
 } from '@robustmq/core';
-import type { Entry } from './entries.ts';
 import { HeadRow, settlesWithin } from '@robustmq/core/internal';
+import type { Entry } from './entries.ts';
 
 export interface Change {
   /** Keys of rows that must still be as this node knows them: at the same revision, or absent. */

@@ -1,5 +1,6 @@
 import type { StoredPrincipal } from '@robustmq/broker-common';
 import { type BrokerContext, type Meta, Pace, RobustError } from '@robustmq/core';
+import { Loop } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { FieldTable } from '../model/message.ts';
 import type { ExchangeDeclaration, QueueDeclaration } from '../model/port.ts';
@@ -32,7 +33,6 @@ import type { AddMqtt } from './publishing.ts';
 import { hostGone, inUse } from './refusals.ts';
 import { type Change, HEAD, MAX_DELETES_PER_COMMIT, TopologyRows } from './rows.ts';
 import { SharedCommits } from './shared-commits.ts';
-import { Loop } from '@robustmq/core/internal';
 
 /** Limit on virtual hosts, exchanges, queues and bindings together. Each node keeps all of them in memory. */
 const MAX_ENTRIES = 1_000_000;

@@ -1,8 +1,8 @@
+import { Condition } from '@robustmq/core/internal';
 import { AmqpError, REPLY } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import type { Channel } from './channel.ts';
-import { Condition } from '@robustmq/core/internal';
 
 /** Tracks a channel's in-flight publishes, and sends their returns and confirms. */
 export class Publishes implements PublishSink {

@@ -1,4 +1,6 @@
 /** A link on which a client receives: a consumer whose prefetch is its link credit. */
+
+import { sleep } from '@robustmq/core';
 import type { FieldValue } from '../model/message.ts';
 import type { Consumer, Delivery, Queue, Subscription } from '../model/port.ts';
 import { ConditionError } from './condition.ts';
@@ -8,7 +10,6 @@ import type { Session } from './session.ts';
 import { Terminus } from './terminus.ts';
 import { CODE, composite, entriesOf, type Fields, type Typed, types } from './values.ts';
 import { writeMessage } from './write-message.ts';
-import { sleep } from '@robustmq/core';
 
 const STREAM_OFFSET = 'rabbitmq:stream-offset-spec';
 /**

@@ -15,6 +15,7 @@ import { notCoordinator } from '../state/errors.ts';
 import { deliverAnswer, type Reply } from '../state/reply.ts';
 import { retried } from '../state/retried.ts';
 import { decodeValue, encodeValue } from '../state/values.ts';
+import { followTopics } from '../topics/follow-topics.ts';
 import { Arrivals } from './arrivals.ts';
 import type { DelayedMessagesOptions } from './delayed-messages.ts';
 import { DueMessageLoader } from './due-message-loader.ts';
@@ -30,7 +31,6 @@ import {
   type Page,
 } from './later-machine.ts';
 import type { ShardPort } from './shard-port.ts';
-import { followTopics } from '../topics/follow-topics.ts';
 
 const SERVICE = 'later';
 /** How long a request waits for a shard that is loading or moving between nodes. */

@@ -1,7 +1,7 @@
 import { type Clock, checkShape, nextOffset, Pace, type Shard, type StoredRecord } from '@robustmq/core';
 import { retried } from '../state/retried.ts';
-import { openBatch, recordOf } from './records-in.ts';
 import { readSkippingTrimmed } from './read-shard.ts';
+import { openBatch, recordOf } from './records-in.ts';
 
 /** Size of one read where the wanted records are dense. */
 const READ_BYTES = 65_536;

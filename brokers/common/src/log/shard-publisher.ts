@@ -11,9 +11,9 @@ import {
   StorageError,
   sleep,
 } from '@robustmq/core';
+import { Condition } from '@robustmq/core/internal';
 import { smallBatches } from '../mqtt/retained/small-batches.ts';
 import type { PublishSink } from './publisher.ts';
-import { Condition } from '@robustmq/core/internal';
 
 export interface PendingRecord {
   readonly record: RecordToWrite;

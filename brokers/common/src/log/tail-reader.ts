@@ -8,10 +8,10 @@ import {
   type StoredRecord,
   sleep,
 } from '@robustmq/core';
-import { ShardOutage } from '../state/retried.ts';
-import { RecordReader, sliceEnd } from './records-in.ts';
 import { settlesWithin } from '@robustmq/core/internal';
+import { ShardOutage } from '../state/retried.ts';
 import { offsetAfterTrim } from './read-shard.ts';
+import { RecordReader, sliceEnd } from './records-in.ts';
 
 /** Where to begin: at what is committed now, or at a known offset. */
 export type TailStart = 'end' | number;
@@ -118,7 +118,8 @@ export class TailReader {
     if (stable !== undefined) await stable;
     if (transactionMs === 0 || lastStable === this.#stalledAt) return;
     const all = this.#reached(committed);
-    if (all !== undefined && !(await settlesWithin(this.#options.clock, transactionMs, all))) this.#stalledAt = this.#position;
+    if (all !== undefined && !(await settlesWithin(this.#options.clock, transactionMs, all)))
+      this.#stalledAt = this.#position;
   }
 
   /** Returns `undefined` if there is nothing to wait for. */

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Clock, Counter, Listener, Logger, Metrics } from '@robustmq/core';
+import { errorMessage } from '@robustmq/core/internal';
 import { ClientLog, LogLimit } from './client-log.ts';
 import { type Address, addressOf, endpointOf, peerOf } from './endpoint.ts';
 import { HandshakeScheduler } from './handshake-scheduler.ts';
@@ -9,7 +10,6 @@ import { readProxyHeader } from './proxy-header.ts';
 import { TcpListener } from './tcp-listener.ts';
 import { needsCertificate, readTlsFiles, watchTlsFiles } from './tls-files.ts';
 import { certifiedName, TlsHandshake } from './tls-handshake.ts';
-import { errorMessage } from '@robustmq/core/internal';
 
 /** The total timeout for the PROXY header, TLS and HTTP upgrade that precede the broker's protocol. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;

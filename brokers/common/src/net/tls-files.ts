@@ -3,8 +3,8 @@ import { type BigIntStats, readFileSync, statSync } from 'node:fs';
 import { createSecureContext, type SecureContextOptions, type TlsOptions } from 'node:tls';
 import { type Clock, type Listener, type Logger, RobustError, type Timer } from '@robustmq/core';
 import type { TlsValues } from '@robustmq/core/config';
-import { expiryWarnings } from './certificate-expiry.ts';
 import { errorMessage } from '@robustmq/core/internal';
+import { expiryWarnings } from './certificate-expiry.ts';
 
 /** Slow polling is enough, because certificates are renewed weeks before they expire. */
 const POLL_INTERVAL_MS = 10_000;
@@ -39,7 +39,10 @@ export function readTlsFiles(settings: TlsValues, setting: string): SecureContex
     if (!new X509Certificate(context.cert ?? '').checkPrivateKey(createPrivateKey(context.key ?? '')))
       throw new Error('the key does not match the certificate');
   } catch (cause) {
-    throw invalid(`${setting}: ${settings.certificate} and ${settings.key} cannot be used: ${errorMessage(cause)}`, cause);
+    throw invalid(
+      `${setting}: ${settings.certificate} and ${settings.key} cannot be used: ${errorMessage(cause)}`,
+      cause,
+    );
   }
   return context;
 }

@@ -9,6 +9,7 @@ import {
   type Timer,
   type Topic,
 } from '@robustmq/core';
+import { Loop } from '@robustmq/core/internal';
 import { type HostOptions, StateHost } from '../state/state-host.ts';
 import {
   type Ask,
@@ -38,7 +39,6 @@ import {
   type QueueSettings,
 } from './settings.ts';
 import type { DeadReason } from './window.ts';
-import { Loop } from '@robustmq/core/internal';
 
 /** How often a node checks whether another node has started to use queues. */
 const POLL_INTERVAL_MS = 1000;
@@ -89,8 +89,9 @@ export class Queues {
   constructor(options: QueuesOptions) {
     const { metrics, clock, logger } = options;
     this.#options = options;
-    const round = (): Promise<void> =>
-      this.tidy().catch((err: unknown) => logger.debug({ err }, 'cannot clean up queues now'));
+    const round = async (): Promise<void> => {
+      await this.tidy().catch((err: unknown) => logger.debug({ err }, 'cannot clean up queues now'));
+    };
     this.#cleanup = new Loop({ name: 'queue-cleanup', intervalMs: CLEANUP_INTERVAL_MS, clock, logger, round });
     this.deadLetters = new DeadLetters({ ...options, ask: this.#ask });
     const machine = queueMachine({

@@ -2,7 +2,19 @@
  * How a consumer receives messages: the machine says where to read, this node reads there, and the machine assigns
  * those of the messages that are still available.
  */
-import { type Clock, type Counter, deletionTime, expiresAt, nextOffset, Pace, type Shard, type StorageAdapter, type StoredRecord, sleep } from '@robustmq/core';
+import {
+  type Clock,
+  type Counter,
+  deletionTime,
+  expiresAt,
+  nextOffset,
+  Pace,
+  type Shard,
+  type StorageAdapter,
+  type StoredRecord,
+  sleep,
+} from '@robustmq/core';
+import { readSkippingTrimmed, type SkippingRead } from '../log/read-shard.ts';
 import { batchesIn, openBatch, recordOf } from '../log/records-in.ts';
 import { sizeOf } from '../state/target.ts';
 import { murmur2 } from '../topics/partitioner.ts';
@@ -10,7 +22,6 @@ import type { Ask, Outlook } from './commands.ts';
 import type { Source } from './records.ts';
 import { DEFAULT_MAX_DELIVERIES, type QueueSettings } from './settings.ts';
 import { type Stretch, WINDOW_SIZE } from './window.ts';
-import { readSkippingTrimmed, type SkippingRead } from '../log/read-shard.ts';
 
 /**
  * How often a waiting consumer checks whether messages held by others were released. New messages wake it immediately.
@@ -133,7 +144,10 @@ async function takeFrom(
   budget: DecodeBudget,
   pace: Pace,
 ): Promise<Received | undefined> {
-  const read = await readSkippingTrimmed(shard, from, { maxBytes: Math.min(maxBytes, max * BYTES_PER_MESSAGE, MAX_READ_BYTES), isolation: 'stable' });
+  const read = await readSkippingTrimmed(shard, from, {
+    maxBytes: Math.min(maxBytes, max * BYTES_PER_MESSAGE, MAX_READ_BYTES),
+    isolation: 'stable',
+  });
   if (read.next <= from) return undefined;
   const { found, to } = await decode(read, from, budget, pace);
   const now = deletionTime(clock);

@@ -1,4 +1,5 @@
 import { RobustError, type SchemaClient, StorageError, sleep } from '@robustmq/core';
+import { Backoff } from '@robustmq/core/internal';
 import { Turns } from '../access/turns.ts';
 import { Candidate } from './candidate.ts';
 import { SchemaCatalog, type Scope, versionsIn } from './catalog.ts';
@@ -18,7 +19,6 @@ import {
 import { type Change, MAX_REMOVED_PER_COMMIT, SchemaStore, type StoreOptions } from './store.ts';
 import { JobFailed } from './supervised-worker.ts';
 import { clientKey, SchemaThread } from './thread.ts';
-import { Backoff } from '@robustmq/core/internal';
 
 type SettingsChange = { readonly [Name in keyof SubjectSettings]?: SubjectSettings[Name] | undefined };
 

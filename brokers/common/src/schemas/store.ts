@@ -3,10 +3,19 @@
  * is guarded by the head and rewrites it, so the changes of all nodes are totally ordered and each is based on all
  * earlier ones.
  */
-import { type Clock, countWhile, type FollowedRows, type Logger, type Meta, type Random, rowCodec, StorageError } from '@robustmq/core';
+import {
+  type Clock,
+  countWhile,
+  type FollowedRows,
+  type Logger,
+  type Meta,
+  type Random,
+  rowCodec,
+  StorageError,
+} from '@robustmq/core';
+import { HeadRow } from '@robustmq/core/internal';
 import { digestOf } from '../access/rows.ts';
 import type { StoredSchema, Subject, SubjectSettings } from './schema.ts';
-import { HeadRow } from '@robustmq/core/internal';
 
 export interface StoreOptions {
   readonly meta: Meta;

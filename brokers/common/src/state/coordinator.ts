@@ -10,11 +10,11 @@ import {
   type Timer,
   type Topic,
 } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import { shardOf } from '../topics/partitioner.ts';
 import { notCoordinator } from './errors.ts';
 import type { Machine } from './machine.ts';
 import { ShardMachine, type ShardMachineOptions } from './shard-machine.ts';
-import { settlesWithin } from '@robustmq/core/internal';
 
 /** The longest timer delay. Node fires a timer of more than 24.8 days immediately. */
 const MAX_SLEEP_MS = 3_600_000;

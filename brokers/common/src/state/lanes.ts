@@ -7,11 +7,11 @@
  * commands must be idempotent.
  */
 import { type Clock, isStorageError, type Logger, type Nodes, type Random, StorageError } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import { askOwner } from './ask-owner.ts';
 import type { Coordinator } from './coordinator.ts';
 import { type Asked, Lane, type Outcome, runAll } from './lane.ts';
 import { decodeValue, encodeValue } from './values.ts';
-import { settlesWithin } from '@robustmq/core/internal';
 
 /** How long commands wait for state to load before they are resent. */
 const LOAD_TIMEOUT_MS = 10_000;

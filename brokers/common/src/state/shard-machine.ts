@@ -16,13 +16,13 @@ import {
   type StorageAdapter,
   StorageError,
 } from '@robustmq/core';
+import { Backoff, Condition, settlesWithin } from '@robustmq/core/internal';
 import { stillLoading, whereOf } from './errors.ts';
 import { load } from './load.ts';
 import type { Machine, Publication, StateRecord, Step } from './machine.ts';
 import { bytesOf, StepQueue } from './step-queue.ts';
 import { type TargetNote, withNotes } from './target-notes.ts';
 import { TransactionalPublisher } from './transactional-publisher.ts';
-import { settlesWithin, Backoff, Condition } from '@robustmq/core/internal';
 
 const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 10_000;

@@ -21,12 +21,12 @@ import {
   StorageError,
   sleep,
 } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import { whereOf } from './errors.ts';
 import type { Publication, Publish, StateRecord } from './machine.ts';
 import { retried, ShardBackoff } from './retried.ts';
 import { endNoted, mistakeIn, sizeOf, Target } from './target.ts';
 import { noteDeletion, noteRecord, type TargetNote } from './target-notes.ts';
-import { settlesWithin } from '@robustmq/core/internal';
 
 /** Maximum steps per transaction. Their records go into one atomic append. */
 const MAX_STEPS_PER_TRANSACTION = 50;

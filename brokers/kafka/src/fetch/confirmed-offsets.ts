@@ -1,6 +1,6 @@
 import { type Shard, type ShardOffsets, StorageError } from '@robustmq/core';
-import type { RequestContext } from '../api/api.ts';
 import { settlesWithin } from '@robustmq/core/internal';
+import type { RequestContext } from '../api/api.ts';
 
 /** Longer than a Meta election. Each request waits for this timeout at most once. */
 const CONFIRM_TIMEOUT_MS = 5000;
@@ -17,7 +17,8 @@ export function confirmedOffsets({ services: { clock } }: RequestContext): Offse
   return async (shard) => {
     const offsets = await shard.offsets();
     const confirmed = shard.confirm?.();
-    if (confirmed === undefined || (await settlesWithin(clock, isCutOff ? 0 : CONFIRM_TIMEOUT_MS, confirmed))) return offsets;
+    if (confirmed === undefined || (await settlesWithin(clock, isCutOff ? 0 : CONFIRM_TIMEOUT_MS, confirmed)))
+      return offsets;
     isCutOff = true;
     throw new StorageError('NOT_OWNER', 'this node cannot find out whether it still owns the shard');
   };

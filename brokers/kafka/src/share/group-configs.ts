@@ -6,6 +6,7 @@ import {
   type QueueChanges,
   type QueueSettings,
 } from '@robustmq/broker-common';
+import { errorMessage } from '@robustmq/core/internal';
 import { CONFIG_TYPES } from '../admin/config-value.ts';
 import { type ConfigChange, type ShownConfig, SOURCES } from '../admin/topic-configs.ts';
 import type { RequestContext } from '../api/api.ts';
@@ -13,7 +14,6 @@ import { reportChange } from '../api/changes.ts';
 import { isFailure } from '../api/partition.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { withQueue } from './queue-for.ts';
-import { errorMessage } from '@robustmq/core/internal';
 
 /** Kafka's DYNAMIC_GROUP_CONFIG. */
 const SET_ON_GROUP = 8;

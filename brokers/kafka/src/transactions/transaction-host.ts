@@ -1,5 +1,6 @@
 import { type HostOptions, retried, StateHost } from '@robustmq/broker-common';
 import { type Counter, Pace, StorageError } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import type { ErrorName } from '../error-codes.ts';
 import type { GroupCommand } from '../groups/group-machine.ts';
 import type { EndOffsetsCommand } from '../groups/pending-offsets.ts';
@@ -13,7 +14,6 @@ import {
   transactionMachine,
   type VerifyCommand,
 } from './transaction-machine.ts';
-import { settlesWithin } from '@robustmq/core/internal';
 
 /** How long a response waits for the transaction's markers to be written. */
 const END_TIMEOUT_MS = 2000;

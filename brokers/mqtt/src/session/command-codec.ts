@@ -1,7 +1,8 @@
 /** Serializes session commands for another node. */
+
+import { waitForTopic } from '@robustmq/broker-common/internal';
 import { type Clock, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
 import type { ClientCommand, ReceiveCommand } from './commands.ts';
-import { waitForTopic } from '@robustmq/broker-common/internal';
 
 /** A node may receive messages for a topic before it learns of the topic. */
 const TOPIC_WAIT = { timeoutMs: 2000, pollIntervalMs: 10 };

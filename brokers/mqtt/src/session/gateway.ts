@@ -13,6 +13,7 @@ import {
   type StorageAdapter,
   StorageError,
 } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import { bytesOfCommand, packCommand, unpackCommand } from './command-codec.ts';
 import type { ClientCommand, ConnectAnswer, LiveGatewaysCommand } from './commands.ts';
 import { connectionOf, newGateway, nodeOf } from './connection-id.ts';
@@ -25,7 +26,6 @@ import {
   type SessionChannel,
   type TakenOver,
 } from './session-channel.ts';
-import { settlesWithin } from '@robustmq/core/internal';
 
 /** How long a client waits for its session to have an owner. */
 const CONNECT_TIMEOUT_MS = 20_000;

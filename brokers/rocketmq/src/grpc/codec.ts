@@ -1,8 +1,9 @@
 /** Encodes and decodes the messages of `messages.ts`, with types derived from that table. */
+
+import { errorMessage } from '@robustmq/core/internal';
 import protobuf from 'protobufjs';
 import { MESSAGES } from './messages.ts';
 import { Refused } from './status.ts';
-import { errorMessage } from '@robustmq/core/internal';
 
 /**
  * A field takes two bytes on the wire but a hundred in memory. This limit allows 1,024 messages with 50 properties
@@ -89,10 +90,7 @@ export function timeOf(ms: number): Written<'Duration'> {
 
 function refusalOf(name: Name, error: unknown): Refused {
   if (error instanceof Refused) return error;
-  return new Refused(
-    'BAD_REQUEST',
-    `the request is not a valid ${name}: ${errorMessage(error)}`,
-  );
+  return new Refused('BAD_REQUEST', `the request is not a valid ${name}: ${errorMessage(error)}`);
 }
 
 class CountingReader extends protobuf.BufferReader {

@@ -4,8 +4,8 @@ import type { TailReader } from '../../log/tail-reader.ts';
 import { retried } from '../../state/retried.ts';
 import { secondsLeft, withExpiry } from '../message/message.ts';
 import { fromRecord } from '../message/record.ts';
-import { RecentReads } from './recent-reads.ts';
 import type { FeedRecord, LiveFeedOptions } from './live-feed.ts';
+import { RecentReads } from './recent-reads.ts';
 
 /** How long to wait for a shard that another node is taking over. */
 const RECORD_TIMEOUT_MS = 15_000;

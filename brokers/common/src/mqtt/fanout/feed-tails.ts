@@ -1,8 +1,8 @@
-import { type Shard, type StoredRecord, type Topic, type TopicEvent } from '@robustmq/core';
+import type { Shard, StoredRecord, Topic, TopicEvent } from '@robustmq/core';
 import { TailReader, type TailStart } from '../../log/tail-reader.ts';
 import { hasWildcard } from '../mapping/names.ts';
-import { NameIndex, NameIndexes } from './name-index.ts';
 import type { FeedRecord, LiveFeedOptions } from './live-feed.ts';
+import { NameIndex, NameIndexes } from './name-index.ts';
 
 interface FilterUse {
   count: number;

@@ -1,4 +1,5 @@
 import { type Clock, type StorageAdapter, StorageError, type Timer } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import {
   type LeaveRequest,
   packPlace,
@@ -9,7 +10,6 @@ import {
   unpackPlaces,
 } from './group-requests.ts';
 import type { GroupMember, Place, SharedDelivery, SharedGroup, SharedGroups } from './shared-groups.ts';
-import { settlesWithin } from '@robustmq/core/internal';
 
 /** How long a member's poll waits for a message. */
 const LONG_POLL_MS = 5000;

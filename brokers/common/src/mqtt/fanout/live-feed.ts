@@ -1,17 +1,27 @@
-import { type Clock, type Counter, type Logger, type Metrics, Pace, type Shard, type StorageAdapter, type StoredRecord, sleep } from '@robustmq/core';
+import {
+  type Clock,
+  type Counter,
+  type Logger,
+  type Metrics,
+  Pace,
+  type Shard,
+  type StorageAdapter,
+  type StoredRecord,
+  sleep,
+} from '@robustmq/core';
 import type { Filterable } from '../../filter/record-filter.ts';
+import { offsetAfterTrim } from '../../log/read-shard.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
+import { followTopics } from '../../topics/follow-topics.ts';
 import type { TopicMapping } from '../mapping/mapping.ts';
 import { SubscriptionTrie } from '../mapping/trie.ts';
-import { type Message } from '../message/message.ts';
-import type { Inbox } from './inbox.ts';
-import { SharedScan } from './shared-scan.ts';
-import { Match, NO_FIELDS, type Subscription, wants } from './subscription.ts';
-import { followTopics } from '../../topics/follow-topics.ts';
-import { offsetAfterTrim } from '../../log/read-shard.ts';
+import type { Message } from '../message/message.ts';
 import { FeedReader } from './feed-reader.ts';
 import { FeedTails } from './feed-tails.ts';
+import type { Inbox } from './inbox.ts';
 import { type LastMatch, MatchCache } from './match-cache.ts';
+import { SharedScan } from './shared-scan.ts';
+import { Match, NO_FIELDS, type Subscription, wants } from './subscription.ts';
 
 export interface LiveFeedOptions {
   readonly protocol: string;

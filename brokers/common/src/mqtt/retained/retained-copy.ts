@@ -1,10 +1,10 @@
 import { type Counter, Pace, type RecordToWrite, type Shard, type StorageAdapter, sleep } from '@robustmq/core';
 import { type About, type KeyIndex, nameIn } from '../../log/key-index.ts';
 import { ShardOutage } from '../../state/retried.ts';
-import { type FoundMessage } from './retained-in.ts';
+import type { FoundMessage } from './retained-in.ts';
 import { type KeyedRecord, messageRecord, reachedRecord, sourceText } from './retained-records.ts';
-import { maxRecordBytes, smallBatches } from './small-batches.ts';
 import { RetainedSource, type RetainedSourceOptions } from './retained-source.ts';
+import { maxRecordBytes, smallBatches } from './small-batches.ts';
 
 /** Limit of one append. A single message may be larger. */
 const APPEND_BYTES = 1024 * 1024;

@@ -1,8 +1,27 @@
-import { type Clock, type Counter, deletionTime, isStorageError, type Logger, type Metrics, type Nodes, Pace, type Shard, type StorageAdapter, StorageError, type StoredRecord, sleep, type Topic, type TopicEvent } from '@robustmq/core';
+import {
+  type Clock,
+  type Counter,
+  deletionTime,
+  isStorageError,
+  type Logger,
+  type Metrics,
+  type Nodes,
+  Pace,
+  type Shard,
+  type StorageAdapter,
+  StorageError,
+  type StoredRecord,
+  sleep,
+  type Topic,
+  type TopicEvent,
+} from '@robustmq/core';
+import { Loop } from '@robustmq/core/internal';
 import type { Filterable } from '../../filter/record-filter.ts';
 import { type About, KeyIndex, nameIn } from '../../log/key-index.ts';
 import { recordsAt } from '../../log/records-at.ts';
+import { followTopics } from '../../topics/follow-topics.ts';
 import { shardOf } from '../../topics/partitioner.ts';
+import { waitForTopic } from '../../topics/wait-for-topic.ts';
 import type { TopicMapping } from '../mapping/mapping.ts';
 import { type Message, secondsLeft, withExpiry } from '../message/message.ts';
 import { toRecord } from '../message/record.ts';
@@ -16,11 +35,8 @@ import {
   type SourceId,
   sourceText,
 } from './retained-records.ts';
-import { sweepRetained } from './retained-sweep.ts';
-import { waitForTopic } from '../../topics/wait-for-topic.ts';
-import { followTopics } from '../../topics/follow-topics.ts';
-import { Loop } from '@robustmq/core/internal';
 import { RETAINED_SINCE } from './retained-source.ts';
+import { sweepRetained } from './retained-sweep.ts';
 
 /** Marks a topic whose retained messages are copied. Other topics are never scanned for them. */
 const ANNOTATION = 'mqtt.retained';
@@ -111,7 +127,13 @@ export class RetainedMessages {
     for (const known of storage.topics()) this.#changed(known);
     void followTopics(this.#options, { signal: this.#stop.signal, retryMs: RETRY_MS }, (event) => this.#onTopic(event));
     const { clock, logger } = this.#options;
-    this.#sweeps = new Loop({ name: 'retained-sweep', intervalMs: SWEEP_MS, clock, logger, round: () => this.#sweep() });
+    this.#sweeps = new Loop({
+      name: 'retained-sweep',
+      intervalMs: SWEEP_MS,
+      clock,
+      logger,
+      round: () => this.#sweep(),
+    });
     this.#sweeps.start();
   }
 

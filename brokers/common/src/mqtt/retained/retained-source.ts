@@ -1,9 +1,9 @@
 import { type Clock, isStorageError, type Logger, type Pace, type Shard, sleep } from '@robustmq/core';
+import { offsetAfterTrim } from '../../log/read-shard.ts';
 import { ShardOutage } from '../../state/retried.ts';
 import type { TopicMapping } from '../mapping/mapping.ts';
 import { type FoundMessage, retainedIn } from './retained-in.ts';
-import { type SourceId } from './retained-records.ts';
-import { offsetAfterTrim } from '../../log/read-shard.ts';
+import type { SourceId } from './retained-records.ts';
 
 /** Size of one read from a source. */
 const READ_BYTES = 262_144;
