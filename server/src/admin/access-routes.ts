@@ -13,83 +13,140 @@ import {
   type VerdictJson,
 } from './access-json.ts';
 import { allow } from './allow.ts';
+import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
-import type { AdminContext } from './server.ts';
+import { documented } from './openapi.ts';
 import { checkBody } from './topic-routes.ts';
 
 type ByName = { Params: { name: string } };
 
 /** Routes for users, access rules and quotas. */
 export function accessRoutes(app: FastifyInstance, { access }: AdminContext): void {
-  app.get(USERS, async (request): Promise<{ users: readonly UserJson[] }> => {
-    allow(request, 'alter');
-    const users = [...access.users()].map(({ name, role, scram }) => ({
-      name,
-      role,
-      hasPassword: Object.keys(scram).length > 0,
-    }));
-    return { users: users.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
-  });
+  app.get(
+    USERS,
+    documented({ summary: 'Users and their roles', responses: { 200: 'the users' } }),
+    async (request): Promise<{ users: readonly UserJson[] }> => {
+      allow(request, 'alter');
+      const users = [...access.users()].map(({ name, role, scram }) => ({
+        name,
+        role,
+        hasPassword: Object.keys(scram).length > 0,
+      }));
+      return { users: users.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
+    },
+  );
 
-  app.put<ByName>(`${USERS}/:name`, async (request, reply) => {
-    const { name } = request.params;
-    const change = checkBody<UserChange>(request.body, SET_USER);
-    // any user may change their own password
-    const isOwnPassword = request.client?.name === name && change.role === undefined && access.hasUser(name);
-    allow(request, isOwnPassword ? 'connect' : 'alter');
-    await access.setUser(name, change);
-    return reply.code(204).send();
-  });
+  app.put<ByName>(
+    `${USERS}/:name`,
+    documented({
+      summary: 'Creates a user, or changes its role or password',
+      body: SET_USER,
+      responses: { 204: 'done', 400: 'error', 409: 'error' },
+    }),
+    async (request, reply) => {
+      const { name } = request.params;
+      const change = checkBody<UserChange>(request.body, SET_USER);
+      // any user may change their own password
+      const isOwnPassword = request.client?.name === name && change.role === undefined && access.hasUser(name);
+      allow(request, isOwnPassword ? 'connect' : 'alter');
+      await access.setUser(name, change);
+      return reply.code(204).send();
+    },
+  );
 
-  app.delete<ByName>(`${USERS}/:name`, async (request, reply) => {
-    allow(request, 'alter');
-    if (await access.deleteUser(request.params.name)) return reply.code(204).send();
-    throw userUnknown(request.params.name);
-  });
+  app.delete<ByName>(
+    `${USERS}/:name`,
+    documented({ summary: 'Deletes a user and its access rules', responses: { 204: 'deleted', 404: 'error' } }),
+    async (request, reply) => {
+      allow(request, 'alter');
+      if (await access.deleteUser(request.params.name)) return reply.code(204).send();
+      throw userUnknown(request.params.name);
+    },
+  );
 
-  app.get(RULES, async (request): Promise<{ rules: readonly RuleJson[] }> => {
-    allow(request, 'alter');
-    return {
-      rules: [
-        ...access.fixedRules.map((rule): RuleJson => ({ ...rule, from: 'settings' })),
-        ...[...access.storedRules()].map((rule): RuleJson => ({ ...rule, from: 'cluster' })),
-      ],
-    };
-  });
+  app.get(
+    RULES,
+    documented({ summary: 'Access rules', responses: { 200: 'the rules' } }),
+    async (request): Promise<{ rules: readonly RuleJson[] }> => {
+      allow(request, 'alter');
+      return {
+        rules: [
+          ...access.fixedRules.map((rule): RuleJson => ({ ...rule, from: 'settings' })),
+          ...[...access.storedRules()].map((rule): RuleJson => ({ ...rule, from: 'cluster' })),
+        ],
+      };
+    },
+  );
 
-  app.post(RULES, async (request, reply) => {
-    const rules = rulesIn(request.body);
-    allow(request, 'alter');
-    // all operations of the request are added, or none
-    for (const rule of rules) checkRule(rule);
-    for (const rule of rules) await access.addRule(rule);
-    return reply.code(204).send();
-  });
+  app.post(
+    RULES,
+    documented({
+      summary: 'Adds a rule for each of its operations',
+      body: RULE_SCHEMA,
+      responses: { 204: 'added', 400: 'error' },
+    }),
+    async (request, reply) => {
+      const rules = rulesIn(request.body);
+      allow(request, 'alter');
+      // all operations of the request are added, or none
+      for (const rule of rules) checkRule(rule);
+      for (const rule of rules) await access.addRule(rule);
+      return reply.code(204).send();
+    },
+  );
 
-  app.delete(RULES, async (request): Promise<{ deleted: number }> => {
-    const rules = rulesIn(request.body);
-    allow(request, 'alter');
-    let deleted = 0;
-    for (const rule of rules) if (await access.deleteRule(rule)) deleted++;
-    return { deleted };
-  });
+  app.delete(
+    RULES,
+    documented({
+      summary: 'Deletes rules; specify them as they were added',
+      body: RULE_SCHEMA,
+      responses: { 200: 'the number of rules deleted', 400: 'error' },
+    }),
+    async (request): Promise<{ deleted: number }> => {
+      const rules = rulesIn(request.body);
+      allow(request, 'alter');
+      let deleted = 0;
+      for (const rule of rules) if (await access.deleteRule(rule)) deleted++;
+      return { deleted };
+    },
+  );
 
-  app.get(QUOTAS, async (request): Promise<{ quotas: readonly Quota[] }> => {
-    allow(request, 'alter');
-    return { quotas: [...access.quotas()] };
-  });
+  app.get(
+    QUOTAS,
+    documented({ summary: 'User and client quotas, per second and per node', responses: { 200: 'the quotas' } }),
+    async (request): Promise<{ quotas: readonly Quota[] }> => {
+      allow(request, 'alter');
+      return { quotas: [...access.quotas()] };
+    },
+  );
 
-  app.put(QUOTAS, async (request, reply) => {
-    const quota = checkBody<Quota>(request.body, SET_QUOTA);
-    allow(request, 'alter');
-    await access.setQuota(quota);
-    return reply.code(204).send();
-  });
+  app.put(
+    QUOTAS,
+    documented({
+      summary: 'Sets the quota for these names, or deletes it if no limit is given',
+      body: SET_QUOTA,
+      responses: { 204: 'done', 400: 'error' },
+    }),
+    async (request, reply) => {
+      const quota = checkBody<Quota>(request.body, SET_QUOTA);
+      allow(request, 'alter');
+      await access.setQuota(quota);
+      return reply.code(204).send();
+    },
+  );
 
-  app.get<{ Querystring: Readonly<Record<string, string>> }>(`${RULES}/explain`, async (request) => {
-    allow(request, 'alter');
-    return explain(access, request.query);
-  });
+  app.get<{ Querystring: Readonly<Record<string, string>> }>(
+    `${RULES}/explain`,
+    documented({
+      summary: 'Whether a user may do something, and which rule decides',
+      query: ['user', 'operation', 'resource', 'name', 'host', 'clientId'],
+      responses: { 200: 'the decision', 400: 'error' },
+    }),
+    async (request) => {
+      allow(request, 'alter');
+      return explain(access, request.query);
+    },
+  );
 }
 
 function rulesIn(body: unknown): Rule[] {

@@ -1,8 +1,9 @@
 import type { ArchiveStatus } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow } from './allow.ts';
+import type { AdminContext } from './context.ts';
 import { withAbsentOwners } from './node-reports.ts';
-import type { AdminContext } from './server.ts';
+import { documented } from './openapi.ts';
 import { findTopic } from './topic-routes.ts';
 
 export const ARCHIVE: string = '/api/v1/archive';
@@ -14,20 +15,28 @@ export interface ArchiveJson extends ArchiveStatus {
 
 /** Reports segments that are waiting to be archived, in transfer, failed, or archived. */
 export function archiveRoutes(app: FastifyInstance, context: AdminContext): void {
-  app.get<{ Querystring: { topic?: string } }>(ARCHIVE, async (request): Promise<ArchiveJson> => {
-    const { topic } = request.query;
-    allow(request, 'describe', topic);
-    const gathered = await context.reports.all('archive', topic);
-    const storage = context.storage();
-    const topics = topic === undefined ? storage.topics() : [findTopic(context, topic)];
-    const { answers, ...silent } = withAbsentOwners(gathered, storage, topics);
-    // the node that writes an instance's manifests has the latest one
-    const manifests = answers.flatMap(({ answer }) => answer.manifests).sort((a, b) => a.number - b.number);
-    return {
-      shards: answers.flatMap(({ answer }) => answer.shards),
-      shardsNotOpen: answers.reduce((sum, { answer }) => sum + answer.shardsNotOpen, 0),
-      manifests: [...new Map(manifests.map((manifest) => [manifest.instance, manifest])).values()],
-      ...silent,
-    };
-  });
+  app.get<{ Querystring: { topic?: string } }>(
+    ARCHIVE,
+    documented({
+      summary: 'Segments that are waiting to be archived, in transfer, failed, or archived',
+      query: ['topic'],
+      responses: { 200: 'status per shard, and the manifests', 404: 'error' },
+    }),
+    async (request): Promise<ArchiveJson> => {
+      const { topic } = request.query;
+      allow(request, 'describe', topic);
+      const gathered = await context.reports.all('archive', topic);
+      const storage = context.storage();
+      const topics = topic === undefined ? storage.topics() : [findTopic(context, topic)];
+      const { answers, ...silent } = withAbsentOwners(gathered, storage, topics);
+      // the node that writes an instance's manifests has the latest one
+      const manifests = answers.flatMap(({ answer }) => answer.manifests).sort((a, b) => a.number - b.number);
+      return {
+        shards: answers.flatMap(({ answer }) => answer.shards),
+        shardsNotOpen: answers.reduce((sum, { answer }) => sum + answer.shardsNotOpen, 0),
+        manifests: [...new Map(manifests.map((manifest) => [manifest.instance, manifest])).values()],
+        ...silent,
+      };
+    },
+  );
 }

@@ -8,9 +8,6 @@ declare module 'fastify' {
   }
 }
 
-/** Route options that opt out of auditing. */
-export const UNAUDITED = { config: { isUnaudited: true } } as const;
-
 /** Writes an audit line for each request that has changed something. A new route is audited unless it opts out. */
 export function auditChanges(app: FastifyInstance): void {
   // not onResponse, which is skipped when the client has hung up

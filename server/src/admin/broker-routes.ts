@@ -1,9 +1,9 @@
 import type { HttpRoute } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
-import { UNAUDITED } from './audit-changes.ts';
 import { tooManyValues } from './bodies.ts';
+import type { AdminContext } from './context.ts';
 import { invalidRequest, notFound } from './errors.ts';
-import type { AdminContext } from './server.ts';
+import { jsonContent, pathParameters } from './openapi.ts';
 
 /** Large enough for a broker's definitions with 100,000 bindings. */
 const BODY_LIMIT = 16 * 1024 * 1024;
@@ -20,7 +20,7 @@ export function brokerRoutes(parent: FastifyInstance, { brokerRoutes: routes }: 
     app.addContentTypeParser('*', { parseAs: 'string' }, (_, text, done) => done(null, text));
     app.all<{ Querystring: Record<string, string> }>(
       '/api/*',
-      { bodyLimit: BODY_LIMIT, ...UNAUDITED },
+      { bodyLimit: BODY_LIMIT, config: { isUnaudited: true } },
       async (request, reply) => {
         const { client: principal, query } = request;
         const parts = (request.url.split('?')[0] ?? '').replace(/\/$/, '').split('/');
@@ -45,14 +45,12 @@ export function brokerRoutes(parent: FastifyInstance, { brokerRoutes: routes }: 
 export function brokerPaths(routes: readonly HttpRoute[]): object {
   const paths: Record<string, object> = {};
   for (const { method, path, summary } of routes) {
-    const names = [...path.matchAll(/\{(\w+)\}/g)].map(([, name]) => name);
-    const content = { 'application/json': { schema: { type: 'object' } } };
     paths[path] = {
-      parameters: names.map((name) => ({ name, in: 'path', required: true, schema: { type: 'string' } })),
+      parameters: pathParameters(path),
       ...paths[path],
       [method.toLowerCase()]: {
         summary,
-        ...((method === 'PUT' || method === 'POST') && { requestBody: { content } }),
+        ...((method === 'PUT' || method === 'POST') && { requestBody: { content: jsonContent({ type: 'object' }) } }),
         responses: { '2XX': { description: 'done' }, default: { description: 'error' } },
       },
     };

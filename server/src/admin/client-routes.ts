@@ -1,8 +1,9 @@
 import type { ConnectedClient, SessionInfo } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow } from './allow.ts';
+import type { AdminContext } from './context.ts';
+import { documented } from './openapi.ts';
 import { parseLimit } from './query.ts';
-import type { AdminContext } from './server.ts';
 
 export const CLIENTS: string = '/api/v1/clients';
 export const SESSIONS: string = '/api/v1/sessions';
@@ -30,27 +31,50 @@ type ListRequest = { Querystring: { limit?: string; user?: string; search?: stri
 
 /** Lists connected clients and persistent sessions across all nodes of the cluster. */
 export function clientRoutes(app: FastifyInstance, { reports }: AdminContext): void {
-  app.get<ListRequest>(CLIENTS, async (request): Promise<ClientsJson> => {
-    allow(request, 'describe');
-    const { limit = '1000', user, search = '' } = request.query;
-    const most = parseLimit(limit, MAX_CLIENTS);
-    const { answers, ...silent } = await reports.all('clients', { most: most + 1, user, search });
-    const all = answers.flatMap(({ answer, ...node }) => answer.map((client) => ({ ...client, ...node })));
-    return { clients: all.slice(0, most), more: all.length > most, ...silent };
-  });
+  app.get<ListRequest>(
+    CLIENTS,
+    documented({
+      summary: 'Clients connected to any node of the cluster',
+      query: ['limit', 'user', 'search'],
+      responses: { 200: 'the clients' },
+    }),
+    async (request): Promise<ClientsJson> => {
+      allow(request, 'describe');
+      const { limit = '1000', user, search = '' } = request.query;
+      const most = parseLimit(limit, MAX_CLIENTS);
+      const { answers, ...silent } = await reports.all('clients', { most: most + 1, user, search });
+      const all = answers.flatMap(({ answer, ...node }) => answer.map((client) => ({ ...client, ...node })));
+      return { clients: all.slice(0, most), more: all.length > most, ...silent };
+    },
+  );
 
-  app.delete<{ Params: { id: string } }>(`${CLIENTS}/:id`, async (request): Promise<{ disconnected: number }> => {
-    allow(request, 'alter');
-    const { answers } = await reports.all('disconnect', request.params.id);
-    return { disconnected: answers.reduce((sum, { answer }) => sum + answer, 0) };
-  });
+  app.delete<{ Params: { id: string } }>(
+    `${CLIENTS}/:id`,
+    documented({
+      summary: 'Closes all connections of a client id',
+      responses: { 200: 'the number of connections closed' },
+    }),
+    async (request): Promise<{ disconnected: number }> => {
+      allow(request, 'alter');
+      const { answers } = await reports.all('disconnect', request.params.id);
+      return { disconnected: answers.reduce((sum, { answer }) => sum + answer, 0) };
+    },
+  );
 
-  app.get<ListRequest>(SESSIONS, async (request): Promise<SessionsJson> => {
-    allow(request, 'describe');
-    const { limit = '100', search = '' } = request.query;
-    const most = parseLimit(limit, MAX_SESSIONS);
-    const { answers, ...silent } = await reports.all('sessions', { most: most + 1, search });
-    const all = answers.flatMap(({ answer }) => answer);
-    return { sessions: all.slice(0, most), more: all.length > most, ...silent };
-  });
+  app.get<ListRequest>(
+    SESSIONS,
+    documented({
+      summary: 'Persistent MQTT sessions and their subscriptions',
+      query: { search: 'Substring of the client id', limit: '1 to 1,000; 100 by default' },
+      responses: { 200: 'the sessions' },
+    }),
+    async (request): Promise<SessionsJson> => {
+      allow(request, 'describe');
+      const { limit = '100', search = '' } = request.query;
+      const most = parseLimit(limit, MAX_SESSIONS);
+      const { answers, ...silent } = await reports.all('sessions', { most: most + 1, search });
+      const all = answers.flatMap(({ answer }) => answer);
+      return { sessions: all.slice(0, most), more: all.length > most, ...silent };
+    },
+  );
 }

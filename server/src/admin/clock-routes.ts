@@ -1,6 +1,7 @@
 import type { FastifyInstance } from 'fastify';
 import { allow } from './allow.ts';
-import type { AdminContext } from './server.ts';
+import type { AdminContext } from './context.ts';
+import { documented } from './openapi.ts';
 
 export const CLOCK: string = '/api/v1/clock';
 
@@ -13,16 +14,27 @@ export interface ClockJson {
 }
 
 export function clockRoutes(app: FastifyInstance, context: AdminContext): void {
-  app.get(CLOCK, async (request) => {
-    allow(request, 'describe');
-    return shown(context);
-  });
+  app.get(
+    CLOCK,
+    documented({ summary: 'The time used to delete old data', responses: { 200: 'the time' } }),
+    async (request) => {
+      allow(request, 'describe');
+      return shown(context);
+    },
+  );
 
-  app.post(`${CLOCK}/accept`, async (request) => {
-    allow(request, 'alter');
-    await context.deletion.accept();
-    return shown(context);
-  });
+  app.post(
+    `${CLOCK}/accept`,
+    documented({
+      summary: "Confirms that the machine's time is correct after a large jump forward",
+      responses: { 200: 'the time' },
+    }),
+    async (request) => {
+      allow(request, 'alter');
+      await context.deletion.accept();
+      return shown(context);
+    },
+  );
 }
 
 function shown(context: AdminContext): ClockJson {

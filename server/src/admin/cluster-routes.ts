@@ -2,8 +2,9 @@ import { type ClusterOperator, type ClusterStatus, type JsonSchema, RobustError,
 import type { MemberStatus } from '@robustmq/meta';
 import type { FastifyInstance } from 'fastify';
 import { allow } from './allow.ts';
+import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
-import type { AdminContext } from './server.ts';
+import { documented } from './openapi.ts';
 import { checkBody, findTopic } from './topic-routes.ts';
 
 export const CLUSTER: string = '/api/v1/cluster';
@@ -16,13 +17,13 @@ export interface ClusterJson extends ClusterStatus {
 }
 
 /** Request body schemas, used for validation and in the OpenAPI document. */
-export const DRAIN_NODE: JsonSchema = {
+const DRAIN_NODE: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   properties: { force: { type: 'boolean' }, decommission: { type: 'boolean' } },
 };
 
-export const REMOVE_NODE: JsonSchema = {
+const REMOVE_NODE: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   required: ['machineIsOff'],
@@ -30,7 +31,7 @@ export const REMOVE_NODE: JsonSchema = {
   properties: { machineIsOff: { type: 'boolean', enum: [true] }, acceptDataLoss: { type: 'boolean' } },
 };
 
-export const MOVE_SHARD: JsonSchema = {
+const MOVE_SHARD: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   required: ['topic', 'shard', 'to'],
@@ -41,13 +42,13 @@ export const MOVE_SHARD: JsonSchema = {
   },
 };
 
-export const APPLY_RULES: JsonSchema = {
+const APPLY_RULES: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   properties: { acceptDataLoss: { type: 'boolean' } },
 };
 
-export const LEAD_META: JsonSchema = {
+const LEAD_META: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   properties: { to: { type: 'integer', minimum: 1 } },
@@ -65,87 +66,150 @@ export function clusterRoutes(app: FastifyInstance, context: AdminContext): void
     });
   };
 
-  app.get(CLUSTER, async (request): Promise<ClusterJson> => {
-    allow(request, 'describe');
-    const cluster = operator();
-    const { leader, members, silentMs } = (await context.member()?.status()) ?? {};
-    const status = await cluster.status({ withoutMeta: leader === 0 });
-    return {
-      asked: context.status().nodeId,
-      ...status,
-      ...(leader !== undefined && members && silentMs !== undefined && { meta: { leader, members, silentMs } }),
-    };
-  });
+  app.get(
+    CLUSTER,
+    documented({
+      summary: 'Cluster status: nodes, leaders, shards waiting for a node, and data stored on only one node',
+      responses: { 200: 'the cluster', 400: 'error' },
+    }),
+    async (request): Promise<ClusterJson> => {
+      allow(request, 'describe');
+      const cluster = operator();
+      const { leader, members, silentMs } = (await context.member()?.status()) ?? {};
+      const status = await cluster.status({ withoutMeta: leader === 0 });
+      return {
+        asked: context.status().nodeId,
+        ...status,
+        ...(leader !== undefined && members && silentMs !== undefined && { meta: { leader, members, silentMs } }),
+      };
+    },
+  );
 
-  app.post<ById>(`${CLUSTER}/nodes/:id/drain`, async (request, reply) => {
-    allow(request, 'alter');
-    await operator().drain(
-      idOf(request.params),
-      checkBody<{ force?: boolean; decommission?: boolean }>(request.body, DRAIN_NODE),
-    );
-    return reply.code(204).send();
-  });
+  app.post<ById>(
+    `${CLUSTER}/nodes/:id/drain`,
+    documented({
+      summary: "Moves this node's shards to other nodes",
+      body: DRAIN_NODE,
+      responses: { 204: 'started', 400: 'error', 409: 'error' },
+    }),
+    async (request, reply) => {
+      allow(request, 'alter');
+      await operator().drain(
+        idOf(request.params),
+        checkBody<{ force?: boolean; decommission?: boolean }>(request.body, DRAIN_NODE),
+      );
+      return reply.code(204).send();
+    },
+  );
 
-  app.delete<ById>(`${CLUSTER}/nodes/:id/drain`, async (request, reply) => {
-    allow(request, 'alter');
-    await operator().undrain(idOf(request.params));
-    return reply.code(204).send();
-  });
+  app.delete<ById>(
+    `${CLUSTER}/nodes/:id/drain`,
+    documented({ summary: 'Lets the node receive shards again', responses: { 204: 'done', 400: 'error' } }),
+    async (request, reply) => {
+      allow(request, 'alter');
+      await operator().undrain(idOf(request.params));
+      return reply.code(204).send();
+    },
+  );
 
-  app.post<ById>(`${CLUSTER}/nodes/:id/remove`, async (request, reply) => {
-    allow(request, 'alter');
-    const how = checkBody<{ acceptDataLoss?: boolean }>(request.body, REMOVE_NODE);
-    const id = idOf(request.params);
-    const member = context.member();
-    const { nodes } = await operator().status({ withoutMeta: true });
-    const isMember = (await member?.status())?.members.some((one) => one.id === id) === true;
-    // a member whose first start failed has never registered
-    if (!isMember || nodes.some((one) => one.id === id)) await operator().remove(id, how);
-    await member?.remove(id);
-    return reply.code(204).send();
-  });
+  app.post<ById>(
+    `${CLUSTER}/nodes/:id/remove`,
+    documented({
+      summary: 'Removes a node permanently, unless that would lose records',
+      body: REMOVE_NODE,
+      responses: { 204: 'deleted', 400: 'error', 409: 'error' },
+    }),
+    async (request, reply) => {
+      allow(request, 'alter');
+      const how = checkBody<{ acceptDataLoss?: boolean }>(request.body, REMOVE_NODE);
+      const id = idOf(request.params);
+      const member = context.member();
+      const { nodes } = await operator().status({ withoutMeta: true });
+      const isMember = (await member?.status())?.members.some((one) => one.id === id) === true;
+      // a member whose first start failed has never registered
+      if (!isMember || nodes.some((one) => one.id === id)) await operator().remove(id, how);
+      await member?.remove(id);
+      return reply.code(204).send();
+    },
+  );
 
-  app.post(`${CLUSTER}/move`, async (request, reply) => {
-    allow(request, 'alter');
-    const { topic, shard, to } = checkBody<{ topic: string; shard: number; to: number }>(request.body, MOVE_SHARD);
-    operator();
-    await context.storage().moveShard(findTopic(context, topic), shard, to, { refusePinned: true });
-    return reply.code(204).send();
-  });
+  app.post(
+    `${CLUSTER}/move`,
+    documented({
+      summary: 'Moves a shard to another node',
+      body: MOVE_SHARD,
+      responses: { 204: 'started', 400: 'error', 404: 'error' },
+    }),
+    async (request, reply) => {
+      allow(request, 'alter');
+      const { topic, shard, to } = checkBody<{ topic: string; shard: number; to: number }>(request.body, MOVE_SHARD);
+      operator();
+      await context.storage().moveShard(findTopic(context, topic), shard, to, { refusePinned: true });
+      return reply.code(204).send();
+    },
+  );
 
-  app.post(`${CLUSTER}/balance`, async (request) => {
-    allow(request, 'alter');
-    return { moving: await operator().balance() };
-  });
+  app.post(
+    `${CLUSTER}/balance`,
+    documented({
+      summary: 'Balances shard counts across the nodes',
+      responses: { 200: 'the number of shards being moved' },
+    }),
+    async (request) => {
+      allow(request, 'alter');
+      return { moving: await operator().balance() };
+    },
+  );
 
-  app.get(`${CLUSTER}/rules`, async (request) => {
-    allow(request, 'describe');
-    return operator().rules();
-  });
+  app.get(
+    `${CLUSTER}/rules`,
+    documented({ summary: 'Topic rules and defaults of the cluster and of this node', responses: { 200: 'both' } }),
+    async (request) => {
+      allow(request, 'describe');
+      return operator().rules();
+    },
+  );
 
-  app.post(`${CLUSTER}/rules/apply`, async (request) => {
-    allow(request, 'alter');
-    const { acceptDataLoss } = checkBody<{ acceptDataLoss?: boolean }>(request.body ?? {}, APPLY_RULES);
-    await context.storage().sharePolicy(operator().rules().own, { protectData: acceptDataLoss !== true });
-    return operator().rules();
-  });
+  app.post(
+    `${CLUSTER}/rules/apply`,
+    documented({
+      summary: "Applies this node's configured topic rules and defaults to all nodes",
+      body: APPLY_RULES,
+      isBodyOptional: true,
+      responses: { 200: 'both', 409: 'error' },
+    }),
+    async (request) => {
+      allow(request, 'alter');
+      const { acceptDataLoss } = checkBody<{ acceptDataLoss?: boolean }>(request.body ?? {}, APPLY_RULES);
+      await context.storage().sharePolicy(operator().rules().own, { protectData: acceptDataLoss !== true });
+      return operator().rules();
+    },
+  );
 
-  app.post(`${CLUSTER}/leader`, async (request, reply) => {
-    allow(request, 'alter');
-    const { to } = checkBody<{ to?: number }>(request.body, LEAD_META);
-    const member = context.member();
-    if (member === undefined)
-      throw new RobustError('NOT_SUPPORTED', 'the metadata leader is not a member of this cluster', {
-        hint: 'etcd elects its own leader; use etcdctl move-leader',
-      });
-    const voters = (await member.status()).members.filter(({ isVoter }) => isVoter).map(({ id }) => id);
-    if (to !== undefined && !voters.includes(to))
-      throw new StorageError('INVALID_ARGUMENT', `node ${to} is not a metadata voter`, {
-        hint: `The voters are: ${voters.join(', ')}`,
-      });
-    await member.transfer(to);
-    return reply.code(204).send();
-  });
+  app.post(
+    `${CLUSTER}/leader`,
+    documented({
+      summary: 'Transfers metadata leadership to another node',
+      body: LEAD_META,
+      responses: { 204: 'done', 400: 'error' },
+    }),
+    async (request, reply) => {
+      allow(request, 'alter');
+      const { to } = checkBody<{ to?: number }>(request.body, LEAD_META);
+      const member = context.member();
+      if (member === undefined)
+        throw new RobustError('NOT_SUPPORTED', 'the metadata leader is not a member of this cluster', {
+          hint: 'etcd elects its own leader; use etcdctl move-leader',
+        });
+      const voters = (await member.status()).members.filter(({ isVoter }) => isVoter).map(({ id }) => id);
+      if (to !== undefined && !voters.includes(to))
+        throw new StorageError('INVALID_ARGUMENT', `node ${to} is not a metadata voter`, {
+          hint: `The voters are: ${voters.join(', ')}`,
+        });
+      await member.transfer(to);
+      return reply.code(204).send();
+    },
+  );
 }
 
 function idOf({ id }: ById['Params']): number {

@@ -6,6 +6,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { allow } from './allow.ts';
 import type { DashboardFiles } from './dashboard-files.ts';
 import { notFound } from './errors.ts';
+import { documented } from './openapi.ts';
 
 /** Serves the dashboard's static files, which are loaded on the first request. They contain no data about the node. */
 export function dashboardRoutes(app: FastifyInstance): void {
@@ -18,13 +19,19 @@ export function dashboardRoutes(app: FastifyInstance): void {
   };
 
   // the browser prompts for a password here, and sends it with all later requests
-  app.get('/', async (request, reply) => {
+  app.get('/', documented({ summary: 'The dashboard', responses: { 200: 'a page' } }), async (request, reply) => {
     allow(request, 'describe');
     return await send('index.html', request, reply);
   });
 
-  app.get<{ Params: { file: string } }>('/dashboard/:file', { config: { isPublic: true } }, (request, reply) =>
-    send(request.params.file, request, reply),
+  app.get<{ Params: { file: string } }>(
+    '/dashboard/:file',
+    documented({
+      summary: 'A script or stylesheet of the dashboard',
+      responses: { 200: 'the file', 404: 'error' },
+      config: { isPublic: true },
+    }),
+    (request, reply) => send(request.params.file, request, reply),
   );
 }
 

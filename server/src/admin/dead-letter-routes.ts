@@ -2,10 +2,11 @@ import { type DeadLetter, type DeadLetters, deadLetterTopicOf, hasSchema } from 
 import { type JsonSchema, RobustError, type Shard, type Topic } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from './allow.ts';
+import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
+import { documented } from './openapi.ts';
 import { parseLimit } from './query.ts';
 import { type RecordJson, toJson } from './record-json.ts';
-import type { AdminContext } from './server.ts';
 import { checkBody, findTopic } from './topic-routes.ts';
 
 export const DEAD_LETTERS: string = '/api/v1/dead-letters';
@@ -17,7 +18,7 @@ const MAX_SCAN_GAP = 1000;
 const MAX_CONCURRENT = 16;
 const MAX_CONCURRENT_BYTES = 1024 * 1024;
 
-export const LETTER_IDS: JsonSchema = {
+const LETTER_IDS: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   required: ['ids'],
@@ -50,18 +51,27 @@ export interface HandledJson {
 type ByTopic = { Params: { name: string } };
 
 export function deadLetterRoutes(app: FastifyInstance, context: AdminContext): void {
-  app.get(DEAD_LETTERS, async (request) => {
-    const sources = new Map<string, string[]>();
-    for (const topic of context.storage().topics()) {
-      const name = topic.internal ? undefined : deadLetterTopicOf(topic);
-      if (name === undefined || !mayDo(request, 'describe', { type: 'topic', name: topic.name })) continue;
-      if (sources.get(name)?.push(topic.name) === undefined) sources.set(name, [topic.name]);
-    }
-    return { topics: [...sources].map(([name, of]) => ({ name, of: of.sort() })) };
-  });
+  app.get(
+    DEAD_LETTERS,
+    documented({ summary: 'Dead-letter topics', responses: { 200: 'each with its source topics' } }),
+    async (request) => {
+      const sources = new Map<string, string[]>();
+      for (const topic of context.storage().topics()) {
+        const name = topic.internal ? undefined : deadLetterTopicOf(topic);
+        if (name === undefined || !mayDo(request, 'describe', { type: 'topic', name: topic.name })) continue;
+        if (sources.get(name)?.push(topic.name) === undefined) sources.set(name, [topic.name]);
+      }
+      return { topics: [...sources].map(([name, of]) => ({ name, of: of.sort() })) };
+    },
+  );
 
   app.get<ByTopic & { Querystring: { from?: string; limit?: string } }>(
     `${DEAD_LETTERS}/:name`,
+    documented({
+      summary: 'Dead letters that were neither retried nor dropped',
+      query: { from: 'An id: `next` from the previous response', limit: '1 to 1,000; 100 by default' },
+      responses: { 200: 'their histories', 404: 'error' },
+    }),
     async (request): Promise<DeadLettersJson> => {
       allow(request, 'read', request.params.name);
       const from = parseId(request.query.from ?? '0:0');
@@ -81,6 +91,7 @@ export function deadLetterRoutes(app: FastifyInstance, context: AdminContext): v
 
   app.get<{ Params: { name: string; id: string } }>(
     `${DEAD_LETTERS}/:name/:id`,
+    documented({ summary: 'One dead letter', responses: { 200: 'history and record', 404: 'error' } }),
     async (request): Promise<DeadLetterJson> => {
       const { name, id } = request.params;
       allow(request, 'read', name);
@@ -92,20 +103,33 @@ export function deadLetterRoutes(app: FastifyInstance, context: AdminContext): v
     },
   );
 
-  app.post<ByTopic>(`${DEAD_LETTERS}/:name/retry`, (request) =>
-    handle(context, request, async (letters, letter) => {
-      // anyone who can write to the dead-letter topic can forge a dead letter
-      allow(request, 'write', letter.history.topic);
-      if (letter.history.omitted === true) allow(request, 'read', letter.history.topic);
-      const topic = context.storage().topic(letter.history.topic);
-      if (topic !== undefined && hasSchema(topic) && letter.history.omitted !== true)
-        await context.schemas?.()?.check(topic, [letter.record], request.client);
-      return letters.retry(letter);
+  app.post<ByTopic>(
+    `${DEAD_LETTERS}/:name/retry`,
+    documented({
+      summary: 'Republishes dead letters to their source topics, each once',
+      body: LETTER_IDS,
+      responses: { 200: 'the processed and the unknown ids', 404: 'error' },
     }),
+    (request) =>
+      handle(context, request, async (letters, letter) => {
+        // anyone who can write to the dead-letter topic can forge a dead letter
+        allow(request, 'write', letter.history.topic);
+        if (letter.history.omitted === true) allow(request, 'read', letter.history.topic);
+        const topic = context.storage().topic(letter.history.topic);
+        if (topic !== undefined && hasSchema(topic) && letter.history.omitted !== true)
+          await context.schemas?.()?.check(topic, [letter.record], request.client);
+        return letters.retry(letter);
+      }),
   );
 
-  app.post<ByTopic>(`${DEAD_LETTERS}/:name/drop`, (request) =>
-    handle(context, request, (letters, letter) => letters.drop(letter)),
+  app.post<ByTopic>(
+    `${DEAD_LETTERS}/:name/drop`,
+    documented({
+      summary: 'Drops dead letters from the list',
+      body: LETTER_IDS,
+      responses: { 200: 'the processed and the unknown ids', 404: 'error' },
+    }),
+    (request) => handle(context, request, (letters, letter) => letters.drop(letter)),
   );
 }
 

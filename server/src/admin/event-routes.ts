@@ -3,9 +3,10 @@ import type { FastifyInstance } from 'fastify';
 import type { Point } from '../metrics/history.ts';
 import type { NodeStatus } from '../node/readiness.ts';
 import { allow, mayDo } from './allow.ts';
+import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
+import { documented } from './openapi.ts';
 import { responseStream } from './response-stream.ts';
-import type { AdminContext } from './server.ts';
 
 export const EVENTS: string = '/api/v1/events';
 
@@ -27,36 +28,50 @@ export interface Events {
 /** Live data as server-sent events. */
 export function eventRoutes(app: FastifyInstance, context: AdminContext): void {
   let streams = 0;
-  app.get<{ Querystring: { topics?: string } }>(EVENTS, { exposeHeadRoute: false }, async (request, reply) => {
-    allow(request, 'describe');
-    const topics = (request.query.topics ?? '').split(',').filter((name) => name !== '');
-    if (topics.length > MAX_TOPICS) throw invalidRequest(`topics may list at most ${MAX_TOPICS} names`);
-    if (streams >= MAX_STREAMS)
-      throw new StorageError('BACKPRESSURE', `this node already has ${MAX_STREAMS} open event streams`, {
-        hint: 'Close a dashboard, or use another node',
-      });
-    const { signal, write, end } = responseStream(reply, 'text/event-stream', context);
-    const send = <N extends keyof Events>(name: N, data: Events[N]): Promise<void> =>
-      write(`event: ${name}\ndata: ${JSON.stringify(data)}\n\n`);
-    const rates = rateMeter(context);
-    const { points } = context.history;
-    streams++;
-    try {
-      for (let sent: Point | undefined; !signal.aborted; await sleep({ ...context, signal }, INTERVAL_MS)) {
-        await send('status', statusOf(context));
-        const fresh = points.slice(sent === undefined ? 0 : points.lastIndexOf(sent) + 1);
-        sent = points.at(-1);
-        if (fresh.length > 0) await send('points', fresh);
-        const found = await rates(topics.filter((name) => mayDo(request, 'describe', { type: 'topic', name })));
-        if (found.length > 0) await send('rates', found);
+  app.get<{ Querystring: { topics?: string } }>(
+    EVENTS,
+    {
+      ...documented({
+        summary: 'Server-sent events, every 2 s',
+        query: { topics: 'Up to 50 comma-separated topics to send rates for' },
+        responses: {
+          200: 'status: same as /status.json. points: rates and load of this node, starting with the last hour. rates: records/s and bytes/s',
+          503: 'error',
+        },
+      }),
+      exposeHeadRoute: false,
+    },
+    async (request, reply) => {
+      allow(request, 'describe');
+      const topics = (request.query.topics ?? '').split(',').filter((name) => name !== '');
+      if (topics.length > MAX_TOPICS) throw invalidRequest(`topics may list at most ${MAX_TOPICS} names`);
+      if (streams >= MAX_STREAMS)
+        throw new StorageError('BACKPRESSURE', `this node already has ${MAX_STREAMS} open event streams`, {
+          hint: 'Close a dashboard, or use another node',
+        });
+      const { signal, write, end } = responseStream(reply, 'text/event-stream', context);
+      const send = <N extends keyof Events>(name: N, data: Events[N]): Promise<void> =>
+        write(`event: ${name}\ndata: ${JSON.stringify(data)}\n\n`);
+      const rates = rateMeter(context);
+      const { points } = context.history;
+      streams++;
+      try {
+        for (let sent: Point | undefined; !signal.aborted; await sleep({ ...context, signal }, INTERVAL_MS)) {
+          await send('status', statusOf(context));
+          const fresh = points.slice(sent === undefined ? 0 : points.lastIndexOf(sent) + 1);
+          sent = points.at(-1);
+          if (fresh.length > 0) await send('points', fresh);
+          const found = await rates(topics.filter((name) => mayDo(request, 'describe', { type: 'topic', name })));
+          if (found.length > 0) await send('rates', found);
+        }
+      } catch (err) {
+        if (!signal.aborted) context.logger.warn({ err }, 'an event stream failed');
       }
-    } catch (err) {
-      if (!signal.aborted) context.logger.warn({ err }, 'an event stream failed');
-    }
-    streams--;
-    end();
-    return reply;
-  });
+      streams--;
+      end();
+      return reply;
+    },
+  );
 }
 
 function statusOf({ status, readiness, clock }: AdminContext): Events['status'] {

@@ -9,9 +9,10 @@ import {
 } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo } from './allow.ts';
+import type { AdminContext } from './context.ts';
 import { addLag, type Lag, LagReader, lagBetween, NO_LAG } from './group-lag.ts';
+import { documented } from './openapi.ts';
 import { offsetOf, resetTarget } from './reset-target.ts';
-import type { AdminContext } from './server.ts';
 import { checkBody, findTopic } from './topic-routes.ts';
 
 export const GROUPS: string = '/api/v1/groups';
@@ -19,7 +20,7 @@ export const GROUPS: string = '/api/v1/groups';
 /** How long a listing waits to open shards that have not been used since startup. */
 const OPEN_MS = 2000;
 
-export const RESET_GROUP: JsonSchema = {
+const RESET_GROUP: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   required: ['topic', 'to'],
@@ -72,39 +73,65 @@ interface ResetBody {
 type ByName = { Params: { name: string } };
 
 export function groupRoutes(app: FastifyInstance, context: AdminContext): void {
-  app.get(GROUPS, async (request) => {
-    const groups = await context.groups().list();
-    const seen = groups.filter(({ group }) => mayDo(request, 'describe', groupOf(group)));
-    const lags = await lagOfAll(context);
-    const rows = seen.map(({ group, state, members }) => ({ group, state, members, lag: lags.get(group) ?? NO_LAG }));
-    return { groups: rows.toSorted((a, b) => (a.group < b.group ? -1 : 1)) satisfies GroupJson[] };
-  });
+  app.get(
+    GROUPS,
+    documented({ summary: 'Consumer groups: state, member count, lag', responses: { 200: 'the groups' } }),
+    async (request) => {
+      const groups = await context.groups().list();
+      const seen = groups.filter(({ group }) => mayDo(request, 'describe', groupOf(group)));
+      const lags = await lagOfAll(context);
+      const rows = seen.map(({ group, state, members }) => ({ group, state, members, lag: lags.get(group) ?? NO_LAG }));
+      return { groups: rows.toSorted((a, b) => (a.group < b.group ? -1 : 1)) satisfies GroupJson[] };
+    },
+  );
 
-  app.get<ByName>(`${GROUPS}/:name`, async (request): Promise<GroupDetailsJson> => {
-    const { name } = request.params;
-    allow(request, 'describe', groupOf(name));
-    return describeGroup(await context.groups().describe(name), context.storage());
-  });
+  app.get<ByName>(
+    `${GROUPS}/:name`,
+    documented({
+      summary: 'One group: members and their assignments; offset, end and lag per shard',
+      responses: { 200: 'the group', 404: 'error' },
+    }),
+    async (request): Promise<GroupDetailsJson> => {
+      const { name } = request.params;
+      allow(request, 'describe', groupOf(name));
+      return describeGroup(await context.groups().describe(name), context.storage());
+    },
+  );
 
-  app.post<ByName>(`${GROUPS}/:name/reset`, async (request) => {
-    const { name } = request.params;
-    const body = checkBody<ResetBody>(request.body, RESET_GROUP);
-    allow(request, 'alter', groupOf(name));
-    allow(request, 'describe', topicReadAs(context.storage(), body.topic)?.name ?? body.topic);
-    const positions = await plan(context, name, body);
-    if (body.validateOnly !== true)
-      await context.groups().reset(
-        name,
-        positions.map(({ topic, shard, offset }) => ({ topic, shard, offset })),
-      );
-    return { positions };
-  });
+  app.post<ByName>(
+    `${GROUPS}/:name/reset`,
+    documented({
+      summary: 'Resets the offsets of a group without members in one topic',
+      body: RESET_GROUP,
+      responses: { 200: 'the previous and new offset of each shard', 400: 'error', 404: 'error', 409: 'error' },
+    }),
+    async (request) => {
+      const { name } = request.params;
+      const body = checkBody<ResetBody>(request.body, RESET_GROUP);
+      allow(request, 'alter', groupOf(name));
+      allow(request, 'describe', topicReadAs(context.storage(), body.topic)?.name ?? body.topic);
+      const positions = await plan(context, name, body);
+      if (body.validateOnly !== true)
+        await context.groups().reset(
+          name,
+          positions.map(({ topic, shard, offset }) => ({ topic, shard, offset })),
+        );
+      return { positions };
+    },
+  );
 
-  app.delete<ByName>(`${GROUPS}/:name`, async (request, reply) => {
-    allow(request, 'delete', groupOf(request.params.name));
-    await context.groups().delete(request.params.name);
-    return reply.code(204).send();
-  });
+  app.delete<ByName>(
+    `${GROUPS}/:name`,
+    documented({
+      summary: 'Deletes a group without members, and its committed offsets',
+      responses: { 204: 'deleted', 404: 'error', 409: 'error' },
+    }),
+    async (request, reply) => {
+      allow(request, 'delete', groupOf(request.params.name));
+      await context.groups().delete(request.params.name);
+      return reply.code(204).send();
+    },
+  );
 }
 
 function groupOf(name: string): Resource {

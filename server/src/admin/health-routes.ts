@@ -1,7 +1,8 @@
 import type { FastifyInstance } from 'fastify';
 import { type NodeStatus, type Problem, problemText } from '../node/readiness.ts';
 import { allow, mayDo } from './allow.ts';
-import type { AdminContext } from './server.ts';
+import type { AdminContext } from './context.ts';
+import { documented } from './openapi.ts';
 
 /**
  * `/livez`, `/readyz`, `/status.json`, `/metrics`. The first two need no password, because load balancers and
@@ -9,11 +10,24 @@ import type { AdminContext } from './server.ts';
  */
 export function healthRoutes(app: FastifyInstance, { status, metrics }: AdminContext): void {
   // a node that can respond is alive
-  app.get('/livez', { config: { isPublic: true } }, async (_request, reply) => reply.type('text/plain').send('ok\n'));
+  app.get(
+    '/livez',
+    documented({
+      summary: 'Liveness: returns ok while the process responds',
+      responses: { 200: 'ok' },
+      config: { isPublic: true },
+    }),
+    async (_request, reply) => reply.type('text/plain').send('ok\n'),
+  );
 
   app.get<{ Querystring: { verbose?: string } }>(
     '/readyz',
-    { config: { isLoginOptional: true } },
+    documented({
+      summary: 'Readiness: whether the node can serve clients; ?verbose returns JSON',
+      query: ['verbose'],
+      responses: { 200: 'yes', 503: 'no, with the reasons' },
+      config: { isLoginOptional: true },
+    }),
     async (request, reply) => {
       const shown = mayDo(request, 'describe', { type: 'cluster' }) ? status() : withoutDetails(status());
       const { ready, phase, problems, warnings, listeners, engines, loops } = shown;
@@ -28,15 +42,23 @@ export function healthRoutes(app: FastifyInstance, { status, metrics }: AdminCon
     },
   );
 
-  app.get('/status.json', async (request) => {
-    allow(request, 'describe');
-    return status();
-  });
+  app.get(
+    '/status.json',
+    documented({ summary: 'Listeners, engines, loops, problems', responses: { 200: 'the status' } }),
+    async (request) => {
+      allow(request, 'describe');
+      return status();
+    },
+  );
 
-  app.get('/metrics', async (request, reply) => {
-    allow(request, 'describe');
-    return reply.type(metrics.contentType).send(await metrics.text());
-  });
+  app.get(
+    '/metrics',
+    documented({ summary: 'Metrics in Prometheus format', responses: { 200: 'the metrics' } }),
+    async (request, reply) => {
+      allow(request, 'describe');
+      return reply.type(metrics.contentType).send(await metrics.text());
+    },
+  );
 }
 
 /** Problems and warnings name topics, engines and addresses: only their codes are public. */

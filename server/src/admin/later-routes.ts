@@ -2,11 +2,11 @@ import { type DelayedMessages, parseWhen, type WaitingMessage } from '@robustmq/
 import { type DelayedMessage, type JsonSchema, RobustError, type ScheduledMessage } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo } from './allow.ts';
-import { UNAUDITED } from './audit-changes.ts';
+import type { AdminContext } from './context.ts';
 import { notReady } from './errors.ts';
+import { documented } from './openapi.ts';
 import { parseLimit } from './query.ts';
 import { fromJson, RECORD_FIELDS, type RecordJson, toJson } from './record-json.ts';
-import type { AdminContext } from './server.ts';
 import { checkBody, TOPICS } from './topic-routes.ts';
 import { topicToWrite } from './topic-to-write.ts';
 
@@ -29,7 +29,7 @@ export interface WaitingJson {
   readonly next?: string;
 }
 
-export const SCHEDULE: JsonSchema = {
+const SCHEDULE: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   required: ['records'],
@@ -66,7 +66,12 @@ export function laterRoutes(app: FastifyInstance, context: AdminContext): void {
 
   app.post<{ Params: { name: string } }>(
     `${TOPICS}/:name/later`,
-    UNAUDITED,
+    documented({
+      summary: 'Schedules records: after a delay, at a time, or by a cron expression',
+      body: SCHEDULE,
+      responses: { 200: 'id and time of each', 400: 'error', 503: 'error' },
+      config: { isUnaudited: true },
+    }),
     async (request): Promise<ScheduledJson> => {
       const { name } = request.params;
       const { records, delay, at, cron, timeZone } = checkBody<ScheduleJson>(request.body, SCHEDULE);
@@ -86,33 +91,54 @@ export function laterRoutes(app: FastifyInstance, context: AdminContext): void {
     },
   );
 
-  app.get<{ Querystring: ListQuery }>(LATER, async (request): Promise<WaitingJson> => {
-    const { topic, cron, limit = '100', after } = request.query;
-    if (topic !== undefined) allow(request, 'read', topic);
-    const page = await later().list({ limit: parseLimit(limit, MAX_LIMIT), after, onlyRepeating: cron !== undefined });
-    const isShown = ({ topic: name }: WaitingMessage): boolean =>
-      (topic ?? name) === name && mayDo(request, 'read', { type: 'topic', name });
-    return { ...page, messages: page.messages.filter(isShown).map(waitingJson) };
-  });
-
-  app.delete<{ Params: { name: string; id: string } }>(`${TOPICS}/:name/later/:id`, async (request, reply) => {
-    const { name, id } = request.params;
-    const mayDelete = mayDo(request, 'delete', { type: 'topic', name });
-    allow(request, mayDelete ? 'delete' : 'write', name);
-    const isMeant = ({ topic, by }: WaitingMessage): boolean => {
-      // ids can be guessed, so write permission alone must not allow cancelling other users' messages
-      if (topic === name && !mayDelete && by !== request.client?.name) allow(request, 'delete', name);
-      return topic === name;
-    };
-    if (await later().cancel(id, isMeant)) return reply.code(204).send();
-    throw new RobustError(
-      'MESSAGE_UNKNOWN',
-      `no delayed message ${JSON.stringify(id.slice(0, 40))} is pending for ${name}`,
-      {
-        hint: 'It may have been delivered; robust-server later ls lists the pending messages',
+  app.get<{ Querystring: ListQuery }>(
+    LATER,
+    documented({
+      summary: 'Pending delayed messages, earliest first',
+      query: {
+        topic: 'Only messages for this topic; pages may then be short or empty',
+        cron: 'If present, only repeating messages',
+        limit: '1 to 1000; 100 by default',
+        after: '`next` from the previous page',
       },
-    );
-  });
+      responses: { 200: 'a page, and `next` if there may be more' },
+    }),
+    async (request): Promise<WaitingJson> => {
+      const { topic, cron, limit = '100', after } = request.query;
+      if (topic !== undefined) allow(request, 'read', topic);
+      const page = await later().list({
+        limit: parseLimit(limit, MAX_LIMIT),
+        after,
+        onlyRepeating: cron !== undefined,
+      });
+      const isShown = ({ topic: name }: WaitingMessage): boolean =>
+        (topic ?? name) === name && mayDo(request, 'read', { type: 'topic', name });
+      return { ...page, messages: page.messages.filter(isShown).map(waitingJson) };
+    },
+  );
+
+  app.delete<{ Params: { name: string; id: string } }>(
+    `${TOPICS}/:name/later/:id`,
+    documented({ summary: 'Cancels a delayed message', responses: { 204: 'it will not be delivered', 404: 'error' } }),
+    async (request, reply) => {
+      const { name, id } = request.params;
+      const mayDelete = mayDo(request, 'delete', { type: 'topic', name });
+      allow(request, mayDelete ? 'delete' : 'write', name);
+      const isMeant = ({ topic, by }: WaitingMessage): boolean => {
+        // ids can be guessed, so write permission alone must not allow cancelling other users' messages
+        if (topic === name && !mayDelete && by !== request.client?.name) allow(request, 'delete', name);
+        return topic === name;
+      };
+      if (await later().cancel(id, isMeant)) return reply.code(204).send();
+      throw new RobustError(
+        'MESSAGE_UNKNOWN',
+        `no delayed message ${JSON.stringify(id.slice(0, 40))} is pending for ${name}`,
+        {
+          hint: 'It may have been delivered; robust-server later ls lists the pending messages',
+        },
+      );
+    },
+  );
 }
 
 function waitingJson({ record, ...rest }: WaitingMessage): WaitingJson['messages'][number] {

@@ -2,9 +2,10 @@ import { KeyIndex } from '@robustmq/broker-common';
 import { RobustError, StorageError, type Timer, type Topic } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow } from './allow.ts';
+import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
+import { documented } from './openapi.ts';
 import { type RecordJson, toJson } from './record-json.ts';
-import type { AdminContext } from './server.ts';
 import { findTopic, TOPICS } from './topic-routes.ts';
 
 interface KeyQuery {
@@ -21,21 +22,33 @@ const IDLE_MS = 60_000;
 /** Looks up the latest record for a key. The first lookup in a topic reads the topic from the beginning. */
 export function newestRoutes(app: FastifyInstance, context: AdminContext): void {
   const indexes = new Indexes(context);
-  app.get<{ Params: { name: string }; Querystring: KeyQuery }>(`${TOPICS}/:name/newest`, async (request) => {
-    const { name } = request.params;
-    allow(request, 'read', name);
-    const key = keyIn(request.query);
-    const topic = findTopic(context, name);
-    if (topic.settings.cleanup === 'delete')
-      throw new RobustError('NOT_COMPACTED', `topic ${name} is not compacted: lookup by key needs a compacted topic`, {
-        hint: readHint(name),
+  app.get<{ Params: { name: string }; Querystring: KeyQuery }>(
+    `${TOPICS}/:name/newest`,
+    documented({
+      summary: 'The latest record for a key in a compacted topic; pass either key or keyBase64',
+      query: ['key', 'keyBase64'],
+      responses: { 200: 'the record', 400: 'error', 404: 'error' },
+    }),
+    async (request) => {
+      const { name } = request.params;
+      allow(request, 'read', name);
+      const key = keyIn(request.query);
+      const topic = findTopic(context, name);
+      if (topic.settings.cleanup === 'delete')
+        throw new RobustError(
+          'NOT_COMPACTED',
+          `topic ${name} is not compacted: lookup by key needs a compacted topic`,
+          {
+            hint: readHint(name),
+          },
+        );
+      const found = await indexes.newest(topic, key);
+      if (found !== undefined) return found;
+      throw new RobustError('KEY_UNKNOWN', `topic ${name} has no record with this key`, {
+        hint: 'It was never written, or was deleted; keys are compared byte by byte',
       });
-    const found = await indexes.newest(topic, key);
-    if (found !== undefined) return found;
-    throw new RobustError('KEY_UNKNOWN', `topic ${name} has no record with this key`, {
-      hint: 'It was never written, or was deleted; keys are compared byte by byte',
-    });
-  });
+    },
+  );
 }
 
 function keyIn({ key, keyBase64 }: KeyQuery): Uint8Array {

@@ -10,13 +10,13 @@ import {
 } from '@robustmq/core';
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { allow, revocationOf } from './allow.ts';
-import { UNAUDITED } from './audit-changes.ts';
+import type { AdminContext } from './context.ts';
+import { documented } from './openapi.ts';
 import { count } from './query.ts';
-import { checkPublish, fromJson, type RecordJson } from './record-json.ts';
+import { checkPublish, fromJson, PUBLISH, type RecordJson } from './record-json.ts';
 import { recordsIn, writeLines } from './record-lines.ts';
 import { offsetOf, resetTarget } from './reset-target.ts';
 import { responseStream } from './response-stream.ts';
-import type { AdminContext } from './server.ts';
 import { findTopic, TOPICS } from './topic-routes.ts';
 import { topicToWrite } from './topic-to-write.ts';
 
@@ -40,35 +40,52 @@ const FOLLOW_WAIT_MS = 10_000;
 
 /** Publishing and reading for people and scripts; applications should use MQTT or Kafka. */
 export function recordRoutes(app: FastifyInstance, context: AdminContext): void {
-  app.post<ByName>(`${TOPICS}/:name/records`, UNAUDITED, async (request) => {
-    const records = await checkPublish(request.body, new Pace(context.clock, TIME_SLICE_MS));
-    const topic = await topicToWrite(request, context.storage(), request.params.name);
-    if (topic.internal)
-      throw new StorageError('TOPIC_INVALID', `${topic.name} is an internal topic: only brokers can write to it`);
-    if (hasSchema(topic))
-      await context
-        .schemas?.()
-        ?.check(topic, await new Pace(context.clock).map(records, (record) => fromJson(record, 0)), request.client);
-    const refusal = intakeRefusal(topic);
-    if (refusal !== undefined) throw refusal;
-    return { written: await append(context, topic, records) };
-  });
+  app.post<ByName>(
+    `${TOPICS}/:name/records`,
+    documented({
+      summary: 'Publishes records',
+      body: PUBLISH,
+      responses: { 200: 'their shards and offsets', 400: 'error', 422: 'error' },
+      config: { isUnaudited: true },
+    }),
+    async (request) => {
+      const records = await checkPublish(request.body, new Pace(context.clock, TIME_SLICE_MS));
+      const topic = await topicToWrite(request, context.storage(), request.params.name);
+      if (topic.internal)
+        throw new StorageError('TOPIC_INVALID', `${topic.name} is an internal topic: only brokers can write to it`);
+      if (hasSchema(topic))
+        await context
+          .schemas?.()
+          ?.check(topic, await new Pace(context.clock).map(records, (record) => fromJson(record, 0)), request.client);
+      const refusal = intakeRefusal(topic);
+      if (refusal !== undefined) throw refusal;
+      return { written: await append(context, topic, records) };
+    },
+  );
 
-  app.get<ByName & { Querystring: ReadQuery }>(`${TOPICS}/:name/records`, async (request, reply) => {
-    allow(request, 'read', request.params.name);
-    const topic = findTopic(context, request.params.name);
-    const { shard: index = '0', from = 'start', limit, follow } = request.query;
-    const shard = context.storage().shard(topic, count('shard', index));
-    // an explicit offset is not clamped, so one that is out of range is rejected
-    const start = /^\d+$/.test(from)
-      ? count('from', from)
-      : await offsetOf(resetTarget(from, context.clock.wall()), shard);
-    const most = limit === undefined ? Number.POSITIVE_INFINITY : count('limit', limit);
-    // report an out-of-range offset before the stream starts
-    await shard.read(start, { maxBytes: 1 });
-    await stream(reply, context, shard, { start, most, follow: follow !== undefined });
-    return reply;
-  });
+  app.get<ByName & { Querystring: ReadQuery }>(
+    `${TOPICS}/:name/records`,
+    documented({
+      summary: 'Records of one shard, one JSON object per line',
+      query: ['shard', 'from', 'limit', 'follow'],
+      responses: { 200: 'records', 404: 'error', 416: 'error' },
+    }),
+    async (request, reply) => {
+      allow(request, 'read', request.params.name);
+      const topic = findTopic(context, request.params.name);
+      const { shard: index = '0', from = 'start', limit, follow } = request.query;
+      const shard = context.storage().shard(topic, count('shard', index));
+      // an explicit offset is not clamped, so one that is out of range is rejected
+      const start = /^\d+$/.test(from)
+        ? count('from', from)
+        : await offsetOf(resetTarget(from, context.clock.wall()), shard);
+      const most = limit === undefined ? Number.POSITIVE_INFINITY : count('limit', limit);
+      // report an out-of-range offset before the stream starts
+      await shard.read(start, { maxBytes: 1 });
+      await stream(reply, context, shard, { start, most, follow: follow !== undefined });
+      return reply;
+    },
+  );
 }
 
 let turn = 0;

@@ -1,13 +1,14 @@
 import { Pace, RobustError, type Shard } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow } from './allow.ts';
+import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
+import { documented } from './openapi.ts';
 import { count, parseLimit } from './query.ts';
 import { recordsIn } from './record-lines.ts';
 import { type SearchJson, searchRecords } from './record-search.ts';
 import { offsetOf, resetTarget } from './reset-target.ts';
 import { whenGone } from './response-stream.ts';
-import type { AdminContext } from './server.ts';
 import { findTopic, TOPICS } from './topic-routes.ts';
 
 const MAX_RECORDS = 500;
@@ -17,47 +18,74 @@ type SearchRequest = TopicRequest<'shard' | 'from' | 'key' | 'contains' | 'limit
 
 /** Routes to search records and to download one value. */
 export function searchRoutes(app: FastifyInstance, context: AdminContext): void {
-  app.get<SearchRequest>(`${TOPICS}/:name/search`, async (request, reply): Promise<SearchJson> => {
-    allow(request, 'read', request.params.name);
-    const topic = findTopic(context, request.params.name);
-    const { shard: only, from = 'start', key, contains, limit = '50', next } = request.query;
-    const storage = context.storage();
-    const start = startFrom(from, context.clock.wall());
-    const place = next === undefined ? undefined : parseCursor(next);
-    const shards = only === undefined ? storage.shards(topic) : [storage.shard(topic, count('shard', only))];
-    const search = {
-      shards: shards.filter(({ index }) => index >= (place?.shard ?? 0)),
-      startOf: (shard: Shard) =>
-        shard.index === place?.shard && place.offset !== undefined
-          ? offsetOf({ offset: place.offset }, shard)
-          : start(shard),
-      key: key === undefined ? undefined : Buffer.from(key),
-      contains: contains === undefined ? undefined : Buffer.from(contains),
-      most: parseLimit(limit, MAX_RECORDS),
-      signal: whenGone(reply, context.clock),
-    };
-    return await searchRecords(search, context.clock);
-  });
+  app.get<SearchRequest>(
+    `${TOPICS}/:name/search`,
+    documented({
+      summary: 'Searches one shard at a time, for about a second',
+      query: {
+        shard: 'Only this shard',
+        from: 'start, an offset, a time, "2h ago", or -N for the last N offsets of each shard',
+        key: 'Exact key',
+        contains: 'Substring of the value',
+        limit: '1 to 500; 50 by default',
+        next: 'Cursor from the previous response',
+      },
+      responses: {
+        200: 'records with the first 4 KiB of their values, unreadable shards, and a cursor to continue from',
+        400: 'error',
+        404: 'error',
+      },
+    }),
+    async (request, reply): Promise<SearchJson> => {
+      allow(request, 'read', request.params.name);
+      const topic = findTopic(context, request.params.name);
+      const { shard: only, from = 'start', key, contains, limit = '50', next } = request.query;
+      const storage = context.storage();
+      const start = startFrom(from, context.clock.wall());
+      const place = next === undefined ? undefined : parseCursor(next);
+      const shards = only === undefined ? storage.shards(topic) : [storage.shard(topic, count('shard', only))];
+      const search = {
+        shards: shards.filter(({ index }) => index >= (place?.shard ?? 0)),
+        startOf: (shard: Shard) =>
+          shard.index === place?.shard && place.offset !== undefined
+            ? offsetOf({ offset: place.offset }, shard)
+            : start(shard),
+        key: key === undefined ? undefined : Buffer.from(key),
+        contains: contains === undefined ? undefined : Buffer.from(contains),
+        most: parseLimit(limit, MAX_RECORDS),
+        signal: whenGone(reply, context.clock),
+      };
+      return await searchRecords(search, context.clock);
+    },
+  );
 
-  app.get<TopicRequest<'shard' | 'offset'>>(`${TOPICS}/:name/value`, async (request, reply) => {
-    allow(request, 'read', request.params.name);
-    const topic = findTopic(context, request.params.name);
-    const [index, offset] = [count('shard', request.query.shard ?? '0'), count('offset', request.query.offset ?? '')];
-    const read = await context
-      .storage()
-      .shard(topic, index)
-      .read(offset, { maxBytes: 1, isolation: 'stable', signal: whenGone(reply, context.clock) });
-    for await (const [record] of recordsIn(read, offset, new Pace(context.clock)))
-      if (record?.offset === offset)
-        return reply
-          .type('application/octet-stream')
-          .header('content-disposition', `attachment; filename="${topic.name}-${index}-${offset}.bin"`)
-          .header('x-content-type-options', 'nosniff')
-          .send(record.value ?? Buffer.alloc(0));
-    throw new RobustError('NOT_FOUND', `${topic.name}/${index} has no record at offset ${offset}`, {
-      hint: 'It has not been written or committed yet, was compacted away, or belongs to an aborted transaction',
-    });
-  });
+  app.get<TopicRequest<'shard' | 'offset'>>(
+    `${TOPICS}/:name/value`,
+    documented({
+      summary: 'The value of one record, as a download',
+      query: ['shard', 'offset'],
+      responses: { 200: 'its bytes', 404: 'error', 416: 'error' },
+    }),
+    async (request, reply) => {
+      allow(request, 'read', request.params.name);
+      const topic = findTopic(context, request.params.name);
+      const [index, offset] = [count('shard', request.query.shard ?? '0'), count('offset', request.query.offset ?? '')];
+      const read = await context
+        .storage()
+        .shard(topic, index)
+        .read(offset, { maxBytes: 1, isolation: 'stable', signal: whenGone(reply, context.clock) });
+      for await (const [record] of recordsIn(read, offset, new Pace(context.clock)))
+        if (record?.offset === offset)
+          return reply
+            .type('application/octet-stream')
+            .header('content-disposition', `attachment; filename="${topic.name}-${index}-${offset}.bin"`)
+            .header('x-content-type-options', 'nosniff')
+            .send(record.value ?? Buffer.alloc(0));
+      throw new RobustError('NOT_FOUND', `${topic.name}/${index} has no record at offset ${offset}`, {
+        hint: 'It has not been written or committed yet, was compacted away, or belongs to an aborted transaction',
+      });
+    },
+  );
 }
 
 /** Parses a position as for a group reset, or `-N` for N offsets before the end. */

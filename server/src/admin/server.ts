@@ -1,43 +1,20 @@
 import type { SecureContextOptions, Server as TlsServer } from 'node:tls';
-import {
-  type Access,
-  type DelayedMessages,
-  needsCertificate,
-  type Queues,
-  readTlsFiles,
-  type Schemas,
-  watchTlsFiles,
-} from '@robustmq/broker-common';
-import {
-  type Clock,
-  type ConsumerGroups,
-  type HttpRoute,
-  type Listener,
-  type Logger,
-  type MemoryShare,
-  RobustError,
-  type Storage,
-} from '@robustmq/core';
+import { needsCertificate, readTlsFiles, watchTlsFiles } from '@robustmq/broker-common';
+import { type Listener, RobustError, type Storage } from '@robustmq/core';
 import type { TlsValues } from '@robustmq/core/config';
-import type { MetaMember } from '@robustmq/meta';
 import Fastify, { type FastifyInstance } from 'fastify';
-import type { History } from '../metrics/history.ts';
-import type { PrometheusMetrics } from '../metrics/prometheus.ts';
-import type { DeletionWatch } from '../node/deletion-watch.ts';
-import type { NodeEngine } from '../node/engine-facts.ts';
-import type { NodeStatus, Readiness } from '../node/readiness.ts';
-import type { NodeSnapshots } from '../snapshot/node-snapshots.ts';
 import { accessRoutes } from './access-routes.ts';
 import { archiveRoutes } from './archive-routes.ts';
 import { auditChanges } from './audit-changes.ts';
 import { authenticateClients } from './authenticate.ts';
 import { limitBodies } from './bodies.ts';
 import { brokerPaths, brokerRoutes } from './broker-routes.ts';
-import { type AdminNames, BrowserGuard } from './browser-guard.ts';
+import { BrowserGuard } from './browser-guard.ts';
 import { clientRoutes } from './client-routes.ts';
 import { clockRoutes } from './clock-routes.ts';
 import { clusterRoutes } from './cluster-routes.ts';
 import { listenAt } from './connections.ts';
+import type { AdminContext, AdminParts } from './context.ts';
 import { dashboardRoutes } from './dashboard-routes.ts';
 import { deadLetterRoutes } from './dead-letter-routes.ts';
 import { notFound, notReady, sendError } from './errors.ts';
@@ -46,8 +23,7 @@ import { groupRoutes } from './group-routes.ts';
 import { healthRoutes } from './health-routes.ts';
 import { laterRoutes } from './later-routes.ts';
 import { newestRoutes } from './newest-routes.ts';
-import type { NodeReports } from './node-reports.ts';
-import { openApi } from './openapi.ts';
+import { collectPaths, openApi } from './openapi.ts';
 import { keepLastParameters } from './query.ts';
 import { queueRoutes } from './queue-routes.ts';
 import { recordRoutes } from './record-routes.ts';
@@ -56,49 +32,6 @@ import { searchRoutes } from './search-routes.ts';
 import { snapshotRoutes } from './snapshot-routes.ts';
 import { topicRoutes } from './topic-routes.ts';
 import { usageRoutes } from './usage-routes.ts';
-
-export interface AdminParts {
-  readonly readiness: Readiness;
-  readonly metrics: PrometheusMetrics;
-  readonly status: () => NodeStatus;
-  readonly logger: Logger;
-  readonly access: Access;
-  readonly tls?: TlsValues | undefined;
-  readonly names?: AdminNames;
-  readonly clock: Clock;
-  readonly memory: MemoryShare;
-  /** From the broker that has consumer groups, once it is open. */
-  readonly groups: () => ConsumerGroups | undefined;
-  /** Available once the storage is open. */
-  readonly queues: () => Queues | undefined;
-  readonly reports: NodeReports;
-  readonly history: History;
-  /** The engines that are open. */
-  readonly engines: () => readonly NodeEngine[];
-  readonly deletion: DeletionWatch;
-  /** This node's member of the metadata group, if it is one and Meta is open. */
-  readonly member: () => MetaMember | undefined;
-  /** Available once the storage is open. */
-  readonly snapshots?: () => NodeSnapshots | undefined;
-  /** Available once Meta is open. */
-  readonly schemas?: () => Schemas | undefined;
-  /** Available once the storage is open. */
-  readonly later?: () => DelayedMessages | undefined;
-  /** Routes of the brokers that are open. */
-  readonly brokerRoutes?: () => readonly HttpRoute[];
-}
-
-/** The context passed to routes. Routes that need the storage respond with 503 until it is open. */
-export interface AdminContext extends AdminParts {
-  /** @throws NODE_STARTING */
-  storage(): Storage;
-  /** @throws NODE_STARTING, NOT_SUPPORTED */
-  groups(): ConsumerGroups;
-  /** @throws NODE_STARTING */
-  queues(): Queues;
-  /** Aborted when the server closes, which ends open streams. */
-  readonly signal: AbortSignal;
-}
 
 /** Maximum request body size, in bytes. */
 export const ADMIN_BODY_LIMIT: number = 4 * 1024 * 1024;
@@ -168,6 +101,7 @@ export class AdminServer {
     this.#app.addHook('onRequest', async (request) => keepLastParameters(request));
     auditChanges(this.#app);
     limitBodies(this.#app, parts.memory, clock);
+    const paths = collectPaths(this.#app);
     healthRoutes(this.#app, context);
     topicRoutes(this.#app, context);
     groupRoutes(this.#app, context);
@@ -189,7 +123,7 @@ export class AdminServer {
     brokerRoutes(this.#app, context);
     dashboardRoutes(this.#app);
     this.#app.get('/openapi.json', { config: { isPublic: true } }, async () =>
-      openApi(parts.status().version, brokerPaths(parts.brokerRoutes?.() ?? [])),
+      openApi(parts.status().version, { ...paths, ...brokerPaths(parts.brokerRoutes?.() ?? []) }),
     );
   }
 

@@ -3,15 +3,16 @@ import type { SnapshotManifest, TakeProgress } from '@robustmq/core/snapshot';
 import type { FastifyInstance } from 'fastify';
 import { allow } from './allow.ts';
 import { reportChange } from './audit-changes.ts';
+import type { AdminContext } from './context.ts';
 import { type ErrorBody, notReady } from './errors.ts';
+import { documented } from './openapi.ts';
 import { type ResponseStream, responseStream, whenGone } from './response-stream.ts';
-import type { AdminContext } from './server.ts';
 import { checkBody } from './topic-routes.ts';
 
 export const SNAPSHOTS: string = '/api/v1/snapshots';
 
 /** The request cannot choose a location; only the configuration does. */
-export const CREATE_SNAPSHOT: JsonSchema = {
+const CREATE_SNAPSHOT: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   properties: {
@@ -31,44 +32,55 @@ export type SnapshotLine =
 const PROGRESS_MS = 200;
 
 export function snapshotRoutes(app: FastifyInstance, context: AdminContext): void {
-  app.post(SNAPSHOTS, async (request, reply) => {
-    // the same permission as for managing users: whoever has it can already make anyone an admin
-    allow(request, 'alter');
-    const body = checkBody<{ name?: string; full?: boolean; progress?: boolean }>(request.body ?? {}, CREATE_SNAPSHOT);
-    const snapshots = context.snapshots?.();
-    if (snapshots === undefined) throw notReady();
-    const asked = {
-      name: body.name,
-      full: body.full,
-      signal: AbortSignal.any([whenGone(reply, context.clock), context.signal]),
-    };
-    if (body.progress !== true) return reply.code(201).send(snapshotJson(await snapshots.take(asked)));
-    // the stream opens lazily, so that errors before copying starts get their own HTTP status
-    let stream: ResponseStream | undefined;
-    const opened = (): ResponseStream => {
-      stream ??= responseStream(reply, 'application/x-ndjson', context);
-      return stream;
-    };
-    let nextAt = 0;
-    const progress = (now: TakeProgress): void => {
-      if (context.clock.monotonic() < nextAt || reply.raw.writableNeedDrain) return;
-      nextAt = context.clock.monotonic() + PROGRESS_MS;
-      opened()
-        .write(lineOf({ progress: now }))
-        .catch(() => {}); // the client has disconnected, which also aborts the signal
-    };
-    try {
-      const snapshot = snapshotJson(await snapshots.take({ ...asked, progress }));
-      // a streamed response bypasses the audit hook
-      reportChange(request);
-      opened().end(lineOf({ snapshot }));
-    } catch (error) {
-      if (stream === undefined) throw error;
-      const unexpected = { code: 'INTERNAL', message: "internal error; see the node's log for details" };
-      stream.end(lineOf({ error: error instanceof RobustError ? toldError(error) : unexpected }));
-    }
-    return reply;
-  });
+  app.post(
+    SNAPSHOTS,
+    documented({
+      summary: 'Takes a snapshot to the configured location; disconnecting cancels it',
+      body: CREATE_SNAPSHOT,
+      responses: { 200: 'with progress: one JSON object per line', 201: 'the snapshot', 400: 'error', 409: 'error' },
+    }),
+    async (request, reply) => {
+      // the same permission as for managing users: whoever has it can already make anyone an admin
+      allow(request, 'alter');
+      const body = checkBody<{ name?: string; full?: boolean; progress?: boolean }>(
+        request.body ?? {},
+        CREATE_SNAPSHOT,
+      );
+      const snapshots = context.snapshots?.();
+      if (snapshots === undefined) throw notReady();
+      const asked = {
+        name: body.name,
+        full: body.full,
+        signal: AbortSignal.any([whenGone(reply, context.clock), context.signal]),
+      };
+      if (body.progress !== true) return reply.code(201).send(snapshotJson(await snapshots.take(asked)));
+      // the stream opens lazily, so that errors before copying starts get their own HTTP status
+      let stream: ResponseStream | undefined;
+      const opened = (): ResponseStream => {
+        stream ??= responseStream(reply, 'application/x-ndjson', context);
+        return stream;
+      };
+      let nextAt = 0;
+      const progress = (now: TakeProgress): void => {
+        if (context.clock.monotonic() < nextAt || reply.raw.writableNeedDrain) return;
+        nextAt = context.clock.monotonic() + PROGRESS_MS;
+        opened()
+          .write(lineOf({ progress: now }))
+          .catch(() => {}); // the client has disconnected, which also aborts the signal
+      };
+      try {
+        const snapshot = snapshotJson(await snapshots.take({ ...asked, progress }));
+        // a streamed response bypasses the audit hook
+        reportChange(request);
+        opened().end(lineOf({ snapshot }));
+      } catch (error) {
+        if (stream === undefined) throw error;
+        const unexpected = { code: 'INTERNAL', message: "internal error; see the node's log for details" };
+        stream.end(lineOf({ error: error instanceof RobustError ? toldError(error) : unexpected }));
+      }
+      return reply;
+    },
+  );
 }
 
 export function snapshotJson({ rows: _rows, topics: _topics, takenAt, ...rest }: SnapshotManifest): SnapshotJson {

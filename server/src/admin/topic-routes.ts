@@ -13,9 +13,10 @@ import { topicOverrides, validateData } from '@robustmq/core/config';
 import { holdOn } from '@robustmq/core/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { allow, mayDo } from './allow.ts';
+import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
+import { documented } from './openapi.ts';
 import { count } from './query.ts';
-import type { AdminContext } from './server.ts';
 
 export const TOPICS: string = '/api/v1/topics';
 export const TOPIC_SETTINGS: string = '/api/v1/topic-settings';
@@ -27,7 +28,7 @@ const settings: JsonSchema = {
 };
 
 /** Request body schemas, used for validation and in the OpenAPI document. */
-export const CREATE_TOPIC: JsonSchema = {
+const CREATE_TOPIC: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   required: ['name'],
@@ -38,7 +39,7 @@ export const CREATE_TOPIC: JsonSchema = {
   },
 };
 
-export const ALTER_TOPIC: JsonSchema = {
+const ALTER_TOPIC: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   properties: {
@@ -48,7 +49,7 @@ export const ALTER_TOPIC: JsonSchema = {
   },
 };
 
-export const RECOVER_TOPIC: JsonSchema = {
+const RECOVER_TOPIC: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   required: ['acceptLoss'],
@@ -94,57 +95,101 @@ interface AlterBody {
 type ByName = { Params: { name: string } };
 
 export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
-  app.get<{ Querystring: { internal?: string } }>(TOPICS, async (request) => {
-    const all = [...context.storage().topics()];
-    const shown = all.filter(
-      ({ internal, name }) =>
-        (!internal || request.query.internal !== undefined) && mayDo(request, 'describe', { type: 'topic', name }),
-    );
-    return { topics: shown.toSorted((a, b) => (a.name < b.name ? -1 : 1)).map(describeTopic) };
-  });
+  app.get<{ Querystring: { internal?: string } }>(
+    TOPICS,
+    documented({ summary: 'All topics', query: ['internal'], responses: { 200: 'the topics' } }),
+    async (request) => {
+      const all = [...context.storage().topics()];
+      const shown = all.filter(
+        ({ internal, name }) =>
+          (!internal || request.query.internal !== undefined) && mayDo(request, 'describe', { type: 'topic', name }),
+      );
+      return { topics: shown.toSorted((a, b) => (a.name < b.name ? -1 : 1)).map(describeTopic) };
+    },
+  );
 
-  app.post(TOPICS, async (request, reply) => {
-    const { name, settings, validateOnly } = checkBody<CreateBody>(request.body, CREATE_TOPIC);
-    allow(request, 'create', name);
-    const topic = await context.storage().createTopic(name, {
-      ...(settings === undefined ? {} : { overrides: withDeadLetterAuthor(request, context, settings) }),
-      ...(validateOnly === undefined ? {} : { validateOnly }),
-    });
-    return reply.code(validateOnly === true ? 200 : 201).send(describeTopic(topic));
-  });
+  app.post(
+    TOPICS,
+    documented({
+      summary: 'Creates a topic',
+      body: CREATE_TOPIC,
+      responses: { 201: 'the topic', 400: 'error', 409: 'error' },
+    }),
+    async (request, reply) => {
+      const { name, settings, validateOnly } = checkBody<CreateBody>(request.body, CREATE_TOPIC);
+      allow(request, 'create', name);
+      const topic = await context.storage().createTopic(name, {
+        ...(settings === undefined ? {} : { overrides: withDeadLetterAuthor(request, context, settings) }),
+        ...(validateOnly === undefined ? {} : { validateOnly }),
+      });
+      return reply.code(validateOnly === true ? 200 : 201).send(describeTopic(topic));
+    },
+  );
 
-  app.get<ByName & { Querystring: { skip?: string; limit?: string } }>(`${TOPICS}/:name`, async (request) => {
-    allow(request, 'describe', request.params.name);
-    const storage = context.storage();
-    const topic = findTopic(context, request.params.name);
-    const { skip = '0', limit = `${topic.shards}` } = request.query;
-    const shards = storage.shards(topic).slice(count('skip', skip)).slice(0, count('limit', limit));
-    return { ...describeTopic(topic), shards: await Promise.all(shards.map(describeShard)) };
-  });
+  app.get<ByName & { Querystring: { skip?: string; limit?: string } }>(
+    `${TOPICS}/:name`,
+    documented({
+      summary: 'One topic with its shards and their segments',
+      query: { skip: 'Number of shards to skip', limit: 'Maximum number of shards' },
+      responses: { 200: 'the topic', 404: 'error' },
+    }),
+    async (request) => {
+      allow(request, 'describe', request.params.name);
+      const storage = context.storage();
+      const topic = findTopic(context, request.params.name);
+      const { skip = '0', limit = `${topic.shards}` } = request.query;
+      const shards = storage.shards(topic).slice(count('skip', skip)).slice(0, count('limit', limit));
+      return { ...describeTopic(topic), shards: await Promise.all(shards.map(describeShard)) };
+    },
+  );
 
-  app.get(TOPIC_SETTINGS, async (request): Promise<TopicSettingsJson> => {
-    allow(request, 'describe');
-    return { schema: settings, defaults: context.storage().topicDefaults.settings };
-  });
+  app.get(
+    TOPIC_SETTINGS,
+    documented({ summary: 'Available topic settings', responses: { 200: 'a JSON Schema, and the defaults' } }),
+    async (request): Promise<TopicSettingsJson> => {
+      allow(request, 'describe');
+      return { schema: settings, defaults: context.storage().topicDefaults.settings };
+    },
+  );
 
-  app.patch<ByName>(`${TOPICS}/:name`, async (request) => {
-    const { settings = {}, ...options } = checkBody<AlterBody>(request.body, ALTER_TOPIC);
-    allow(request, 'alter', request.params.name);
-    const changes = withDeadLetterAuthor(request, context, settings);
-    return describeTopic(await context.storage().alterTopic(request.params.name, changes, options));
-  });
+  app.patch<ByName>(
+    `${TOPICS}/:name`,
+    documented({
+      summary: 'Changes settings of a topic; null resets one',
+      body: ALTER_TOPIC,
+      responses: { 200: 'the topic', 400: 'error', 404: 'error' },
+    }),
+    async (request) => {
+      const { settings = {}, ...options } = checkBody<AlterBody>(request.body, ALTER_TOPIC);
+      allow(request, 'alter', request.params.name);
+      const changes = withDeadLetterAuthor(request, context, settings);
+      return describeTopic(await context.storage().alterTopic(request.params.name, changes, options));
+    },
+  );
 
-  app.post<ByName>(`${TOPICS}/:name/recover`, async (request) => {
-    checkBody(request.body, RECOVER_TOPIC);
-    allow(request, 'alter', request.params.name);
-    return { lost: await context.storage().acceptLosses(request.params.name) };
-  });
+  app.post<ByName>(
+    `${TOPICS}/:name/recover`,
+    documented({
+      summary: 'Abandons records that cannot be recovered',
+      body: RECOVER_TOPIC,
+      responses: { 200: 'the abandoned offsets', 404: 'error' },
+    }),
+    async (request) => {
+      checkBody(request.body, RECOVER_TOPIC);
+      allow(request, 'alter', request.params.name);
+      return { lost: await context.storage().acceptLosses(request.params.name) };
+    },
+  );
 
-  app.delete<ByName>(`${TOPICS}/:name`, async (request, reply) => {
-    allow(request, 'delete', request.params.name);
-    await context.storage().deleteTopic(request.params.name);
-    return reply.code(204).send();
-  });
+  app.delete<ByName>(
+    `${TOPICS}/:name`,
+    documented({ summary: 'Deletes a topic', responses: { 204: 'deleted', 404: 'error' } }),
+    async (request, reply) => {
+      allow(request, 'delete', request.params.name);
+      await context.storage().deleteTopic(request.params.name);
+      return reply.code(204).send();
+    },
+  );
 }
 
 /** The node writes dead letters with the permissions of the user who set the dead-letter topic. */

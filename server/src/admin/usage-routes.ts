@@ -2,10 +2,11 @@ import type { EngineHealth, Topic } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { type Fill, fillOf, perGbMonthOf } from '../node/engine-facts.ts';
 import { allow, mayDo } from './allow.ts';
+import type { AdminContext } from './context.ts';
 import { withAbsentOwners } from './node-reports.ts';
+import { documented } from './openapi.ts';
 import type { TopicUse } from './own-reports.ts';
 import { count, parseLimit } from './query.ts';
-import type { AdminContext } from './server.ts';
 
 export const USAGE: string = '/api/v1/usage';
 export const ENGINES: string = '/api/v1/engines';
@@ -64,53 +65,75 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext): void {
     return new Map(context.engines().map((engine) => [engine.name, perGbMonthOf(engine, nodes)]));
   };
 
-  app.get<UsageRequest>(USAGE, async (request): Promise<UsageJson> => {
-    allow(request, 'describe');
-    const { topic: only, search = '', internal, skip = '0', limit = '50' } = request.query;
-    const [from, most, part] = [count('skip', skip), parseLimit(limit, MAX_TOPICS), search.toLowerCase()];
-    const isWanted = (topic: Topic): boolean =>
-      only === undefined
-        ? (!topic.internal || internal !== undefined) && topic.name.toLowerCase().includes(part)
-        : topic.name === only;
-    const found = [...context.storage().topics()]
-      .filter((topic) => isWanted(topic) && mayDo(request, 'describe', { type: 'topic', name: topic.name }))
-      .sort((a, b) => (a.name < b.name ? -1 : 1));
-    const page = found.slice(from, from + most);
-    const ids = page.map(({ id }) => id);
-    const { answers, ...silent } = withAbsentOwners(await reports.all('topics', ids), context.storage(), page);
-    const perGb = prices();
-    const usesOf = ({ id }: Topic): TopicUse[] => answers.flatMap(({ answer }) => answer[id] ?? []);
-    return { total: found.length, topics: page.map((topic) => usageOf(topic, usesOf(topic), perGb)), ...silent };
-  });
+  app.get<UsageRequest>(
+    USAGE,
+    documented({
+      summary: 'Bytes and cost of topics, by engine instance',
+      query: {
+        topic: 'Only this topic',
+        search: 'Substring of the name',
+        internal: 'If present, includes internal topics',
+        skip: 'Number of topics to skip, in name order',
+        limit: '1 to 100; 50 by default',
+      },
+      responses: { 200: 'a page of topics, and the total count' },
+    }),
+    async (request): Promise<UsageJson> => {
+      allow(request, 'describe');
+      const { topic: only, search = '', internal, skip = '0', limit = '50' } = request.query;
+      const [from, most, part] = [count('skip', skip), parseLimit(limit, MAX_TOPICS), search.toLowerCase()];
+      const isWanted = (topic: Topic): boolean =>
+        only === undefined
+          ? (!topic.internal || internal !== undefined) && topic.name.toLowerCase().includes(part)
+          : topic.name === only;
+      const found = [...context.storage().topics()]
+        .filter((topic) => isWanted(topic) && mayDo(request, 'describe', { type: 'topic', name: topic.name }))
+        .sort((a, b) => (a.name < b.name ? -1 : 1));
+      const page = found.slice(from, from + most);
+      const ids = page.map(({ id }) => id);
+      const { answers, ...silent } = withAbsentOwners(await reports.all('topics', ids), context.storage(), page);
+      const perGb = prices();
+      const usesOf = ({ id }: Topic): TopicUse[] => answers.flatMap(({ answer }) => answer[id] ?? []);
+      return { total: found.length, topics: page.map((topic) => usageOf(topic, usesOf(topic), perGb)), ...silent };
+    },
+  );
 
-  app.get<{ Querystring: { stored?: string } }>(ENGINES, async (request): Promise<EnginesJson> => {
-    allow(request, 'describe');
-    const storage = context.storage();
-    const stored =
-      request.query.stored === undefined
-        ? undefined
-        : withAbsentOwners(await reports.all('stored', undefined), storage, storage.topics());
-    const [perGb, status] = [prices(), context.status()];
-    const engines = context.engines().map(async (engine): Promise<EngineJson> => {
-      const { name, definition } = engine;
-      const metric = (family: string): number | undefined => metrics.sums(family, 'instance').get(name);
-      return {
-        instance: name,
-        use: definition.name,
-        durability: definition.capabilities.durability,
-        placement: definition.capabilities.placement,
-        isDefault: name === storage.topicDefaults.settings.engine,
-        perGbMonth: perGb.get(name),
-        storedBytes: stored?.answers.reduce((sum, { answer }) => sum + (answer[name] ?? 0), 0),
-        health: status.engines.find(({ instance }) => instance === name)?.health,
-        fill: await fillOf(engine, metrics),
-        putsLeft: metric('robust_objects_budget_puts_left'),
-        getsLeft: metric('robust_objects_budget_gets_left'),
-        requestCost: metric('robust_objects_cost_total'),
-      };
-    });
-    return { engines: await Promise.all(engines), ...(stored?.silent && { silent: stored.silent }) };
-  });
+  app.get<{ Querystring: { stored?: string } }>(
+    ENGINES,
+    documented({
+      summary: 'Engine instances: health, usage, budget, price',
+      query: { stored: 'If present, includes the bytes stored on each, which requires counting all segments' },
+      responses: { 200: 'the instances' },
+    }),
+    async (request): Promise<EnginesJson> => {
+      allow(request, 'describe');
+      const storage = context.storage();
+      const stored =
+        request.query.stored === undefined
+          ? undefined
+          : withAbsentOwners(await reports.all('stored', undefined), storage, storage.topics());
+      const [perGb, status] = [prices(), context.status()];
+      const engines = context.engines().map(async (engine): Promise<EngineJson> => {
+        const { name, definition } = engine;
+        const metric = (family: string): number | undefined => metrics.sums(family, 'instance').get(name);
+        return {
+          instance: name,
+          use: definition.name,
+          durability: definition.capabilities.durability,
+          placement: definition.capabilities.placement,
+          isDefault: name === storage.topicDefaults.settings.engine,
+          perGbMonth: perGb.get(name),
+          storedBytes: stored?.answers.reduce((sum, { answer }) => sum + (answer[name] ?? 0), 0),
+          health: status.engines.find(({ instance }) => instance === name)?.health,
+          fill: await fillOf(engine, metrics),
+          putsLeft: metric('robust_objects_budget_puts_left'),
+          getsLeft: metric('robust_objects_budget_gets_left'),
+          requestCost: metric('robust_objects_cost_total'),
+        };
+      });
+      return { engines: await Promise.all(engines), ...(stored?.silent && { silent: stored.silent }) };
+    },
+  );
 }
 
 function usageOf(

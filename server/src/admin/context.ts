@@ -1,0 +1,56 @@
+import type { Access, DelayedMessages, Queues, Schemas } from '@robustmq/broker-common';
+import type { Clock, ConsumerGroups, HttpRoute, Logger, MemoryShare, Storage } from '@robustmq/core';
+import type { TlsValues } from '@robustmq/core/config';
+import type { MetaMember } from '@robustmq/meta';
+import type { History } from '../metrics/history.ts';
+import type { PrometheusMetrics } from '../metrics/prometheus.ts';
+import type { DeletionWatch } from '../node/deletion-watch.ts';
+import type { NodeEngine } from '../node/engine-facts.ts';
+import type { NodeStatus, Readiness } from '../node/readiness.ts';
+import type { NodeSnapshots } from '../snapshot/node-snapshots.ts';
+import type { AdminNames } from './browser-guard.ts';
+import type { NodeReports } from './node-reports.ts';
+
+/** The parts of a node that the Admin API uses. */
+export interface AdminParts {
+  readonly readiness: Readiness;
+  readonly metrics: PrometheusMetrics;
+  readonly status: () => NodeStatus;
+  readonly logger: Logger;
+  readonly access: Access;
+  readonly tls?: TlsValues | undefined;
+  readonly names?: AdminNames;
+  readonly clock: Clock;
+  readonly memory: MemoryShare;
+  /** From the broker that has consumer groups, once it is open. */
+  readonly groups: () => ConsumerGroups | undefined;
+  /** Available once the storage is open. */
+  readonly queues: () => Queues | undefined;
+  readonly reports: NodeReports;
+  readonly history: History;
+  /** The engines that are open. */
+  readonly engines: () => readonly NodeEngine[];
+  readonly deletion: DeletionWatch;
+  /** This node's member of the metadata group, if it is one and Meta is open. */
+  readonly member: () => MetaMember | undefined;
+  /** Available once the storage is open. */
+  readonly snapshots?: () => NodeSnapshots | undefined;
+  /** Available once Meta is open. */
+  readonly schemas?: () => Schemas | undefined;
+  /** Available once the storage is open. */
+  readonly later?: () => DelayedMessages | undefined;
+  /** Routes of the brokers that are open. */
+  readonly brokerRoutes?: () => readonly HttpRoute[];
+}
+
+/** The context passed to routes. Routes that need the storage respond with 503 until it is open. */
+export interface AdminContext extends AdminParts {
+  /** @throws NODE_STARTING */
+  storage(): Storage;
+  /** @throws NODE_STARTING, NOT_SUPPORTED */
+  groups(): ConsumerGroups;
+  /** @throws NODE_STARTING */
+  queues(): Queues;
+  /** Aborted when the server closes, which ends open streams. */
+  readonly signal: AbortSignal;
+}
