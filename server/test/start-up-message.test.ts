@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { RunningNode } from '../src/node/node.ts';
+import type { RunningNode } from '../src/node/running-node.ts';
 import { startUpText } from '../src/node/start-up-message.ts';
 
 function nodeThat(status: { readonly ready: boolean; readonly problems: readonly object[] }): RunningNode {

@@ -1,5 +1,5 @@
 import type { Logger } from '@robustmq/core';
-import type { RunningNode } from './node.ts';
+import type { RunningNode } from './running-node.ts';
 
 export interface ProcessGuard {
   /** The node to mark as failed. */

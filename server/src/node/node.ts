@@ -8,29 +8,22 @@ import {
   foundCluster,
   founderOf,
   hasRole,
-  isDiskFull,
   type Listener,
   type Logger,
-  lockDirectory,
   MemoryShare,
   type Meta,
   NODE_ROLES,
-  nodeFileSystem,
-  type OpenEngineInstance,
   openDirectoryMarker,
-  openInstance,
   openStorage,
   passLostCommits,
   type Random,
   refuseHalfRestored,
-  type Storage,
-  StorageError,
   systemClock,
   systemRandom,
   TopicUsage,
   traitsOf,
 } from '@robustmq/core';
-import { type Config, ConfigError, type ConfiguredBroker, type ConfiguredEngine } from '@robustmq/core/config';
+import { type Config, ConfigError } from '@robustmq/core/config';
 import type { Beginning, MetaMember } from '@robustmq/meta';
 import { accessOf, reportingAuthorizer } from '../access/access.ts';
 import { AuditLog } from '../access/audit-log.ts';
@@ -40,10 +33,11 @@ import { adminNames } from '../admin/browser-guard.ts';
 import { ClusterGroups } from '../admin/cluster-groups.ts';
 import { NodeReports } from '../admin/node-reports.ts';
 import { OwnReports } from '../admin/own-reports.ts';
-import { AdminServer } from '../admin/server.ts';
+import type { AdminServer } from '../admin/server.ts';
 import { addGroupLag } from '../metrics/group-lag.ts';
 import { History } from '../metrics/history.ts';
 import { addMetaMetrics } from '../metrics/meta-metrics.ts';
+import { addNodeMetrics } from '../metrics/node-metrics.ts';
 import { PrometheusMetrics } from '../metrics/prometheus.ts';
 import { NodeSnapshots } from '../snapshot/node-snapshots.ts';
 import { VERSION } from '../version.ts';
@@ -51,18 +45,20 @@ import { brokerMeta } from './broker-meta.ts';
 import { inOpeningOrder } from './broker-order.ts';
 import { clusterIdOf, clusterSecretOf } from './cluster-id.ts';
 import { bridgeIssues } from './config-issues.ts';
-import { type DataDirectory, openDataDirectory, refuseOtherCluster } from './data-directory.ts';
+import { openDataDirectory, refuseOtherCluster } from './data-directory.ts';
 import { DeletionWatch } from './deletion-watch.ts';
 import { refuseSecondCluster } from './empty-disk.ts';
 import { addDiskFill, type NodeEngine } from './engine-facts.ts';
 import { journalOf, withJournal } from './journal.ts';
-import { listenError } from './listen-error.ts';
 import { createLogger } from './logger.ts';
 import type { ClusterLinks } from './node-links.ts';
+import { openAdmin } from './open-admin.ts';
+import { openBroker } from './open-broker.ts';
+import { openEngine } from './open-engine.ts';
 import { openMeta } from './open-meta.ts';
-import { makeEngineFilesPrivate, makePrivate } from './private-files.ts';
 import { type NodeStatus, problemText, Readiness } from './readiness.ts';
 import { reload } from './reload.ts';
+import type { RunningNode } from './running-node.ts';
 import { securityWarnings } from './security-warnings.ts';
 import { Shutdown } from './shutdown.ts';
 import { StartSteps } from './start-steps.ts';
@@ -79,27 +75,6 @@ export interface NodeWorld {
   readonly begin?: Beginning | undefined;
   /** Abort it to stop the node during startup. */
   readonly signal?: AbortSignal;
-}
-
-export interface RunningNode {
-  readonly config: Config;
-  readonly clusterId: string;
-  /** The password of the user `admin`, if this start generated it. It is shown only once. */
-  readonly firstPassword?: string;
-  readonly storage: Storage;
-  readonly metrics: PrometheusMetrics;
-  status(): NodeStatus;
-  listeners(): readonly Listener[];
-  /**
-   * Applies the settings that can change at runtime.
-   * @returns settings that need a restart;
-   * @throws as `Storage.setPolicy`
-   */
-  reload(config: Config): readonly string[];
-  /** Marks the node as failed, which `/readyz` reports from then on. */
-  fail(detail: string): void;
-  /** Drains and closes, in the reverse of the start order. Idempotent. @throws STOP_TIMED_OUT */
-  stop(): Promise<void>;
 }
 
 /**
@@ -175,10 +150,7 @@ export async function startNode(
     shutdown.add('clock mark', () => deletion.close());
 
     const memory = new MemoryShare('requests', config.memory.requestBytes);
-    metrics.gauge('robust_memory_used_bytes', 'Memory that requests hold between socket and engine', () => memory.used);
-    metrics.gauge('robust_memory_limit_bytes', 'Limit for the memory that requests hold', () => memory.limit);
-    metrics.gauge('robust_ready', '1 when /readyz reports the node as ready', () => (readiness.get().ready ? 1 : 0));
-    metrics.gauge('robust_warnings', 'Warnings in the body of /readyz', () => readiness.get().warnings.length);
+    addNodeMetrics(metrics, memory, readiness);
 
     const { auditFile } = config.access;
     const audit = auditFile === undefined ? undefined : new AuditLog(auditFile, { clock, logger });
@@ -425,65 +397,4 @@ export async function startNode(
 function once(run: () => Promise<void>): () => Promise<void> {
   let running: Promise<void> | undefined;
   return () => (running ??= run());
-}
-
-async function openAdmin(config: Config, parts: ConstructorParameters<typeof AdminServer>[0]): Promise<AdminServer> {
-  const { host, port } = config.admin;
-  const server = new AdminServer(parts);
-  try {
-    await server.listen(host, port);
-    return server;
-  } catch (error) {
-    await server.close();
-    throw listenError(error, { setting: 'admin.port', host, port });
-  }
-}
-
-export async function openEngine(
-  engine: ConfiguredEngine,
-  data: DataDirectory,
-  common: Omit<Parameters<typeof openInstance>[1], 'instance' | 'dir' | 'config' | 'fs' | 'lock' | 'usage'>,
-  usage: TopicUsage,
-): Promise<OpenEngineInstance> {
-  const dir = data.engineDir(engine.name);
-  await makeEngineDir(dir);
-  if (engine.source === 'first-party' && typeof engine.config.dir === 'string')
-    await makeEngineFilesPrivate(engine.config.dir);
-  else await makePrivate(dir); // it may be a symbolic link to another volume
-  return openInstance(engine.definition, {
-    ...common,
-    instance: engine.name,
-    dir,
-    config: engine.config,
-    fs: nodeFileSystem,
-    lock: lockDirectory,
-    usage: (report) => usage.add(engine.name, report),
-  });
-}
-
-async function makeEngineDir(dir: string): Promise<void> {
-  try {
-    await nodeFileSystem.mkdir(dir);
-  } catch (cause) {
-    const full = isDiskFull(cause);
-    throw new StorageError(full ? 'DISK_FULL' : 'IO_ERROR', `the engine's directory can't be created`, {
-      where: dir,
-      outcome: 'none',
-      hint: full ? 'Free space there, then start again' : `System error: ${(cause as NodeJS.ErrnoException).code}`,
-      cause,
-    });
-  }
-}
-
-async function openBroker(
-  broker: ConfiguredBroker,
-  common: Omit<Parameters<ConfiguredBroker['definition']['open']>[0], 'instance' | 'config'>,
-): Promise<Broker> {
-  const logger = common.logger.child({ broker: broker.name });
-  try {
-    return await broker.definition.open({ ...common, logger, instance: broker.name, config: broker.config });
-  } catch (error) {
-    const { host, port } = broker.config;
-    throw listenError(error, { setting: `brokers.${broker.name}.port`, host: String(host), port: Number(port) });
-  }
 }

@@ -1,7 +1,7 @@
 import type { Listener } from '@robustmq/core';
 import { VERSION } from '../version.ts';
-import type { RunningNode } from './node.ts';
 import { problemText } from './readiness.ts';
+import type { RunningNode } from './running-node.ts';
 
 /** The startup banner: where the node listens, where its data is, and what to try next. */
 export function startUpText(node: RunningNode, self = 'robust-server'): string {

@@ -12,7 +12,7 @@ import type { Config, ConfiguredEngine } from '@robustmq/core/config';
 import { notEmpty, type RestoreSnapshotOptions, restoreSnapshot, type TopicRestored } from '@robustmq/core/snapshot';
 import { openEtcdMeta, openLevelMeta } from '@robustmq/meta';
 import { openDataDirectory } from '../node/data-directory.ts';
-import { openEngine } from '../node/node.ts';
+import { openEngine } from '../node/open-engine.ts';
 
 /** A directory with one of these entries has been used by a node. It is refused before anything in it is opened. */
 const NODE_MARKERS = ['CLUSTER', 'raft'];

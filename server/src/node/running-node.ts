@@ -1,0 +1,25 @@
+import type { Listener, Storage } from '@robustmq/core';
+import type { Config } from '@robustmq/core/config';
+import type { PrometheusMetrics } from '../metrics/prometheus.ts';
+import type { NodeStatus } from './readiness.ts';
+
+export interface RunningNode {
+  readonly config: Config;
+  readonly clusterId: string;
+  /** The password of the user `admin`, if this start generated it. It is shown only once. */
+  readonly firstPassword?: string;
+  readonly storage: Storage;
+  readonly metrics: PrometheusMetrics;
+  status(): NodeStatus;
+  listeners(): readonly Listener[];
+  /**
+   * Applies the settings that can change at runtime.
+   * @returns settings that need a restart;
+   * @throws as `Storage.setPolicy`
+   */
+  reload(config: Config): readonly string[];
+  /** Marks the node as failed, which `/readyz` reports from then on. */
+  fail(detail: string): void;
+  /** Drains and closes, in the reverse of the start order. Idempotent. @throws STOP_TIMED_OUT */
+  stop(): Promise<void>;
+}
