@@ -165,7 +165,9 @@ function statementsOf(source: string): string[] {
   for (const line of bare.split('\n').map((text) => text.trimEnd())) {
     // private members are not public API, but a private constructor is, because it forbids construction
     if (line === '' || /^\s+(#private;|private (?!constructor))/.test(line)) continue;
-    if (/^[a-z]/.test(line)) statements.push(line);
+    // after a comment in an export list, the compiler continues in the first column
+    const isInList = /^export (type )?\{[^}]*$/.test(statements.at(-1) ?? '');
+    if (/^[a-z]/.test(line) && !isInList) statements.push(line);
     else statements.push(`${statements.pop() ?? ''}\n${line}`);
   }
   return statements;

@@ -6,8 +6,15 @@ export type {
   ArchiveManifest,
 } from './archive/manifest.ts';
 export type { ManifestStatus } from './archive/manifest-keeper.ts';
-export * from './archive/open-archive.ts';
+export { manifestNumbers, openArchive, readManifest } from './archive/open-archive.ts';
 export { archivedBatches } from './archive/read-segments.ts';
-export * from './archive/restore.ts';
+export {
+  type RestoredShard,
+  type RestoredTopic,
+  type RestoreOptions,
+  type RestoreReport,
+  refuseHalfRestored,
+  restoreArchive,
+} from './archive/restore.ts';
 export type { Amount, ArchiveStatus, ShardArchiveStatus } from './archive/status.ts';
 export { type Finding, type StrayObject, verifyArchive } from './archive/verify.ts';

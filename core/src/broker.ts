@@ -4,7 +4,7 @@
  */
 import type { AccessControl, Authenticator, Authorizer, Principal } from './access.ts';
 import type { StorageAdapter } from './adapter.ts';
-import type { Later } from './later.ts';
+import type { DelayedDelivery } from './delayed-delivery.ts';
 import type { MemoryShare } from './memory.ts';
 import type { Meta } from './meta/port.ts';
 import type { JsonSchema } from './plugin/schema.ts';
@@ -56,7 +56,7 @@ export interface BrokerContext<Config = unknown> {
   /** Call it before storing a client's records: `await ctx.schemas?.check(topic, [record], principal)`. */
   readonly schemas?: SchemaCheck;
   /** Delayed delivery. If absent, the broker does not delay messages. */
-  readonly later?: Later;
+  readonly later?: DelayedDelivery;
   /** This node's memory budget for requests between the socket and the engine, shared by all brokers. */
   readonly memory: MemoryShare;
   readonly clock: Clock;

@@ -6,19 +6,24 @@ export {
   type RuleValues,
   type TokenValues,
 } from './config/access-schema.ts';
-export { type ClientPort, clientPorts } from './config/client-ports.ts';
 export type { ClusterValues } from './config/cluster-schema.ts';
-export * from './config/config.ts';
+export type { Config, ConfiguredBroker, ConfiguredEngine, CoreValues, LogLevel } from './config/config.ts';
 export { Draft, dotted, type Json, type JsonObject, type Path } from './config/draft.ts';
 export { ENV_PREFIX } from './config/env-names.ts';
 export { inferUnits } from './config/infer-units.ts';
-export { INSECURE_SCHEMA } from './config/insecure-schema.ts';
-export * from './config/issue.ts';
+export {
+  CONFIG_CODES,
+  type ConfigCode,
+  ConfigError,
+  type ConfigIssue,
+  describeIssue,
+  describeOrigin,
+  type Origin,
+} from './config/issue.ts';
 export { type LoadConfigOptions, loadConfig } from './config/load.ts';
 export type { MetaValues } from './config/meta-schema.ts';
 export { type ConfigLine, configLines, configValues } from './config/print.ts';
 export { CONFIG_LIMITS, parseConfig, readConfigFile } from './config/read-file.ts';
-export { redactUrl } from './config/redact-url.ts';
 export { CORE_SCHEMA, composeSchema, type PluginSchemas, TOPIC_SETTINGS, topicOverrides } from './config/schema.ts';
 export { didYouMean, suggest } from './config/suggest.ts';
 export { decodeText } from './config/text.ts';

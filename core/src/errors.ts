@@ -149,19 +149,19 @@ export function describeError(error: unknown): string {
 }
 
 /** The JSON form of an error. */
-export interface ToldError {
+export interface ErrorJson {
   readonly code: string;
   readonly message: string;
   /** What to do. */
   readonly hint?: string;
 }
 
-export function toldError({ code, message, hint }: ToldError | RobustError): ToldError {
+export function errorToJson({ code, message, hint }: ErrorJson | RobustError): ErrorJson {
   return { code, message, ...(hint === undefined ? {} : { hint }) };
 }
 
 /** Message and hint without the code, for output that shows the code separately. */
-export function messageWithHint({ message, hint }: Omit<ToldError, 'code'> | RobustError): string {
+export function messageWithHint({ message, hint }: Omit<ErrorJson, 'code'> | RobustError): string {
   return hint === undefined ? message : `${message}. ${hint}`;
 }
 

@@ -139,6 +139,8 @@ export interface Storage extends StorageAdapter, Peer {
   /** Handles this node's part of a snapshot, whichever node takes it. */
   pauseForSnapshot?(request: PauseRequest): PauseAnswer;
   /** Call when the node is about to stop. Reads that are waiting for their turn proceed immediately. */
+  release?(): void;
+  /** @deprecated Use {@link release}. */
   letGo(): void;
   /** Refuses new appends (CLOSED), settles those in flight, seals open segments. */
   drain(): Promise<void>;

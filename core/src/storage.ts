@@ -510,6 +510,10 @@ class NodeStorage implements Storage {
   }
 
   letGo(): void {
+    this.release();
+  }
+
+  release(): void {
     this.#environment.pause.release();
     this.#environment.coldReads.end();
   }
@@ -524,7 +528,7 @@ class NodeStorage implements Storage {
 
   async close(): Promise<void> {
     if (this.#stopping.signal.aborted) return;
-    this.letGo();
+    this.release();
     this.#scanTimer?.cancel();
     // a count in progress may wait for an engine, which is closed after this
     void this.#monitor?.close();

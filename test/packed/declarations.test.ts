@@ -40,6 +40,14 @@ test('exports are followed through files, stars, aliases and defaults', () => {
   });
 });
 
+test('an export list continues after a comment', () => {
+  const { exported } = read({
+    'index.d.ts': "export { a, \n/** @deprecated */\na as b, \n/** @deprecated */\ntype C, } from './a.ts';\n",
+    'a.d.ts': 'export declare const a = 1;\nexport type C = 2;\n',
+  });
+  expect(exported).toEqual({ C: 'type C = 2;', a: 'const a = 1;', b: 'const a = 1;' });
+});
+
 test('a type that is named and not exported is part of what users see', () => {
   const { exported, reached } = read({
     'index.d.ts':

@@ -3,13 +3,11 @@ import {
   ANONYMOUS,
   type ClientLog,
   DeadlineSweep,
-  FewATurn,
   type OpenListener,
   openListeners,
   type Peer,
-  watchIsolation,
 } from '@robustmq/broker-common';
-import { ConnectionGate, ConnectionSet } from '@robustmq/broker-common/internal';
+import { ConnectionGate, ConnectionSet, TickBudget, watchIsolation } from '@robustmq/broker-common/internal';
 import {
   type Broker,
   type BrokerContext,
@@ -76,7 +74,7 @@ export class AmqpBroker implements Broker {
       clusterId: ctx.node.clusterId,
       uncommitted: new MemoryShare('uncommitted', FULL_TRANSACTIONS * settings.maxTransactionBytes),
       sweep: new DeadlineSweep(clock, SWEEP_MS),
-      reading: new FewATurn(BYTES_PER_TICK),
+      reading: new TickBudget(BYTES_PER_TICK),
       traffic: {
         messages: {
           received: metrics.counter('robust_amqp_messages_received_total', 'Messages received from clients'),

@@ -1,5 +1,6 @@
 /** AMQP 0-9-1 and 1.0 over the shards of a node. */
-import { Bridge, checkListeners } from '@robustmq/broker-common';
+import { checkListeners } from '@robustmq/broker-common';
+import { Bridge } from '@robustmq/broker-common/internal';
 import { BROKER_API_VERSION, type BrokerDefinition, defineBroker } from '@robustmq/core';
 import { AmqpBroker } from './broker.ts';
 import { managementRoutes } from './management/routes.ts';

@@ -1,4 +1,5 @@
-import type { DeadlineSweep, FewATurn } from '@robustmq/broker-common';
+import type { DeadlineSweep } from '@robustmq/broker-common';
+import type { TickBudget } from '@robustmq/broker-common/internal';
 import type {
   Clock,
   ConnectedClient,
@@ -29,7 +30,7 @@ export interface AmqpServices {
   readonly uncommitted: MemoryShare;
   readonly sweep: DeadlineSweep;
   /** Limits the received bytes processed per event loop iteration. */
-  readonly reading: FewATurn;
+  readonly reading: TickBudget;
   readonly traffic: { readonly messages: Flow; readonly bytes: Flow };
   /**
    * Without user and password, the client is identified by its certificate or is anonymous. Undefined if the login is

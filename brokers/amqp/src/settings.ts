@@ -1,6 +1,6 @@
 import { type ListenerSettings, listenersSchema } from '@robustmq/broker-common';
 import type { JsonSchema } from '@robustmq/core';
-import { INSECURE_SCHEMA } from '@robustmq/core/config';
+import { INSECURE_SCHEMA } from '@robustmq/core/internal';
 
 export interface AmqpSettings {
   readonly host: string;

@@ -1,8 +1,25 @@
 /** Code that the brokers of this repository share. It is not public API, and may change in any release. */
 
+export { reportAutoCreated } from './access/created-topics.ts';
+export { lruSet } from './access/lru-set.ts';
+export { Semaphore } from './access/semaphore.ts';
+export { type StoredPrincipal, storedPrincipal } from './access/stored-principal.ts';
+export { withAuthor } from './delayed/intake-author.ts';
 export { readSkippingTrimmed } from './log/read-shard.ts';
+export { RecordReader } from './log/records-in.ts';
+export { type AmqpSender, Bridge, type BridgeCopy, type MqttEnd } from './mqtt/bridge.ts';
 export { ChunkBuffer } from './net/chunk-buffer.ts';
 export { ClientSocket } from './net/client-socket.ts';
 export { ConnectionGate } from './net/connection-gate.ts';
 export { ConnectionSet } from './net/connection-set.ts';
+export { watchIsolation } from './net/isolation-watch.ts';
+export { PacketReservation } from './net/packet-reservation.ts';
+export { reachableNodes } from './net/reachable-nodes.ts';
+export { TickBudget } from './net/tick-budget.ts';
+export { type Steps, TurnBudget } from './net/turn-budget.ts';
+export { deadLetterAuthorAnnotation } from './queue/dead-letter-author.ts';
+export { capMessageBytes, requestedMessageBytes } from './requested-message-limit.ts';
+export { SCHEMA_MODES } from './schemas/schema.ts';
+export { validateRecord } from './state/target.ts';
+export { priorityShardOf } from './topics/priority-shard.ts';
 export { waitForTopic } from './topics/wait-for-topic.ts';

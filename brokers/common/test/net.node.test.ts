@@ -4,7 +4,8 @@ import { connect, createServer } from 'node:net';
 import { PassThrough, Writable } from 'node:stream';
 import { VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { CorkedWriter, type Deadline, DeadlineSweep, FewATurn } from '../src/index.ts';
+import { CorkedWriter, type Deadline, DeadlineSweep } from '../src/index.ts';
+import { TickBudget } from '../src/internal.ts';
 import { HandshakeScheduler } from '../src/net/handshake-scheduler.ts';
 import { TcpListener } from '../src/net/tcp-listener.ts';
 
@@ -88,7 +89,7 @@ describe('the corked writer', () => {
 });
 
 test('a burst of tasks runs a few per tick, in order', async () => {
-  const few = new FewATurn(3);
+  const few = new TickBudget(3);
   const done: number[] = [];
   for (let at = 0; at < 8; at++) few.run(() => done.push(at));
   expect(done).toEqual([0, 1, 2]);
@@ -104,7 +105,7 @@ test('a burst of tasks runs a few per tick, in order', async () => {
 });
 
 test('tasks of different sizes share the budget of a tick by size, and wait in order', async () => {
-  const few = new FewATurn(100);
+  const few = new TickBudget(100);
   const done: string[] = [];
   const ran = Object.entries({ a: 80, b: 300, c: 1, d: 1 }).map(([name, amount]) =>
     few.run(() => done.push(name), amount),

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
-import { ANONYMOUS, ClientLog, LogLimit, openListeners, type Peer, watchIsolation } from '@robustmq/broker-common';
-import { ConnectionSet } from '@robustmq/broker-common/internal';
+import { ANONYMOUS, ClientLog, LogLimit, openListeners, type Peer } from '@robustmq/broker-common';
+import { ConnectionSet, watchIsolation } from '@robustmq/broker-common/internal';
 import {
   type Broker,
   type BrokerContext,

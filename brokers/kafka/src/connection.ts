@@ -1,4 +1,5 @@
-import { type ClientLog, TurnBudget } from '@robustmq/broker-common';
+import type { ClientLog } from '@robustmq/broker-common';
+import { TurnBudget } from '@robustmq/broker-common/internal';
 import { describeError, type Timer } from '@robustmq/core';
 import type { Identity } from './access/identity.ts';
 import type { ApiRegistry } from './api/registry.ts';

@@ -3,7 +3,7 @@ import type {
   AccessControl,
   Authorizer,
   Clock,
-  Later,
+  DelayedDelivery,
   Logger,
   MemoryShare,
   Random,
@@ -28,7 +28,7 @@ export interface Services {
   readonly queues: Queues;
   readonly authorizer: Authorizer;
   readonly accessControl?: AccessControl | undefined;
-  readonly later?: Later | undefined;
+  readonly later?: DelayedDelivery | undefined;
   readonly schemas?: SchemaCheck | undefined;
   readonly node: { readonly id: number; readonly clusterId: string };
   readonly memory: MemoryShare;

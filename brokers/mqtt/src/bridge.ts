@@ -1,18 +1,15 @@
 /** The MQTT side of the bridge to AMQP's `amq.topic`. */
 import {
-  type AmqpSender,
-  Bridge,
-  type BridgeCopy,
   filterMatches,
   LogLimit,
   type Message,
-  type MqttEnd,
   type Publish,
   type PublishSink,
   type TopicMapping,
   topicFilterProblem,
   topicNameProblem,
 } from '@robustmq/broker-common';
+import { type AmqpSender, Bridge, type BridgeCopy, type MqttEnd } from '@robustmq/broker-common/internal';
 import {
   type BrokerContext,
   type Counter,

@@ -3,7 +3,6 @@ import {
   ANONYMOUS,
   ClusterGroups,
   DeadlineSweep,
-  FewATurn,
   hasWildcard,
   LiveFeed,
   type OpenListener,
@@ -15,9 +14,8 @@ import {
   TopicMapping,
   TopicRouter,
   topicInTenant,
-  watchIsolation,
 } from '@robustmq/broker-common';
-import { ConnectionGate, ConnectionSet } from '@robustmq/broker-common/internal';
+import { ConnectionGate, ConnectionSet, TickBudget, watchIsolation } from '@robustmq/broker-common/internal';
 import {
   type Broker,
   type BrokerContext,
@@ -172,8 +170,8 @@ export class MqttBroker implements Broker {
       wills,
       isDeleted,
       sweep: this.#sweep,
-      leaving: new FewATurn(DISCONNECTS_PER_TICK),
-      reading: new FewATurn(BYTES_PER_TICK),
+      leaving: new TickBudget(DISCONNECTS_PER_TICK),
+      reading: new TickBudget(BYTES_PER_TICK),
       traffic,
       attach: (clientId, connection) => this.#attach(clientId, connection),
       detach: (clientId, connection) => {

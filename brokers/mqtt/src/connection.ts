@@ -3,10 +3,10 @@ import type { Duplex } from 'node:stream';
 import {
   ANONYMOUS,
   type ClientLog,
-  type GroupSeat,
+  type GroupMembership,
   type Message,
   type Peer,
-  type Place,
+  type ShardOffset,
 } from '@robustmq/broker-common';
 import {
   type ConnectedClient,
@@ -207,7 +207,7 @@ export class Connection implements SessionPort, TransportOwner {
     else this.#persistent.remember(change, then);
   }
 
-  reject(group: GroupSeat, place: Place, then: () => void): void {
+  reject(group: GroupMembership, place: ShardOffset, then: () => void): void {
     this.#subscriber.reject(group, place, then);
   }
 

@@ -10,7 +10,7 @@ import {
   type TopicRouter,
   toRecord,
 } from '@robustmq/broker-common';
-import type { Counter, Later, Principal, RecordToWrite, SchemaCheck, Shard, Topic } from '@robustmq/core';
+import type { Counter, DelayedDelivery, Principal, RecordToWrite, SchemaCheck, Shard, Topic } from '@robustmq/core';
 import { isStorageError, StorageError } from '@robustmq/core';
 import { isDelayed, parseDelayed } from './delayed.ts';
 
@@ -36,7 +36,7 @@ export class Publishing {
   readonly #publisher: Publisher;
   readonly #retained: Pick<RetainedMessages, 'takePart'>;
   readonly #unroutable: Counter;
-  readonly #delayed: Later | undefined;
+  readonly #delayed: DelayedDelivery | undefined;
   /** Messages not yet handed to the publisher, because they wait for their topic, a schema check or memory. */
   readonly #waiting: Set<Promise<void>> = new Set();
 
@@ -45,7 +45,7 @@ export class Publishing {
     publisher: Publisher,
     retained: Pick<RetainedMessages, 'takePart'>,
     unroutable: Counter,
-    delayed?: Later,
+    delayed?: DelayedDelivery,
   ) {
     this.#router = router;
     this.#publisher = publisher;
@@ -114,7 +114,7 @@ export class Publishing {
   }
 
   /** A delayed message is routed and checked now, as if it were not delayed. */
-  async #prepareDelayed(later: Later, delayed: Message, sender: Sender): Promise<Publish> {
+  async #prepareDelayed(later: DelayedDelivery, delayed: Message, sender: Sender): Promise<Publish> {
     const { message, when } = parseDelayed(delayed);
     const { shard, record } = await this.prepare(message, sender);
     return later.prepare({

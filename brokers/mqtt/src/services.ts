@@ -1,4 +1,5 @@
-import type { ClusterGroups, DeadlineSweep, FewATurn, LiveFeed, Queues, SharedGroups } from '@robustmq/broker-common';
+import type { ClusterGroups, DeadlineSweep, LiveFeed, Queues, SharedGroups } from '@robustmq/broker-common';
+import type { TickBudget } from '@robustmq/broker-common/internal';
 import type { Clock, Logger, Login, MemoryShare, Principal, QuotaMeter, StorageAdapter } from '@robustmq/core';
 import type { Connection } from './connection.ts';
 import type { PublishPath } from './publishing.ts';
@@ -26,9 +27,9 @@ export interface MqttServices {
   readonly storage: StorageAdapter;
   readonly sweep: DeadlineSweep;
   /** Limits the closed connections cleaned up per event loop iteration. */
-  readonly leaving: FewATurn;
+  readonly leaving: TickBudget;
   /** Limits the received bytes processed per event loop iteration. */
-  readonly reading: FewATurn;
+  readonly reading: TickBudget;
   readonly traffic: Traffic;
   /** Disconnects the connection that has this client id now, if there is one [MQTT-3.1.4-3]. */
   attach(clientId: string, connection: Connection): void;

@@ -2,12 +2,12 @@ import {
   type Delivery,
   type DeliverySink,
   type GroupMember,
-  type GroupSeat,
+  type GroupMembership,
   Inbox,
   Match,
   type Message,
-  type Place,
   retried,
+  type ShardOffset,
   type Subscription,
 } from '@robustmq/broker-common';
 import { Pace, type Shard, type Subscriptions } from '@robustmq/core';
@@ -32,7 +32,7 @@ interface SharedSubscription {
   /** The name of its group: the name in `$share/name/filter`, plus its record filter if it has one. */
   readonly name: string;
   readonly subscription: Subscription;
-  readonly group: GroupSeat;
+  readonly group: GroupMembership;
 }
 
 /**
@@ -121,11 +121,11 @@ export class Subscriber implements DeliverySink, GroupMember {
     this.#sendSys();
   }
 
-  held(group: GroupSeat): Place[] {
+  held(group: GroupMembership): ShardOffset[] {
     return this.#session.open(group);
   }
 
-  takeShared(outbound: Outbound, group: GroupSeat): void {
+  takeShared(outbound: Outbound, group: GroupMembership): void {
     // a forbidden message stays in the queue until the connection has ended, and then goes to another member
     if (!this.#check.allows(outbound)) this.#check.refuse(outbound);
     this.#session.take({ ...outbound, group });
@@ -135,7 +135,7 @@ export class Subscriber implements DeliverySink, GroupMember {
    * The client refuses a message of a group. If `then` is never called, the message stays in flight and goes to other
    * members when the connection ends.
    */
-  reject(group: GroupSeat, { shard, offset }: Place, then: () => void): void {
+  reject(group: GroupMembership, { shard, offset }: ShardOffset, then: () => void): void {
     const { queues, clock, logger } = this.#services;
     retried(clock, clock.monotonic() + REJECT_TIMEOUT_MS, () =>
       queues.giveBack('subscription', group.id, shard, offset, 'rejected'),

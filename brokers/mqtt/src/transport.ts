@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
-import { type Deadline, PacketRoom, type Peer, TurnBudget } from '@robustmq/broker-common';
-import { ClientSocket } from '@robustmq/broker-common/internal';
+import type { Deadline, Peer } from '@robustmq/broker-common';
+import { ClientSocket, PacketReservation, TurnBudget } from '@robustmq/broker-common/internal';
 import { type Principal, type QuotaMeter, sleep } from '@robustmq/core';
 import { Framer } from './codec/framer.ts';
 import type { Version } from './codec/packet/connect.ts';
@@ -37,7 +37,7 @@ export class Transport implements Deadline {
   readonly #peer: Peer;
   readonly #socket: ClientSocket;
   readonly #framer: Framer;
-  readonly #reservation: PacketRoom;
+  readonly #reservation: PacketReservation;
   #budget: TurnBudget | undefined;
   #meter: QuotaMeter | undefined;
   #idleDeadline: number;
@@ -61,7 +61,7 @@ export class Transport implements Deadline {
     this.#peer = peer;
     this.#socket = new ClientSocket(stream);
     this.#framer = new Framer(settings.maxPacketBytes);
-    this.#reservation = new PacketRoom(services.memory, clock);
+    this.#reservation = new PacketReservation(services.memory, clock);
     this.#idleDeadline = clock.monotonic() + settings.connectTimeoutMs;
     services.sweep.add(this);
     stream.on('data', (chunk: Buffer) => this.#onData(chunk));

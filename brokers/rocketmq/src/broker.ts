@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
-import { type OpenListener, openListeners, type Peer, watchIsolation } from '@robustmq/broker-common';
-import { ConnectionGate } from '@robustmq/broker-common/internal';
+import { type OpenListener, openListeners, type Peer } from '@robustmq/broker-common';
+import { ConnectionGate, watchIsolation } from '@robustmq/broker-common/internal';
 import type { Broker, BrokerContext, ConnectedClients, Listener } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 import type { Frontend, Services } from './frontend.ts';

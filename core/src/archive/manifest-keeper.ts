@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto';
 import type { Topic } from '../adapter.ts';
 import type { ArchivePlace, ArchiveShelf } from '../engine.ts';
-import { StorageError, type ToldError, toldError } from '../errors.ts';
+import { type ErrorJson, errorToJson, StorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
 import { NEW_HEAD } from '../shard/chain.ts';
 import { asStorageError } from '../shard/failure.ts';
@@ -50,7 +50,7 @@ export interface ManifestStatus {
   /** True if something has changed since it was written. */
   readonly isBehind: boolean;
   /** Why the last attempt failed. */
-  readonly error?: ToldError;
+  readonly error?: ErrorJson;
 }
 
 /** How many manifests are kept, including the newest, so that an operator can inspect older ones. */
@@ -119,7 +119,7 @@ export class ManifestKeeper {
       segments: segments.length,
       bytes: segments.reduce((sum, { bytes }) => sum + bytes, 0),
       isBehind: this.#isBehind,
-      ...(this.#error === undefined ? {} : { error: toldError(this.#error) }),
+      ...(this.#error === undefined ? {} : { error: errorToJson(this.#error) }),
     };
   }
 

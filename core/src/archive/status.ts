@@ -1,6 +1,6 @@
 /** Archiving status for operators and metrics: segments that are waiting, being moved or archived. */
 import { NO_ARCHIVE } from '../adapter.ts';
-import { type ToldError, toldError } from '../errors.ts';
+import { type ErrorJson, errorToJson } from '../errors.ts';
 import type { SegmentRow } from '../shard/chain.ts';
 import type { ShardLog } from '../shard/log.ts';
 import { type Moving, mayMove } from '../shard/moves.ts';
@@ -25,7 +25,7 @@ export interface ShardArchiveStatus {
   /** How long the oldest of them has been due for the archive, ms. */
   readonly lagMs: number;
   readonly moving?: Moving;
-  readonly failed?: ToldError & { readonly to: string; readonly retryInMs: number };
+  readonly failed?: ErrorJson & { readonly to: string; readonly retryInMs: number };
   readonly archived: Amount;
   /** Local copies kept for readers. */
   readonly copies: Amount;
@@ -78,7 +78,7 @@ function shardStatus(log: ShardLog): ShardArchiveStatus | undefined {
       : {
           failed: {
             to: trouble.to,
-            ...toldError(trouble.error),
+            ...errorToJson(trouble.error),
             retryInMs: Math.max(0, Math.round(trouble.until - environment.clock.monotonic())),
           },
         }),

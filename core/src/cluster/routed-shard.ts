@@ -31,12 +31,12 @@ const MAX_OWNERS = 5;
  */
 export interface Peer extends Pick<StorageAdapter, 'wait'> {
   /** @param way what the calling node knows about the owner */
-  ownShard(topic: Topic, index: number, way?: Way): Shard;
+  ownShard(topic: Topic, index: number, way?: OwnerRoute): Shard;
   /** Reads a sealed segment that is stored on the node's own disk. */
   openSegment(instance: string, id: string): Promise<SegmentReader>;
 }
 
-export interface Way {
+export interface OwnerRoute {
   readonly epoch: number;
   /** Aborted when another node becomes the owner. Calls in flight then fail with NOT_OWNER. */
   readonly moved: AbortSignal;

@@ -2,7 +2,8 @@ import { compressSync } from 'snappy';
 import { expect, test } from 'vitest';
 import { decompressAsync } from '../../src/batch/codec/async.ts';
 import { compress } from '../../src/batch/codec/codec.ts';
-import { decodeRecords, encodeBatch, encodeBatchPaced, Pace } from '../../src/index.ts';
+import { decodeRecords, encodeBatch, Pace } from '../../src/index.ts';
+import { encodeBatchPaced } from '../../src/internal.ts';
 
 const withHeaders = (count) => ({
   timestamp: 1,

@@ -5,12 +5,12 @@ import {
   encodeBatch,
   lockDirectory,
   nodeFileSystem,
-  openDirectoryMarker,
   silentLogger,
   systemClock,
   systemRandom,
   unreadMetrics,
 } from '@robustmq/core';
+import { openDirectoryMarker } from '@robustmq/core/internal';
 import { LocalNodes, MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, vi } from 'vitest';
 import journal from '../src/index.ts';

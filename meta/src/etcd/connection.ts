@@ -1,6 +1,6 @@
 import { type Client, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { type Clock, StorageError, type Timer } from '@robustmq/core';
-import { redactUrl } from '@robustmq/core/config';
+import { redactUrl } from '@robustmq/core/internal';
 import type { MetaHealth } from '../level-meta.ts';
 import { type Message, Protobuf } from '../protobuf.ts';
 import { etcdError, isDefinitiveError } from './errors.ts';

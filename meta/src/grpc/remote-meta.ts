@@ -10,9 +10,9 @@ import {
   type SentMutation,
   StorageError,
   sleep,
-  toldError,
   WatchHub,
 } from '@robustmq/core';
+import { errorToJson } from '@robustmq/core/internal';
 import type { MetaHealth } from '../level-meta.ts';
 import type { MemberStatus } from '../raft/member.ts';
 import { NumberedCommits } from '../raft/numbered-commits.ts';
@@ -68,7 +68,7 @@ export class RemoteMeta implements Meta {
     const { members } = this.#options;
     const failure = members.ended ?? (this.#silentMs < UNHEALTHY_AFTER_MS ? undefined : members.unavailable());
     if (failure === undefined) return { status: 'ok', detail: '' };
-    return { status: 'failed', detail: messageWithHint(toldError(failure)) };
+    return { status: 'failed', detail: messageWithHint(errorToJson(failure)) };
   }
 
   /** The status as seen by a member. While none responds, the last known status without a leader. */

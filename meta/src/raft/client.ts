@@ -8,7 +8,7 @@ import {
   type MetaMutation,
   type RobustError,
   type SentMutation,
-  type TravellingError,
+  type SerializedError,
   unpackError,
   WatchHub,
 } from '@robustmq/core';
@@ -180,7 +180,7 @@ export class RaftClient implements Meta {
   }
 }
 
-function resultOf(result: MetaCommitResult | { readonly error: TravellingError }): MetaCommitResult {
+function resultOf(result: MetaCommitResult | { readonly error: SerializedError }): MetaCommitResult {
   if ('error' in result) throw unpackError(result.error);
   return result;
 }

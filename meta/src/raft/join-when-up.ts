@@ -1,5 +1,6 @@
 import { MessageChannel } from 'node:worker_threads';
-import { hasRole, isStorageError, messageWithHint, sleep, systemClock, systemRandom, toldError } from '@robustmq/core';
+import { hasRole, isStorageError, messageWithHint, sleep, systemClock, systemRandom } from '@robustmq/core';
+import { errorToJson } from '@robustmq/core/internal';
 import type { Admission, JoinRequest } from './join.ts';
 import type { RaftMetaOptions } from './open.ts';
 import { type JoinOptions, NoResponseError, requestJoin } from './request-join.ts';
@@ -42,7 +43,7 @@ export async function joinWhenUp(
           dropped = error instanceof NoResponseError && error.wasDropped ? dropped + 1 : 0;
           if (dropped >= MAX_DROPPED) throw error;
           const isFirst = detail === '';
-          detail = `waiting to join the cluster: ${messageWithHint(toldError(error))}`;
+          detail = `waiting to join the cluster: ${messageWithHint(errorToJson(error))}`;
           if (isFirst) logger.warn({}, detail);
         }
   } finally {

@@ -1,6 +1,7 @@
 /** Adds nodes to the cluster and removes them. */
 import {
   type Clock,
+  type ErrorJson,
   isSplit,
   type Meta,
   type NodeRole,
@@ -9,7 +10,6 @@ import {
   registeredNodes,
   StorageError,
   sleep,
-  type ToldError,
   unpackError,
 } from '@robustmq/core';
 import type { MemberStatus } from './member.ts';
@@ -31,7 +31,7 @@ export interface Admission {
   readonly seeds: Readonly<Record<string, string>>;
 }
 
-export type JoinAnswer = Admission | { readonly refused: ToldError };
+export type JoinAnswer = Admission | { readonly refused: ErrorJson };
 
 export const JOIN = 'meta.join';
 const REMOVE_TIMEOUT_MS = 10_000;
@@ -112,7 +112,7 @@ export async function removeMember(
   }
 }
 
-export function refusal(told: ToldError): RobustError {
+export function refusal(told: ErrorJson): RobustError {
   return unpackError({ retryable: false, ...told });
 }
 
@@ -122,7 +122,7 @@ export function otherToken(where: string): RobustError {
   });
 }
 
-export function removed(id: number): ToldError {
+export function removed(id: number): ErrorJson {
   return {
     code: 'MEMBER_REMOVED',
     message: `node ${id} was removed from the cluster`,
@@ -141,7 +141,7 @@ function replacement(id: number | undefined): string {
   return `run \`robust-server cluster remove ${id ?? 'ID'} --machine-is-off\` on a running node, then start this one with \`robust-server cluster join HOST:PORT --token-file FILE\`, an empty data directory and no node.id. It gets a new id`;
 }
 
-function idTaken(id: number, address: string): ToldError {
+function idTaken(id: number, address: string): ErrorJson {
   return {
     code: 'JOIN_REFUSED',
     message: `the cluster has a node ${id} already${address === '' ? '' : `, at ${address}`}`,
@@ -149,7 +149,7 @@ function idTaken(id: number, address: string): ToldError {
   };
 }
 
-function rolesUnsupported(id: number): ToldError {
+function rolesUnsupported(id: number): ErrorJson {
   return {
     code: 'ROLES_INVALID',
     message: `node ${id} runs a release that does not support roles`,
@@ -157,7 +157,7 @@ function rolesUnsupported(id: number): ToldError {
   };
 }
 
-function rolesChanged(id: number): ToldError {
+function rolesChanged(id: number): ErrorJson {
   return {
     code: 'ROLES_INVALID',
     message: `this data directory has asked to join as node ${id} before, with other roles`,

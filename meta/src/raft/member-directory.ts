@@ -22,11 +22,11 @@ import {
   type Clock,
   type DirectoryMarker,
   nodeFileSystem,
-  openDirectoryMarker,
   type Random,
   type RestoreCheck,
   RobustError,
 } from '@robustmq/core';
+import { openDirectoryMarker } from '@robustmq/core/internal';
 import { corrupt } from '../level-errors.ts';
 import { RowsDirectory } from './copy.ts';
 import { RaftLog } from './log/raft-log.ts';

@@ -1,4 +1,5 @@
-import { isStorageError, RobustError, StorageError, type ToldError, toldError } from '@robustmq/core';
+import { type ErrorJson, isStorageError, RobustError, StorageError } from '@robustmq/core';
+import { errorToJson } from '@robustmq/core/internal';
 import type { CoreFailed } from '@robustmq/raft-core';
 import { isForkedLog } from './forked-log.ts';
 import { REPLACE_MEMBER_HINT } from './log/raft-log.ts';
@@ -24,8 +25,8 @@ export function isOlderLog(failure: unknown): boolean {
 }
 
 /** The error to report to the node if the failure is permanent. */
-export function permanentFailure(failure: unknown): ToldError | undefined {
-  if (failure instanceof RobustError && failure.code === 'CLUSTER_EXISTS') return toldError(failure);
+export function permanentFailure(failure: unknown): ErrorJson | undefined {
+  if (failure instanceof RobustError && failure.code === 'CLUSTER_EXISTS') return errorToJson(failure);
   if (!isStorageError(failure, 'CORRUPT') || failure.hint === undefined) return undefined;
   const { code, message, hint } = failure;
   return hint === REPLACE_MEMBER_HINT || isForkedLog(failure) ? { code, message, hint } : undefined;

@@ -3,13 +3,13 @@
  */
 import type { MessagePort } from 'node:worker_threads';
 import {
+  type ErrorJson,
   type Logger,
   type MetaCommitResult,
   packError,
   RobustError,
+  type SerializedError,
   StorageError,
-  type ToldError,
-  type TravellingError,
 } from '@robustmq/core';
 import { encodeCommits, type PublishedCommit } from './entries.ts';
 import type { JoinAnswer, JoinRequest } from './join.ts';
@@ -22,7 +22,7 @@ export interface Calls {
   commit(
     numbers: readonly number[],
     mutations: Uint8Array,
-  ): Promise<readonly (MetaCommitResult | { readonly error: TravellingError })[]>;
+  ): Promise<readonly (MetaCommitResult | { readonly error: SerializedError })[]>;
   /** Returns the row encoded as the only event of one commit, or no commit if the row does not exist. */
   get(key: string): Promise<Uint8Array>;
   list(options: { prefix: string; after?: string; limit?: number }): Promise<{
@@ -45,13 +45,13 @@ export type ToMember = CallMessage | { readonly kind: 'told'; readonly question:
 
 export type FromMember =
   | { readonly kind: 'answer'; readonly call: number; readonly value: unknown }
-  | { readonly kind: 'refused'; readonly call: number; readonly error: TravellingError }
+  | { readonly kind: 'refused'; readonly call: number; readonly error: SerializedError }
   /** The member is open at this revision. Unanswered calls must be resent. */
   | { readonly kind: 'opened'; readonly revision: number }
   | { readonly kind: 'committed'; readonly commits: Uint8Array }
   | { readonly kind: 'skipped'; readonly revision: number }
   /** `detail` is empty when the member is healthy. `ended` is set if the failure is permanent. */
-  | { readonly kind: 'health'; readonly detail: string; readonly ended?: ToldError }
+  | { readonly kind: 'health'; readonly detail: string; readonly ended?: ErrorJson }
   /** A node wants to join. The main thread responds with `told`. */
   | { readonly kind: 'asked'; readonly question: number; readonly request: JoinRequest }
   | {
@@ -62,7 +62,7 @@ export type FromMember =
     };
 
 /** Serializes an error for the caller. Unknown errors become META_UNAVAILABLE. */
-export function packFailure(error: unknown): TravellingError {
+export function packFailure(error: unknown): SerializedError {
   return packError(
     error instanceof RobustError ? error : new StorageError('META_UNAVAILABLE', `Meta has failed: ${error}`),
   );

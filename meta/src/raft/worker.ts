@@ -1,7 +1,7 @@
 /** Entry point of a member's thread. It has its own thread so that a busy main event loop does not delay heartbeats. */
 import type { SecureContextOptions } from 'node:tls';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
-import { type Logger, systemClock, systemRandom, type TravellingError } from '@robustmq/core';
+import { type Logger, type SerializedError, systemClock, systemRandom } from '@robustmq/core';
 import { type HostOptions, MemberHost } from './host.ts';
 import { MemberDirectory } from './member-directory.ts';
 import { type FromMember, packFailure } from './service.ts';
@@ -19,7 +19,7 @@ export type ToThread = { readonly kind: 'stop' } | { readonly kind: 'tls'; reado
 export type ThreadMessage =
   | { readonly kind: 'open' }
   | { readonly kind: 'beat' }
-  | { readonly kind: 'failed'; readonly error: TravellingError };
+  | { readonly kind: 'failed'; readonly error: SerializedError };
 
 const { dir, alone, ...start } = workerData as WorkerStart;
 

@@ -1,11 +1,11 @@
 import {
   encodeNodeMessage,
+  type OwnerRoute,
   type Peer,
   type SegmentReader,
   type Shard,
   type StorageAdapter,
   type Topic,
-  type Way,
 } from '@robustmq/core';
 import type { NodeLinks } from '../node-links.ts';
 import { openRemoteSegment } from './remote-segment.ts';
@@ -16,7 +16,7 @@ type Wait = Parameters<StorageAdapter['wait']>;
 
 /** Extra time allowed for the response after `maxWaitMs`. */
 const GRACE_MS = 10_000;
-const NEVER_MOVES: Way = { epoch: -1, moved: new AbortController().signal };
+const NEVER_MOVES: OwnerRoute = { epoch: -1, moved: new AbortController().signal };
 
 /** Another node, as seen by this node's storage layer. */
 export class RemotePeer implements Peer {
@@ -28,7 +28,7 @@ export class RemotePeer implements Peer {
     this.#node = node;
   }
 
-  ownShard(topic: Topic, index: number, way: Way = NEVER_MOVES): Shard {
+  ownShard(topic: Topic, index: number, way: OwnerRoute = NEVER_MOVES): Shard {
     return new RemoteShard(this.#links, this.#node, topic, index, way);
   }
 

@@ -1,6 +1,7 @@
 import {
   type AppendResult,
   encodeNodeMessage,
+  type OwnerRoute,
   type ReadOptions,
   type SegmentInfo,
   type Shard,
@@ -9,7 +10,6 @@ import {
   StorageError,
   type Topic,
   type TransactionEnd,
-  type Way,
 } from '@robustmq/core';
 import type { Body } from '../frame.ts';
 import type { LinkCallOptions, NodeLinks } from '../node-links.ts';
@@ -30,9 +30,9 @@ export class RemoteShard implements Shard {
   readonly owner: number;
   readonly unavailable: undefined;
   readonly #links: NodeLinks;
-  readonly #way: Way;
+  readonly #way: OwnerRoute;
 
-  constructor(links: NodeLinks, owner: number, topic: Topic, index: number, way: Way) {
+  constructor(links: NodeLinks, owner: number, topic: Topic, index: number, way: OwnerRoute) {
     this.#links = links;
     this.owner = owner;
     this.topic = topic;

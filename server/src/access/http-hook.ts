@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { unescape as decode } from 'node:querystring';
-import { type ExternalAuthenticator, setNewest } from '@robustmq/broker-common';
+import type { ExternalAuthenticator } from '@robustmq/broker-common';
+import { lruSet } from '@robustmq/broker-common/internal';
 import { type Clock, type Logger, type Login, type Principal, ROLES, type Role } from '@robustmq/core';
 import type { HookValues } from '@robustmq/core/config';
 import type { Problem } from '../node/readiness.ts';
@@ -60,7 +61,7 @@ export class HttpHook implements ExternalAuthenticator {
     const ask = async (): Promise<Answer> => {
       const answer = await this.#callHook(payload, user);
       if (answer === 'failed') return mayBypass ? undefined : 'refused';
-      setNewest(this.#cache, key, { answer, until: now + this.#settings.cacheMs }, MAX_CACHED);
+      lruSet(this.#cache, key, { answer, until: now + this.#settings.cacheMs }, MAX_CACHED);
       return answer;
     };
     if (!mayBypass || this.#failure === undefined || now - this.#failure.at >= BYPASS_MS) return ask();

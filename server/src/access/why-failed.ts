@@ -1,4 +1,4 @@
-import { redactUrl } from '@robustmq/core/config';
+import { redactUrl } from '@robustmq/core/internal';
 
 /** The reason for a log line or a warning. Errors of `fetch` may quote a URL with its credentials. */
 export function whyFailed(error: unknown): string {

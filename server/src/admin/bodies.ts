@@ -1,5 +1,5 @@
 /** Limits on request bodies. No body is read before its sender has been authenticated. */
-import { PacketRoom } from '@robustmq/broker-common';
+import { PacketReservation } from '@robustmq/broker-common/internal';
 import type { Clock, MemoryShare } from '@robustmq/core';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { invalidRequest } from './errors.ts';
@@ -17,7 +17,7 @@ export function limitBodies(app: FastifyInstance, memory: MemoryShare, clock: Cl
   app.addHook('preParsing', async (request, reply) => {
     const bytes = expectedBytes(request);
     if (bytes === 0 || request.client === undefined || reply.raw.destroyed) return;
-    const room = new PacketRoom(memory, clock);
+    const room = new PacketReservation(memory, clock);
     request.raw.once('end', () => room.close());
     reply.raw.once('close', () => room.close());
     await room.enter(bytes);

@@ -3,12 +3,12 @@ import {
   type ConsumerGroup,
   type ConsumerGroupDetails,
   type ConsumerGroups,
+  type ErrorJson,
   type GroupPosition,
   type Nodes,
   RobustError,
-  type ToldError,
-  toldError,
 } from '@robustmq/core';
+import { errorToJson } from '@robustmq/core/internal';
 
 const SERVICE = 'admin.groups';
 /** Timeout for a call to another node. */
@@ -44,7 +44,7 @@ export class ClusterGroups implements ConsumerGroups {
       const answer = await this.#handleLocally(question).then(
         (value) => ({ value }),
         (error: unknown) => {
-          if (error instanceof RobustError) return { refused: toldError(error as RobustError) };
+          if (error instanceof RobustError) return { refused: errorToJson(error as RobustError) };
           throw error;
         },
       );
@@ -122,7 +122,7 @@ export class ClusterGroups implements ConsumerGroups {
     if (node === this.#options.node) return (await this.#handleLocally(question)) as Answer;
     const request = Buffer.from(JSON.stringify(question));
     const bytes = await this.#options.nodes.call(node, SERVICE, request, { timeoutMs: TIMEOUT_MS });
-    const answer = JSON.parse(Buffer.from(bytes).toString()) as { value: Answer } | { refused: ToldError };
+    const answer = JSON.parse(Buffer.from(bytes).toString()) as { value: Answer } | { refused: ErrorJson };
     if ('refused' in answer) throw new RobustError(answer.refused.code, answer.refused.message, answer.refused);
     return answer.value;
   }

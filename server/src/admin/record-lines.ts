@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { RecordReader } from '@robustmq/broker-common';
+import { RecordReader } from '@robustmq/broker-common/internal';
 import type { Pace, ShardRead, StoredRecord } from '@robustmq/core';
 import { toJson } from './record-json.ts';
 import type { ResponseStream } from './response-stream.ts';

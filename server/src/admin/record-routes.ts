@@ -1,13 +1,7 @@
-import { hasSchema, intakeRefusal, priorityShardOf, shardOf } from '@robustmq/broker-common';
-import {
-  encodeBatchPaced,
-  Pace,
-  type RecordToWrite,
-  RobustError,
-  type Shard,
-  StorageError,
-  type Topic,
-} from '@robustmq/core';
+import { hasSchema, intakeRefusal, shardOf } from '@robustmq/broker-common';
+import { priorityShardOf } from '@robustmq/broker-common/internal';
+import { Pace, type RecordToWrite, RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
+import { encodeBatchPaced } from '@robustmq/core/internal';
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { allow, revocationOf } from './allow.ts';
 import type { AdminContext } from './context.ts';

@@ -2,13 +2,13 @@
 import {
   COMPATIBILITIES,
   SCHEMA_LIMITS,
-  SCHEMA_MODES,
   SCHEMA_TYPES,
   type Schema,
   type SchemaMode,
   type SchemaReference,
   type SubjectSettings,
 } from '@robustmq/broker-common';
+import { SCHEMA_MODES } from '@robustmq/broker-common/internal';
 import { type JsonSchema, type Logger, RobustError, silentLogger } from '@robustmq/core';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { describeFailure, invalidRequest } from './errors.ts';

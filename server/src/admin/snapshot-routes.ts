@@ -1,4 +1,5 @@
-import { type JsonSchema, RobustError, toldError } from '@robustmq/core';
+import { type JsonSchema, RobustError } from '@robustmq/core';
+import { errorToJson } from '@robustmq/core/internal';
 import type { SnapshotManifest, TakeProgress } from '@robustmq/core/snapshot';
 import type { FastifyInstance } from 'fastify';
 import { allow } from './allow.ts';
@@ -76,7 +77,7 @@ export function snapshotRoutes(app: FastifyInstance, context: AdminContext): voi
       } catch (error) {
         if (stream === undefined) throw error;
         const unexpected = { code: 'INTERNAL', message: "internal error; see the node's log for details" };
-        stream.end(lineOf({ error: error instanceof RobustError ? toldError(error) : unexpected }));
+        stream.end(lineOf({ error: error instanceof RobustError ? errorToJson(error) : unexpected }));
       }
       return reply;
     },

@@ -1,4 +1,4 @@
-import { deadLetterAuthorAnnotation, requestedMessageBytes } from '@robustmq/broker-common';
+import { deadLetterAuthorAnnotation, requestedMessageBytes } from '@robustmq/broker-common/internal';
 import {
   type JsonSchema,
   type SegmentInfo,

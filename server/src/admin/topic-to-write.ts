@@ -1,4 +1,4 @@
-import { reportAutoCreated } from '@robustmq/broker-common';
+import { reportAutoCreated } from '@robustmq/broker-common/internal';
 import type { StorageAdapter, Topic } from '@robustmq/core';
 import type { FastifyRequest } from 'fastify';
 import { allow } from './allow.ts';

@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import { RobustError } from '@robustmq/core';
-import { redactUrl } from '@robustmq/core/config';
+import { redactUrl } from '@robustmq/core/internal';
 import type { Call } from './command.ts';
 
 const DEFAULT_URL = 'http://127.0.0.1:9644';

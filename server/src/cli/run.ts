@@ -1,5 +1,6 @@
-import { describeError, RobustError, toldError } from '@robustmq/core';
+import { describeError, RobustError } from '@robustmq/core';
 import { ConfigError, didYouMean } from '@robustmq/core/config';
+import { errorToJson } from '@robustmq/core/internal';
 import { VERSION } from '../version.ts';
 import { type Command, EXIT, type Io } from './command.ts';
 import { start } from './commands/start.ts';
@@ -79,5 +80,5 @@ function errorJson(error: unknown): object {
   if (!(error instanceof RobustError)) return { code: 'INTERNAL', message: String(error) };
   const issues =
     error instanceof ConfigError && error.name === 'ConfigError' ? { issues: (error as ConfigError).issues } : {};
-  return { ...toldError(error as RobustError), ...issues };
+  return { ...errorToJson(error as RobustError), ...issues };
 }

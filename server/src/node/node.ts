@@ -13,7 +13,6 @@ import {
   MemoryShare,
   type Meta,
   NODE_ROLES,
-  openDirectoryMarker,
   openStorage,
   passLostCommits,
   type Random,
@@ -24,6 +23,7 @@ import {
   traitsOf,
 } from '@robustmq/core';
 import { type Config, ConfigError } from '@robustmq/core/config';
+import { openDirectoryMarker } from '@robustmq/core/internal';
 import type { Beginning, MetaMember } from '@robustmq/meta';
 import { accessOf, reportingAuthorizer } from '../access/access.ts';
 import { AuditLog } from '../access/audit-log.ts';
@@ -361,7 +361,7 @@ export async function startNode(
     let stopping: Promise<void> | undefined;
     const stop = async (): Promise<void> => {
       if (readiness.phase !== 'failed') readiness.phase = 'draining';
-      storage.letGo();
+      storage.release?.();
       const isMetaAvailable = (): boolean => opened.health().status !== 'failed';
       await shutdown.stop({
         drain: () => Promise.all(brokers.map((broker) => broker.drain())),

@@ -2,7 +2,8 @@
  * Settings that work but leave the node exposed. `check`, the log, `/readyz` and the dashboard show the same warnings.
  */
 import { isLoopback, type Listener } from '@robustmq/core';
-import { type ClientPort, type Config, clientPorts } from '@robustmq/core/config';
+import type { Config } from '@robustmq/core/config';
+import { type ClientPort, clientPorts } from '@robustmq/core/internal';
 import type { Problem } from './readiness.ts';
 
 /** What a started node knows beyond its configuration. */

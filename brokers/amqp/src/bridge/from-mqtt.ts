@@ -1,10 +1,5 @@
-import {
-  type AmqpSender,
-  type Bridge,
-  type BridgeCopy,
-  type Message as MqttMessage,
-  TurnBudget,
-} from '@robustmq/broker-common';
+import type { Message as MqttMessage } from '@robustmq/broker-common';
+import { type AmqpSender, type Bridge, type BridgeCopy, TurnBudget } from '@robustmq/broker-common/internal';
 import { type BrokerContext, isStorageError, type Principal, RobustError, StorageError } from '@robustmq/core';
 import { errorMessage } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';

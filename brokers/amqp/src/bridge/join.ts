@@ -1,4 +1,4 @@
-import type { Bridge } from '@robustmq/broker-common';
+import type { Bridge } from '@robustmq/broker-common/internal';
 import type { BrokerContext } from '@robustmq/core';
 import type { AmqpSettings } from '../settings.ts';
 import type { Topology } from '../topology/topology.ts';

@@ -1,4 +1,5 @@
-import { type Bridge, type BridgeCopy, LATER_HEADERS, type Message as MqttMessage } from '@robustmq/broker-common';
+import { LATER_HEADERS, type Message as MqttMessage } from '@robustmq/broker-common';
+import type { Bridge, BridgeCopy } from '@robustmq/broker-common/internal';
 import { isStorageError, RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { DEFAULT_HOST, type KnownExchange } from '../topology/catalog.ts';

@@ -2,7 +2,7 @@
  * The interface between the topology, which tracks which queues exist, and the queue implementations. No permissions
  * are checked here.
  */
-import type { Steps, StoredPrincipal } from '@robustmq/broker-common';
+import type { Steps, StoredPrincipal } from '@robustmq/broker-common/internal';
 import type { RecordToWrite } from '@robustmq/core';
 import type { Message } from './message.ts';
 import type { PublishSink, Queue, QueueDeclaration } from './port.ts';

@@ -1,5 +1,6 @@
 /** The two dependencies of a queue's dispatcher: its message storage, and the node's shared services. */
-import type { Publisher, Queues, TurnBudget } from '@robustmq/broker-common';
+import type { Publisher, Queues } from '@robustmq/broker-common';
+import type { TurnBudget } from '@robustmq/broker-common/internal';
 import type { BrokerContext, MemoryShare } from '@robustmq/core';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';

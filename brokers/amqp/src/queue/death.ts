@@ -1,5 +1,5 @@
 /** Turns a message into a dead letter, with `x-death` and the related headers as RabbitMQ writes them. */
-import type { Steps } from '@robustmq/broker-common';
+import type { Steps } from '@robustmq/broker-common/internal';
 import type { FieldTable, FieldValue, Message } from '../model/message.ts';
 import type { DeadLetterTarget, QueueIdentity, TopologyCallbacks } from '../model/stored-queue.ts';
 import { bytesOf } from '../v091/codec/text.ts';

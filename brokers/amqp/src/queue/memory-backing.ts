@@ -1,4 +1,4 @@
-import type { Steps } from '@robustmq/broker-common';
+import type { Steps } from '@robustmq/broker-common/internal';
 import { Pace, type Timer } from '@robustmq/core';
 import { type Message, sizeInMemory } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';

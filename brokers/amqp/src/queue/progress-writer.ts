@@ -3,13 +3,9 @@
  * topic. Writes run one at a time and lag behind deliveries, so messages acknowledged just before a crash are delivered
  * again.
  */
-import {
-  type DispatchedQueue,
-  type Forwarded,
-  mistakeIn,
-  type QueueAdvance,
-  type Steps,
-} from '@robustmq/broker-common';
+import type { DispatchedQueue, Forwarded, QueueAdvance } from '@robustmq/broker-common';
+import type { Steps } from '@robustmq/broker-common/internal';
+import { validateRecord } from '@robustmq/broker-common/internal';
 import { StorageError, sleep, type Timer } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 import type { DeadLetterTarget } from '../model/stored-queue.ts';
@@ -227,7 +223,7 @@ export class ProgressWriter {
       if (topic === undefined) throw new StorageError('TOPIC_UNKNOWN', `the queue ${identity.name} has no topic`);
       const shard = shardFor(storage, topic, { identity, rules: rulesOf(identity) }, message);
       const letter = { shard, record: toRecord(message, identity.name, clock.wall()) };
-      const invalid = mistakeIn(letter);
+      const invalid = validateRecord(letter);
       if (invalid !== undefined) throw invalid;
       letters.push(letter);
       yield;

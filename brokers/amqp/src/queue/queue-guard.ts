@@ -1,4 +1,5 @@
-import { openBatch, priorityShardOf, recordOf } from '@robustmq/broker-common';
+import { openBatch, recordOf } from '@robustmq/broker-common';
+import { priorityShardOf } from '@robustmq/broker-common/internal';
 import {
   type AppendGuard,
   type AppendResult,

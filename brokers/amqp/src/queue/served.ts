@@ -1,4 +1,4 @@
-import type { Steps } from '@robustmq/broker-common';
+import type { Steps } from '@robustmq/broker-common/internal';
 import { settlesWithin } from '@robustmq/core/internal';
 import type { Message } from '../model/message.ts';
 import type { PublishSink, QueueCounts } from '../model/port.ts';

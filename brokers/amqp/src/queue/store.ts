@@ -1,4 +1,5 @@
-import { Publisher, Queues, retried, TurnBudget } from '@robustmq/broker-common';
+import { Publisher, Queues, retried } from '@robustmq/broker-common';
+import { TurnBudget } from '@robustmq/broker-common/internal';
 import { type BrokerContext, MemoryShare } from '@robustmq/core';
 import type { QueueDeclaration } from '../model/port.ts';
 import type { QueueIdentity, QueueStore, StoredQueue, TopologyCallbacks } from '../model/stored-queue.ts';

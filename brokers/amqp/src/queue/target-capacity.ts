@@ -1,4 +1,4 @@
-import type { Steps } from '@robustmq/broker-common';
+import type { Steps } from '@robustmq/broker-common/internal';
 import type { DeadLetterTarget } from '../model/stored-queue.ts';
 import type { DeadLetter } from './death.ts';
 import { refusesWhenFull, rulesOf } from './rules.ts';

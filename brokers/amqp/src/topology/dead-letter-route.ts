@@ -1,4 +1,4 @@
-import type { Steps } from '@robustmq/broker-common';
+import type { Steps } from '@robustmq/broker-common/internal';
 import type { BrokerContext } from '@robustmq/core';
 import type { Message } from '../model/message.ts';
 import type { QueueIdentity } from '../model/stored-queue.ts';

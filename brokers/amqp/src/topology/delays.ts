@@ -1,4 +1,4 @@
-import { storedPrincipal } from '@robustmq/broker-common';
+import { storedPrincipal } from '@robustmq/broker-common/internal';
 import { type BrokerContext, type Counter, isStorageError, type Principal, type Timer } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';

@@ -1,4 +1,5 @@
-import { decodeValue, encodeValue, reachableNodes } from '@robustmq/broker-common';
+import { decodeValue, encodeValue } from '@robustmq/broker-common';
+import { reachableNodes } from '@robustmq/broker-common/internal';
 import type { BrokerContext, Nodes } from '@robustmq/core';
 import type { Entry } from './entries.ts';
 

@@ -1,4 +1,5 @@
-import { hasSchema, type Steps, TurnBudget } from '@robustmq/broker-common';
+import { hasSchema } from '@robustmq/broker-common';
+import { type Steps, TurnBudget } from '@robustmq/broker-common/internal';
 import { isStorageError, SchemaMismatch } from '@robustmq/core';
 import { Condition } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';

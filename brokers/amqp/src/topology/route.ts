@@ -1,4 +1,4 @@
-import type { Steps } from '@robustmq/broker-common';
+import type { Steps } from '@robustmq/broker-common/internal';
 import type { Resource } from '@robustmq/core';
 import { STEPS_PER_YIELD } from '../limits.ts';
 import { type FieldTable, type Message, NO_FIELDS } from '../model/message.ts';

@@ -1,4 +1,4 @@
-import { storedPrincipal } from '@robustmq/broker-common';
+import { storedPrincipal } from '@robustmq/broker-common/internal';
 import { Pace, type Principal } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';

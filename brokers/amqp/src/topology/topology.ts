@@ -1,4 +1,4 @@
-import type { StoredPrincipal } from '@robustmq/broker-common';
+import type { StoredPrincipal } from '@robustmq/broker-common/internal';
 import { type BrokerContext, type Meta, Pace, RobustError } from '@robustmq/core';
 import { Loop } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';

@@ -1,4 +1,5 @@
-import { ANONYMOUS, Bridge } from '@robustmq/broker-common';
+import { ANONYMOUS } from '@robustmq/broker-common';
+import { Bridge } from '@robustmq/broker-common/internal';
 import { type BrokerContext, type Principal, RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { VirtualHosts } from '../model/port.ts';

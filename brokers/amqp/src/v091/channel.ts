@@ -2,7 +2,7 @@
  * One channel: runs its commands in order and tracks its deliveries. It has no direct access to the socket or the
  * clock.
  */
-import type { Steps, TurnBudget } from '@robustmq/broker-common';
+import type { Steps, TurnBudget } from '@robustmq/broker-common/internal';
 import type { MemoryShare } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { STEPS_PER_YIELD } from '../limits.ts';

@@ -1,4 +1,4 @@
-import type { TurnBudget } from '@robustmq/broker-common';
+import type { TurnBudget } from '@robustmq/broker-common/internal';
 import type { MemoryShare, Random } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';

@@ -1,7 +1,7 @@
 /** The I/O layer around one AMQP 0-9-1 session: the socket, read flow control, heartbeats and quotas. */
 import type { Duplex } from 'node:stream';
-import { type ClientLog, type Deadline, PacketRoom, type Peer } from '@robustmq/broker-common';
-import { ClientSocket } from '@robustmq/broker-common/internal';
+import type { ClientLog, Deadline, Peer } from '@robustmq/broker-common';
+import { ClientSocket, PacketReservation } from '@robustmq/broker-common/internal';
 import { type ConnectedClient, type QuotaMeter, sleep } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
@@ -36,7 +36,7 @@ export class Connection implements ClientConnection, Transport, Deadline {
   readonly #services: AmqpServices;
   readonly #socket: ClientSocket;
   readonly #framer: Framer;
-  readonly #reservation: PacketRoom;
+  readonly #reservation: PacketReservation;
   readonly #since: number;
   /** The assembler's change count when memory was last reserved. */
   #reservedAtChange = 0;
@@ -64,7 +64,7 @@ export class Connection implements ClientConnection, Transport, Deadline {
     this.#services = services;
     this.#socket = new ClientSocket(stream);
     this.#framer = new Framer(settings.maxFrameBytes);
-    this.#reservation = new PacketRoom(services.memory, clock);
+    this.#reservation = new PacketReservation(services.memory, clock);
     this.#since = clock.monotonic();
     this.#lastReceivedAt = this.#since;
     this.#endsAt = this.#since + settings.connectTimeoutMs;

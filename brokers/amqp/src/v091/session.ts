@@ -1,5 +1,6 @@
 /** The protocol state of one connection: frames in, methods out. It has no direct access to the socket or timers. */
-import { type Peer, TurnBudget } from '@robustmq/broker-common';
+import type { Peer } from '@robustmq/broker-common';
+import { TurnBudget } from '@robustmq/broker-common/internal';
 import { type Logger, RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { MAX_LOGIN_FRAME_BYTES } from '../limits.ts';

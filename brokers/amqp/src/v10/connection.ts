@@ -3,8 +3,8 @@
  * Frames are processed one at a time.
  */
 import type { Duplex } from 'node:stream';
-import { type ClientLog, type Deadline, type Peer, TurnBudget } from '@robustmq/broker-common';
-import { ChunkBuffer, ClientSocket } from '@robustmq/broker-common/internal';
+import type { ClientLog, Deadline, Peer } from '@robustmq/broker-common';
+import { ChunkBuffer, ClientSocket, TurnBudget } from '@robustmq/broker-common/internal';
 import type { ConnectedClient, Login, Principal, QuotaMeter, Timer } from '@robustmq/core';
 import { Condition } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';

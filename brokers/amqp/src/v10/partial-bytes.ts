@@ -1,4 +1,4 @@
-import { PacketRoom } from '@robustmq/broker-common';
+import { PacketReservation } from '@robustmq/broker-common/internal';
 import type { AmqpServices } from '../services.ts';
 
 /** How many maximum-size messages a connection may be sending at once. */
@@ -11,14 +11,14 @@ export class PartialBytes {
   readonly #nodeTotal: { bytes: number };
   readonly #max: number;
   readonly #nodeMax: number;
-  readonly #reservation: PacketRoom;
+  readonly #reservation: PacketReservation;
   #bytes = 0;
   #hasChanged = false;
 
   constructor(services: AmqpServices) {
     this.#nodeTotal = nodeTotals.get(services) ?? { bytes: 0 };
     nodeTotals.set(services, this.#nodeTotal);
-    this.#reservation = new PacketRoom(services.memory, services.clock);
+    this.#reservation = new PacketReservation(services.memory, services.clock);
     this.#max = MAX_PARTIAL_MESSAGES * services.settings.maxMessageBytes;
     this.#nodeMax = Math.max(MAX_PARTIAL_MESSAGES * this.#max, services.memory.limit);
   }

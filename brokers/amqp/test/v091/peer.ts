@@ -1,6 +1,7 @@
 import { Duplex } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
-import { ANONYMOUS, ClientLog, DeadlineSweep, FewATurn, LogLimit } from '@robustmq/broker-common';
+import { ANONYMOUS, ClientLog, DeadlineSweep, LogLimit } from '@robustmq/broker-common';
+import { TickBudget } from '@robustmq/broker-common/internal';
 import { MemoryShare, silentLogger, systemRandom } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { type Message, NO_FIELDS } from '../../src/model/message.ts';
@@ -118,7 +119,7 @@ export class Peer {
       memory: new MemoryShare('inflight', 64 * 2 ** 20),
       uncommitted: new MemoryShare('uncommitted', 64 * 2 ** 20),
       sweep: new DeadlineSweep(clock, 200),
-      reading: new FewATurn(2 ** 30),
+      reading: new TickBudget(2 ** 30),
       traffic: { messages: flow, bytes: flow },
       identify: async () => ANONYMOUS,
       isValid: () => true,

@@ -2,8 +2,8 @@
  * An AMQP 1.0 connection without a socket, backed by a virtual host with one queue that counts the operations on it.
  */
 import { Duplex } from 'node:stream';
-import { ClientLog, DeadlineSweep, FewATurn, LogLimit } from '@robustmq/broker-common';
-import { ChunkBuffer } from '@robustmq/broker-common/internal';
+import { ClientLog, DeadlineSweep, LogLimit } from '@robustmq/broker-common';
+import { ChunkBuffer, TickBudget } from '@robustmq/broker-common/internal';
 import { type Logger, MemoryShare, systemClock, systemRandom } from '@robustmq/core';
 import type { Message } from '../../src/model/message.ts';
 import type { Consumer, HostSession, Queue } from '../../src/model/port.ts';
@@ -94,7 +94,7 @@ export class Wire {
       logger,
       memory: this.memory,
       sweep: new DeadlineSweep(systemClock, 10),
-      reading: new FewATurn(2 ** 20),
+      reading: new TickBudget(2 ** 20),
       traffic: { messages: flow(), bytes: flow() },
       identify: async () => ({ name: 'guest', tenant: 'default' }),
       isValid: () => true,

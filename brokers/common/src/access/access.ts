@@ -42,7 +42,7 @@ import {
 import { checkRule, type Rule, RuleBook, type Verdict } from './rules.ts';
 import { fits, keysOfNobody } from './scram.ts';
 import { secretBytes } from './secrets.ts';
-import { Turns } from './turns.ts';
+import { Semaphore } from './semaphore.ts';
 import { hasAllKeys, keysOfPassword } from './user-keys.ts';
 
 /** `access` in the config. */
@@ -96,7 +96,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
   readonly #options: AccessOptions;
   readonly #failedLogins: FailedLogins;
   readonly #passwordCache = new PasswordCache();
-  readonly #deriving = new Turns(MAX_CONCURRENT_DERIVATIONS);
+  readonly #deriving = new Semaphore(MAX_CONCURRENT_DERIVATIONS);
   /** Used to derive dummy keys for unknown users. Stable until the node restarts. */
   readonly #secret = secretBytes(32);
   readonly #externals: readonly ExternalAuthenticator[];

@@ -1,5 +1,5 @@
 import { type Clock, sleep } from '@robustmq/core';
-import { setNewest } from './set-newest.ts';
+import { lruSet } from './lru-set.ts';
 
 /** Each failed login from an address is delayed by this much more than the previous one, up to `MAX_MS`. */
 const STEP_MS = 100;
@@ -22,7 +22,7 @@ export class FailedLogins {
     const now = this.#clock.monotonic();
     const known = this.#byHost.get(host);
     const count = known !== undefined && known.until > now ? known.count + 1 : 1;
-    setNewest(this.#byHost, host, { count, until: now + FORGET_MS }, MAX_HOSTS);
+    lruSet(this.#byHost, host, { count, until: now + FORGET_MS }, MAX_HOSTS);
     return sleep({ clock: this.#clock }, Math.min(count * STEP_MS, MAX_MS));
   }
 }

@@ -1,7 +1,7 @@
 /** The `host` of an access rule: `*`, an IP address, or a network in CIDR notation. */
 import { BlockList, isIP } from 'node:net';
 import { canonicalHost } from './canonical-host.ts';
-import { setNewest } from './set-newest.ts';
+import { lruSet } from './lru-set.ts';
 
 export type HostMatcher = (host: string | undefined) => boolean;
 
@@ -31,7 +31,7 @@ export function hostMatcher(pattern: string): HostMatcher {
     const address = canonicalHost(host.replace(/%.*/, ''));
     // a BlockList alone would find every IPv4 client in ::/0
     const matches = familyOf(address) === network.family && list.check(address, network.family);
-    setNewest(cache, host, matches, MAX_CACHED_HOSTS);
+    lruSet(cache, host, matches, MAX_CACHED_HOSTS);
     return matches;
   };
 }

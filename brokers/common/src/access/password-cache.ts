@@ -1,6 +1,6 @@
 import { createHmac } from 'node:crypto';
+import { lruSet } from './lru-set.ts';
 import { secretBytes } from './secrets.ts';
-import { setNewest } from './set-newest.ts';
 
 const MAX_CACHED = 100_000;
 
@@ -19,7 +19,7 @@ export class PasswordCache {
   }
 
   add(user: string, password: Uint8Array | string, keys: Uint8Array): void {
-    setNewest(this.#digests, user, this.#digest(password, keys), MAX_CACHED);
+    lruSet(this.#digests, user, this.#digest(password, keys), MAX_CACHED);
   }
 
   #digest(password: Uint8Array | string, keys: Uint8Array): string {

@@ -1,5 +1,5 @@
 import type { Clock, Quota, QuotaMeter, QuotaUse } from '@robustmq/core';
-import { setNewest } from './set-newest.ts';
+import { lruSet } from './lru-set.ts';
 
 /** Matches each user or client that has no quota of its own. */
 const EACH = '*';
@@ -57,7 +57,7 @@ export class QuotaTracker {
     let bucket = this.#buckets.get(key);
     if (bucket === undefined) {
       bucket = new TokenBucket(quota, this.#clock.monotonic());
-      setNewest(this.#buckets, key, bucket, MAX_BUCKETS);
+      lruSet(this.#buckets, key, bucket, MAX_BUCKETS);
     }
     return bucket;
   }

@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module';
 import { StorageError } from '@robustmq/core';
-import { setNewest } from '../access/set-newest.ts';
+import { lruSet } from '../access/lru-set.ts';
 import { type CronFields, DAY_MS, nextLocalTime } from './cron-calendar.ts';
 import { TimeZone } from './time-zone.ts';
 
@@ -26,7 +26,7 @@ let croner: Croner | undefined;
  */
 export function cronTimes(cron: string, timeZone?: string): (afterMs: number) => number | undefined {
   const fields = parsed.get(cron) ?? parse(cron);
-  setNewest(parsed, cron, fields, CACHED_EXPRESSIONS);
+  lruSet(parsed, cron, fields, CACHED_EXPRESSIONS);
   const zone = timeZone === undefined ? undefined : TimeZone.named(timeZone);
   return (afterMs) => {
     const fromMs = (Math.floor(afterMs / 1000) + 1) * 1000;

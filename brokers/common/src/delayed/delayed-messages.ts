@@ -2,10 +2,10 @@ import {
   type Authorizer,
   type Clock,
   type Counter,
+  type DelayedDelivery,
   type DelayedMessage,
   type HeldMessage,
   isStorageError,
-  type Later,
   type Logger,
   type Metrics,
   type Nodes,
@@ -24,7 +24,7 @@ import { storedPrincipal } from '../access/stored-principal.ts';
 import { smallBatches } from '../mqtt/retained/small-batches.ts';
 import { Lazy } from '../state/lazy.ts';
 import { retried } from '../state/retried.ts';
-import { mistakeIn, sizeOf } from '../state/target.ts';
+import { sizeOf, validateRecord } from '../state/target.ts';
 import { shardOf } from '../topics/partitioner.ts';
 import { INTAKE_ANNOTATION, openIntake } from './intake-topic.ts';
 import type { LaterHost } from './later-host.ts';
@@ -67,7 +67,7 @@ interface Entry {
 }
 
 /** A node's delayed delivery. Its topic is created, and its delivery code loaded, with the first message. */
-export class DelayedMessages implements Later {
+export class DelayedMessages implements DelayedDelivery {
   readonly intake: string | undefined;
   readonly #options: DelayedMessagesOptions;
   readonly #host = new Lazy(() => this.#open());
@@ -202,7 +202,7 @@ export class DelayedMessages implements Later {
     if (topic.internal || topic.name === this.intake)
       throw new StorageError('TOPIC_INVALID', `delayed messages cannot be delivered to ${topic.name}`);
     const whole = { ...record, timestamp: dueAt };
-    const refusal = mistakeIn({ shard: storage.shard(topic, shard), record: whole });
+    const refusal = validateRecord({ shard: storage.shard(topic, shard), record: whole });
     if (refusal !== undefined) throw refusal;
     const host = this.#host.value;
     if (host === undefined) return dueAt;

@@ -1,5 +1,5 @@
 import { RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
-import { mistakeIn } from '../state/target.ts';
+import { validateRecord } from '../state/target.ts';
 import { shardOf } from '../topics/partitioner.ts';
 import { priorityShardOf } from '../topics/priority-shard.ts';
 import { AuthorCheck } from './author-check.ts';
@@ -152,7 +152,7 @@ export class DueMessageLoader {
     const index =
       priorityShardOf(topic, record) ?? address.shard ?? (record.key === null ? 0 : shardOf(record.key, topic.shards));
     const shard = this.#port.storage.shard(topic, index % topic.shards);
-    const refusal = shard.unavailable ?? mistakeIn({ shard, record: { ...record, timestamp: 0 } });
+    const refusal = shard.unavailable ?? validateRecord({ shard, record: { ...record, timestamp: 0 } });
     if (refusal !== undefined) throw refusal;
     return shard;
   }

@@ -1,13 +1,6 @@
 /** Carries the author of a Kafka producer's delayed messages through the intake topic. */
-import {
-  codecOf,
-  encodeBatchPaced,
-  isTransactional,
-  type Pace,
-  type Principal,
-  readHeader,
-  type StoredRecord,
-} from '@robustmq/core';
+import { codecOf, isTransactional, type Pace, type Principal, readHeader, type StoredRecord } from '@robustmq/core';
+import { encodeBatchPaced } from '@robustmq/core/internal';
 import { type StoredPrincipal, storedPrincipal } from '../access/stored-principal.ts';
 import { bufferOf } from './later-records.ts';
 

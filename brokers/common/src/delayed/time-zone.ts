@@ -1,5 +1,5 @@
 import { StorageError } from '@robustmq/core';
-import { setNewest } from '../access/set-newest.ts';
+import { lruSet } from '../access/lru-set.ts';
 
 /** A change of a zone's offset from UTC. All in ms. */
 export interface ClockChange {
@@ -29,7 +29,7 @@ export class TimeZone {
       if (name.length > MAX_NAME_LENGTH) throw new RangeError();
       const key = name.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
       const zone = zones.get(key) ?? new TimeZone(name);
-      setNewest(zones, key, zone, CACHED_ZONES);
+      lruSet(zones, key, zone, CACHED_ZONES);
       return zone;
     } catch {
       throw new StorageError(

@@ -2,7 +2,6 @@ import {
   BATCH_HEADER_BYTES,
   type Clock,
   encodeBatch,
-  encodeBatchPaced,
   isStorageError,
   type MemoryShare,
   Pace,
@@ -11,7 +10,7 @@ import {
   StorageError,
   sleep,
 } from '@robustmq/core';
-import { Condition } from '@robustmq/core/internal';
+import { Condition, encodeBatchPaced } from '@robustmq/core/internal';
 import { smallBatches } from '../mqtt/retained/small-batches.ts';
 import type { PublishSink } from './publisher.ts';
 

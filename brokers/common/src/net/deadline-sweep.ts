@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '@robustmq/core';
-import { FewATurn } from './few-a-turn.ts';
+import { TickBudget } from './tick-budget.ts';
 
 /** A deadline that may change at any time without notifying the sweep. */
 export interface Deadline {
@@ -19,7 +19,7 @@ export class DeadlineSweep {
   readonly #clock: Clock;
   readonly #intervalMs: number;
   readonly #deadlines = new Set<Deadline>();
-  readonly #expiring = new FewATurn(MAX_EXPIRED_PER_TICK);
+  readonly #expiring = new TickBudget(MAX_EXPIRED_PER_TICK);
   #timer: Timer | undefined;
 
   constructor(clock: Clock, intervalMs = 500) {

@@ -25,7 +25,7 @@ interface Commands {
     boolean | 'full',
   ];
   /** Dead-letters a message. Without `letter` the message is just dropped. */
-  bury: [Source & { readonly offset: number; readonly letter: Letter | undefined }, boolean | RobustError];
+  bury: [Source & { readonly offset: number; readonly letter: DeadLetterRecord | undefined }, boolean | RobustError];
   /**
    * This and the next four are for queues with a single dispatcher. Returns the new dispatcher epoch and what the
    * previous one left, or null if the queue has not started in the topic.
@@ -37,7 +37,9 @@ interface Commands {
   advance: [Source & Advance, number | null];
   /** Returns those of the offsets that are now finished. */
   forward: [
-    Source & { readonly messages: readonly { readonly offset: number; readonly letters: readonly Letter[] }[] },
+    Source & {
+      readonly messages: readonly { readonly offset: number; readonly letters: readonly DeadLetterRecord[] }[];
+    },
     readonly number[] | RobustError,
   ];
   /** A null `topics` keeps the previous ones. Returns the member's topics. */
@@ -120,13 +122,13 @@ export interface Settlement {
   readonly delayMs?: number | undefined;
 }
 
-export interface Letter extends Source {
+export interface DeadLetterRecord extends Source {
   readonly record: RecordToWrite;
 }
 
 export interface HandleRequest extends Source {
   readonly offset: number;
-  readonly letter: Letter | undefined;
+  readonly letter: DeadLetterRecord | undefined;
   /** Marks below this offset are discarded. */
   readonly logStart: number;
 }
@@ -159,7 +161,7 @@ export interface QueuePosition extends Source {
 }
 
 /** Messages that the machine asks its host to dead-letter. */
-export interface Dying extends Source {
+export interface PendingDeadLetters extends Source {
   readonly queue: string;
   /** The queue's own setting. */
   readonly deadLetterTopic?: string | undefined;

@@ -14,10 +14,10 @@ import {
 } from '@robustmq/core';
 import { recordsAt } from '../log/records-at.ts';
 import { RecordReader } from '../log/records-in.ts';
-import { mistakeIn, sizeOf } from '../state/target.ts';
+import { sizeOf, validateRecord } from '../state/target.ts';
 import { shardOf } from '../topics/partitioner.ts';
 import { priorityShardOf } from '../topics/priority-shard.ts';
-import { type Ask, type Dying, type Letter, partsOf } from './commands.ts';
+import { type Ask, type DeadLetterRecord, type PendingDeadLetters, partsOf } from './commands.ts';
 import { deadLetterTopicOf, type History, historyOf, toDeadLetter, toRetry } from './dead-letter.ts';
 import { checkDeadLetterAuthor } from './dead-letter-author.ts';
 import { sourceOf } from './receive.ts';
@@ -48,7 +48,7 @@ export class DeadLetters {
   readonly #options: DeadLettersOptions;
   readonly #counters;
   /** Windows whose dead letters are being written, each with the machine's latest request since. */
-  readonly #writing = new Map<string, Dying | undefined>();
+  readonly #writing = new Map<string, PendingDeadLetters | undefined>();
   #warnedAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: DeadLettersOptions) {
@@ -65,12 +65,12 @@ export class DeadLetters {
   }
 
   /** Never rejects. Messages that fail stay in their queue, and are requested again. */
-  async bury(dying: Dying): Promise<void> {
+  async bury(dying: PendingDeadLetters): Promise<void> {
     const key = keyOf(dying.queue, dying.topicId, dying.shard);
     const isBusy = this.#writing.has(key);
     this.#writing.set(key, dying);
     if (isBusy) return;
-    for (let next: Dying | undefined = dying; next !== undefined; next = this.#writing.get(key)) {
+    for (let next: PendingDeadLetters | undefined = dying; next !== undefined; next = this.#writing.get(key)) {
       this.#writing.set(key, undefined);
       await this.#writeDeadLetters(next).catch((err: unknown) => this.#failed(dying.queue, err));
     }
@@ -126,14 +126,20 @@ export class DeadLetters {
     return this.#handle(letter, { ...sourceOf(shard), record: again });
   }
 
-  async #handle({ shard, record: { offset } }: DeadLetter, letter: Letter | undefined): Promise<boolean> {
+  async #handle({ shard, record: { offset } }: DeadLetter, letter: DeadLetterRecord | undefined): Promise<boolean> {
     const { logStart } = await shard.offsets();
     const answer = await this.#options.ask(marksOf(shard), 'handle', { ...sourceOf(shard), offset, letter, logStart });
     if (answer instanceof RobustError) throw answer;
     return answer;
   }
 
-  async #writeDeadLetters({ queue, deadLetterTopic: own, topicId, shard: index, messages }: Dying): Promise<void> {
+  async #writeDeadLetters({
+    queue,
+    deadLetterTopic: own,
+    topicId,
+    shard: index,
+    messages,
+  }: PendingDeadLetters): Promise<void> {
     const { ask, storage, authorizer } = this.#options;
     const topic = storage.topicById(topicId);
     // a node's metadata may not list a new topic yet
@@ -146,7 +152,7 @@ export class DeadLetters {
     const target = name === undefined ? undefined : await this.#ensureTopic(name);
     const { kind, name: consumer } = partsOf(queue);
     const left = new Map(messages.map((message) => [message.offset, message]));
-    const end = async (offset: number, letter?: Letter): Promise<void> => {
+    const end = async (offset: number, letter?: DeadLetterRecord): Promise<void> => {
       left.delete(offset);
       const answer = await ask(queue, 'bury', { topicId, shard: index, offset, letter });
       if (answer instanceof RobustError) throw answer;
@@ -173,10 +179,10 @@ export class DeadLetters {
     logger.warn({ err, queue }, 'cannot write dead letters; retrying');
   }
 
-  #letter(target: Topic, message: StoredRecord, history: History): Letter {
+  #letter(target: Topic, message: StoredRecord, history: History): DeadLetterRecord {
     const { storage, clock } = this.#options;
     const whole = toDeadLetter(message, history, clock.wall());
-    const fits = mistakeIn({ shard: storage.shard(target, 0), record: whole }) === undefined;
+    const fits = validateRecord({ shard: storage.shard(target, 0), record: whole }) === undefined;
     const record = fits ? whole : toDeadLetter(message, { ...history, omitted: true }, clock.wall());
     const shard =
       priorityShardOf(target, record) ??

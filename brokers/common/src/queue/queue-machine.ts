@@ -5,7 +5,7 @@
 import { RobustError, type Shard } from '@robustmq/core';
 import type { Machine, Publish, StateRecord, Step } from '../state/machine.ts';
 import { type Answer, answerTo, type Reply } from '../state/reply.ts';
-import type { CommandOf, Dying, Letter, Outlook, QueueCommand } from './commands.ts';
+import type { CommandOf, DeadLetterRecord, Outlook, PendingDeadLetters, QueueCommand } from './commands.ts';
 import {
   alter,
   answer,
@@ -35,7 +35,7 @@ const TICK_RECORDS = 100;
 
 export interface QueueEnvironment {
   /** Receives the messages that need a dead letter, and responds with the command `bury`. */
-  readonly host: Reply<Dying>;
+  readonly host: Reply<PendingDeadLetters>;
   shardAt(source: Source): Shard | undefined;
 }
 
@@ -229,7 +229,7 @@ function handleLetter(state: QueueState, command: CommandOf<'handle'>, env: Queu
 }
 
 function publish(
-  letters: readonly Letter[],
+  letters: readonly DeadLetterRecord[],
   env: QueueEnvironment,
   published: (now: number) => Step<Answer>,
   refused: (error: RobustError) => Step<Answer>,

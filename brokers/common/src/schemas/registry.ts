@@ -1,6 +1,6 @@
 import { RobustError, type SchemaClient, StorageError, sleep } from '@robustmq/core';
 import { Backoff } from '@robustmq/core/internal';
-import { Turns } from '../access/turns.ts';
+import { Semaphore } from '../access/semaphore.ts';
 import { Candidate } from './candidate.ts';
 import { SchemaCatalog, type Scope, versionsIn } from './catalog.ts';
 import { beyondLimit, schemaInvalid, schemaUnknown } from './errors.ts';
@@ -52,7 +52,7 @@ export class SchemaRegistry {
   /** Separate from the thread of `records`, so that payload checks do not wait for a large schema comparison. */
   readonly #thread: SchemaThread;
   /** Serializes this node's changes, which would otherwise fail each other's guard. */
-  readonly #changing = new Turns(1);
+  readonly #changing = new Semaphore(1);
   /**
    * The last registration of each client in each subject. They run in sequence, because concurrent ones would force
    * each other to retry.

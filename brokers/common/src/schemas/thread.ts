@@ -1,5 +1,5 @@
 import { type Clock, type SchemaClient, StorageError } from '@robustmq/core';
-import { setNewest } from '../access/set-newest.ts';
+import { lruSet } from '../access/lru-set.ts';
 import type { Job, Results } from './jobs.ts';
 import { type Keyed, SupervisedWorker, type Task } from './supervised-worker.ts';
 
@@ -26,7 +26,7 @@ export class SchemaThread {
     this.#clock = clock;
     const onSlow = (client: string): void => {
       if (!this.#isSlow(client)) this.#worker.recall(client);
-      setNewest(this.#slowUntil, client, clock.monotonic() + SLOW_MS, MAX_SLOW_CLIENTS);
+      lruSet(this.#slowUntil, client, clock.monotonic() + SLOW_MS, MAX_SLOW_CLIENTS);
     };
     const options = { clock, keptSchemas, onSlow, onReturned: (task: Task) => this.#dispatch(task) };
     this.#worker = new SupervisedWorker(options);

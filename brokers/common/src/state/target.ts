@@ -94,7 +94,7 @@ export function endNoted(shard: Shard, { producerId, committedFrom }: TargetNote
  * Returns the error with which the topic would reject the message. Checked up front, because a rejection by the shard
  * would fail the other messages too.
  */
-export function mistakeIn({ shard, record }: Publish): StorageError | undefined {
+export function validateRecord({ shard, record }: Publish): StorageError | undefined {
   const { internal, settings } = shard.topic;
   const closed = intakeRefusal(shard.topic);
   if (closed !== undefined) return closed;

@@ -25,7 +25,7 @@ import { settlesWithin } from '@robustmq/core/internal';
 import { whereOf } from './errors.ts';
 import type { Publication, Publish, StateRecord } from './machine.ts';
 import { retried, ShardBackoff } from './retried.ts';
-import { endNoted, mistakeIn, sizeOf, Target } from './target.ts';
+import { endNoted, sizeOf, Target, validateRecord } from './target.ts';
 import { noteDeletion, noteRecord, type TargetNote } from './target-notes.ts';
 
 /** Maximum steps per transaction. Their records go into one atomic append. */
@@ -129,7 +129,7 @@ export class TransactionalPublisher<Out> {
     try {
       while (this.#waiting.length > 0) {
         this.#inFlight = this.#takeNext();
-        this.#refuse(({ messages }) => messages.map(mistakeIn).find((error) => error !== undefined));
+        this.#refuse(({ messages }) => messages.map(validateRecord).find((error) => error !== undefined));
         while (this.#inFlight.length > 0) await this.#transact();
       }
       this.#running = undefined;

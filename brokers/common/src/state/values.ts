@@ -11,8 +11,8 @@ import {
   encodeNodeMessage,
   packError,
   RobustError,
+  type SerializedError,
   StorageError,
-  type TravellingError,
   unpackError,
 } from '@robustmq/core';
 
@@ -51,7 +51,7 @@ export function decodeValue(encoded: Uint8Array): unknown {
 
 function revive(value: unknown, data: Uint8Array): unknown {
   if (typeof value !== 'object' || value === null) return value;
-  const { $bytes, $error }: { $bytes?: [from: number, length: number]; $error?: TravellingError } = value;
+  const { $bytes, $error }: { $bytes?: [from: number, length: number]; $error?: SerializedError } = value;
   if (Array.isArray($bytes)) return data.subarray($bytes[0], $bytes[0] + $bytes[1]);
   return $error === undefined ? value : unpackError($error);
 }

@@ -1,4 +1,5 @@
-import { reportAutoCreated, topicInTenant } from '@robustmq/broker-common';
+import { topicInTenant } from '@robustmq/broker-common';
+import { reportAutoCreated } from '@robustmq/broker-common/internal';
 import type { Operation, Resource, Topic } from '@robustmq/core';
 import type { RequestContext } from './api.ts';
 

@@ -6,14 +6,8 @@
  */
 
 import { hash } from 'node:crypto';
-import {
-  decodeValue,
-  encodeValue,
-  filteredName,
-  RecordFilter,
-  reachableNodes,
-  setNewest,
-} from '@robustmq/broker-common';
+import { decodeValue, encodeValue, filteredName, RecordFilter } from '@robustmq/broker-common';
+import { lruSet, reachableNodes } from '@robustmq/broker-common/internal';
 import type { Nodes, RobustError, StorageAdapter, Topic } from '@robustmq/core';
 import { findOffsetsTopic } from '../offsets-topic/offsets-topic.ts';
 import { readUuid } from '../wire/uuid.ts';
@@ -68,7 +62,7 @@ export class FilteredTopics {
     const uuid = uuidOf(id);
     const filter = this.#known.get(uuid)?.filter ?? RecordFilter.parse(filteredName(name)?.filter ?? '');
     if (!(filter instanceof RecordFilter)) return filter;
-    setNewest(this.#known, uuid, { name, filter }, MAX_KNOWN);
+    lruSet(this.#known, uuid, { name, filter }, MAX_KNOWN);
     return { ...source, id, name, source, filter, uuid };
   }
 
@@ -115,7 +109,7 @@ export class FilteredTopics {
 
   /** Remembers that nothing from `from` up to `to` matches, for a client that cannot be sent a marker. */
   pass(log: string, from: number, to: number): void {
-    setNewest(this.#skipped, `${from} ${log}`, to, MAX_KNOWN);
+    lruSet(this.#skipped, `${from} ${log}`, to, MAX_KNOWN);
   }
 
   close(): void {

@@ -2,8 +2,16 @@
  * Checks batches for the `later.topic` intake topic. Each record is a message for another topic, which must authorize
  * and accept it.
  */
-import { type IntakeRequest, intakeRefusal, RecordReader, requestIn, withAuthor } from '@robustmq/broker-common';
-import { isStorageError, type Later, readHeader, type Shard, type StoredRecord, type Topic } from '@robustmq/core';
+import { type IntakeRequest, intakeRefusal, requestIn } from '@robustmq/broker-common';
+import { RecordReader, withAuthor } from '@robustmq/broker-common/internal';
+import {
+  type DelayedDelivery,
+  isStorageError,
+  readHeader,
+  type Shard,
+  type StoredRecord,
+  type Topic,
+} from '@robustmq/core';
 import { collidingTopic } from '../admin/name-collision.ts';
 import type { RequestContext } from '../api/api.ts';
 import { autoCreate } from '../api/changes.ts';
@@ -28,7 +36,12 @@ export function checkDelayed(batch: Buffer, shard: Shard, context: RequestContex
   return failure('INVALID_TOPIC_EXCEPTION', `${topic.name} is for delayed messages, and later.topic does not name it`);
 }
 
-async function checkAll(batch: Buffer, shard: Shard, later: Later, context: RequestContext): Promise<Verdict> {
+async function checkAll(
+  batch: Buffer,
+  shard: Shard,
+  later: DelayedDelivery,
+  context: RequestContext,
+): Promise<Verdict> {
   // Java's producer splits the batch after this error
   if (readHeader(batch).recordCount > MAX_DELAYED_RECORDS)
     return failure('MESSAGE_TOO_LARGE', `a batch of delayed messages may have at most ${MAX_DELAYED_RECORDS} records`);

@@ -1,4 +1,5 @@
-import { decodeValue, encodeValue, reachableNodes } from '@robustmq/broker-common';
+import { decodeValue, encodeValue } from '@robustmq/broker-common';
+import { reachableNodes } from '@robustmq/broker-common/internal';
 import type { Clock, Nodes, StorageAdapter, Timer } from '@robustmq/core';
 import type { LiveGatewaysCommand } from './commands.ts';
 import { nodeOf } from './connection-id.ts';

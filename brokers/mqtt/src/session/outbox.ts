@@ -1,4 +1,4 @@
-import type { Delivery, GroupSeat, Message, Place, RetainedMessage } from '@robustmq/broker-common';
+import type { Delivery, GroupMembership, Message, RetainedMessage, ShardOffset } from '@robustmq/broker-common';
 import type { Shard } from '@robustmq/core';
 
 /**
@@ -9,7 +9,7 @@ export interface Outbound extends Pick<Delivery, 'message' | 'qos' | 'retain' | 
   readonly tail?: { readonly shard: Shard };
   readonly offset?: number;
   /** For a shared subscription: the group that takes the message over if this client disconnects. */
-  readonly group?: GroupSeat;
+  readonly group?: GroupMembership;
   /** Called when it leaves the queue. From then on it is in flight, or done. */
   readonly onSent?: () => void;
   readonly copy?: RetainedMessage['copy'];
@@ -30,7 +30,7 @@ export interface InFlight {
   isRejected?: boolean;
   readonly shard: Shard | undefined;
   readonly offset: number;
-  readonly group: GroupSeat | undefined;
+  readonly group: GroupMembership | undefined;
   /** For a retained message: its name. */
   readonly retained: string | undefined;
   /** Where the retained message is stored, since another message may replace it under that name. */
@@ -100,8 +100,8 @@ export class Outbox {
    * The log positions of the messages that a group may reassign to other members. A message sent with QoS 2 cannot be
    * reassigned [MQTT-4.8.2-5].
    */
-  open(group: GroupSeat): Place[] {
-    const found: Place[] = [];
+  open(group: GroupMembership): ShardOffset[] {
+    const found: ShardOffset[] = [];
     for (const each of this.#inFlight.values())
       if (each.group === group && each.shard !== undefined && (each.qos === 1 || each.state === 'storing'))
         found.push({ shard: each.shard, offset: each.offset });
@@ -112,7 +112,7 @@ export class Outbox {
    * Like `open`, after the client has disconnected. It had to acknowledge in order [MQTT-4.6.0-2], so only the oldest
    * message in flight can have caused its failure; later ones are not marked as failed.
    */
-  left(group: GroupSeat): Place[] {
+  left(group: GroupMembership): ShardOffset[] {
     const [oldest] = this.#inFlight.values();
     const found = this.open(group);
     const [first] = found;
@@ -121,8 +121,8 @@ export class Outbox {
   }
 
   /** The log positions of the queued messages of a group, or of the client's own subscriptions. */
-  unsent(group: GroupSeat | undefined): Place[] {
-    const found: Place[] = [];
+  unsent(group: GroupMembership | undefined): ShardOffset[] {
+    const found: ShardOffset[] = [];
     for (const { outbound, packetId } of this.#queue.slice(this.#head)) {
       const { tail, offset, qos } = outbound;
       if (outbound.group === group && packetId === undefined && tail !== undefined && offset !== undefined && qos > 0)

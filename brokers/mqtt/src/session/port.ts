@@ -1,4 +1,4 @@
-import type { GroupSeat, HistoryStart, Message, Place, Subscription } from '@robustmq/broker-common';
+import type { GroupMembership, HistoryStart, Message, ShardOffset, Subscription } from '@robustmq/broker-common';
 import type { Version } from '../codec/packet/connect.ts';
 import type { Outgoing } from '../codec/packet/packet.ts';
 import type { InFlight } from './outbox.ts';
@@ -36,7 +36,7 @@ export interface SessionPort {
   /** A message has expired while it waited for the client. */
   messageExpired?(): void;
   /** The client refuses a message of a group. Calls `then` when its dead letter is durable, or none is needed. */
-  reject(group: GroupSeat, place: Place, then: () => void): void;
+  reject(group: GroupMembership, place: ShardOffset, then: () => void): void;
   /** The queue may have capacity again. */
   drained(): void;
   newClientId(): string;

@@ -3,7 +3,7 @@
  * packet. Together they form a pure state machine: packets and outcomes go in, calls on {@link SessionPort} come out.
  * It has no socket, timer or storage, and the clock is injected. Its I/O layer is `connection.ts`.
  */
-import type { Delivery, DeliverySink, GroupSeat, Place } from '@robustmq/broker-common';
+import type { Delivery, DeliverySink, GroupMembership, ShardOffset } from '@robustmq/broker-common';
 import { type Clock, deletionTime } from '@robustmq/core';
 import type { Connect, Version } from '../codec/packet/connect.ts';
 import { encodePacket, type Outgoing } from '../codec/packet/packet.ts';
@@ -110,12 +110,12 @@ export class Session implements DeliverySink {
   }
 
   /** The group's messages that the client has not acknowledged. */
-  open(group: GroupSeat): Place[] {
+  open(group: GroupMembership): ShardOffset[] {
     return this.#outbox?.open(group) ?? [];
   }
 
   /** Like `open`, after the client has disconnected. */
-  left(group: GroupSeat): Place[] {
+  left(group: GroupMembership): ShardOffset[] {
     return this.#outbox?.left(group) ?? [];
   }
 

@@ -1,4 +1,5 @@
-import { type MessageProperties, storedPrincipal } from '@robustmq/broker-common';
+import type { MessageProperties } from '@robustmq/broker-common';
+import { storedPrincipal } from '@robustmq/broker-common/internal';
 import type { Clock, Principal } from '@robustmq/core';
 import type { DelayedWill } from './port.ts';
 import type { StoredWill } from './records.ts';

@@ -1,5 +1,5 @@
 import { constants, type ServerHttp2Stream } from 'node:http2';
-import { PacketRoom } from '@robustmq/broker-common';
+import { PacketReservation } from '@robustmq/broker-common/internal';
 import type { BrokerContext, Timer } from '@robustmq/core';
 
 /** The prefix of each message: `compressed u8 | length u32`. */
@@ -14,7 +14,7 @@ export function countArriving(
   { memory, clock }: Pick<BrokerContext, 'memory' | 'clock'>,
   maxBytes: number,
 ): void {
-  const reservation = new PacketRoom(memory, clock);
+  const reservation = new PacketReservation(memory, clock);
   let [prefixSeen, length, missing] = [0, 0, 0];
   let isWaiting = false;
   let deadline: Timer | undefined;

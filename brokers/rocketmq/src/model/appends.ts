@@ -1,5 +1,6 @@
 import { Publisher, sizeOf } from '@robustmq/broker-common';
-import { type BrokerContext, type Clock, encodeBatchPaced, Pace, type RecordToWrite, type Shard } from '@robustmq/core';
+import { type BrokerContext, type Clock, Pace, type RecordToWrite, type Shard } from '@robustmq/core';
+import { encodeBatchPaced } from '@robustmq/core/internal';
 import { TIME_SLICE_MS } from './map-paced.ts';
 import { RETRY_TIMEOUT_MS } from './parts.ts';
 

@@ -5,7 +5,8 @@
  */
 
 import { createHash } from 'node:crypto';
-import { ANONYMOUS, type Peer, setNewest } from '@robustmq/broker-common';
+import { ANONYMOUS, type Peer } from '@robustmq/broker-common';
+import { lruSet } from '@robustmq/broker-common/internal';
 import {
   type BrokerContext,
   type Login,
@@ -54,7 +55,7 @@ export class Callers {
       const named = isSigned === undefined ? passwordIn(accessKey, securityToken) : { user: accessKey };
       const caller = this.#identify({ ...loginOf(peer, clientId), ...named }, isSigned);
       known = { until: clock.monotonic() + LOGIN_CACHE_MS, caller };
-      setNewest(this.#logins, key, known, MAX_CACHED_LOGINS);
+      lruSet(this.#logins, key, known, MAX_CACHED_LOGINS);
     }
     let caller: Caller | undefined;
     try {

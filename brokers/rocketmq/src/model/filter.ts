@@ -1,4 +1,4 @@
-import { setNewest } from '@robustmq/broker-common';
+import { lruSet } from '@robustmq/broker-common/internal';
 import type { StoredRecord } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
 import type { Filter } from './port.ts';
@@ -23,7 +23,7 @@ export class Filters {
       throw new RocketError('FILTER_INVALID', `the filter has more than ${MAX_EXPRESSION_LENGTH} characters`);
     const key = filter.type + expression;
     const matches = this.#parsed.get(key) ?? (filter.type === 'tag' ? byTags(expression) : bySql(expression));
-    setNewest(this.#parsed, key, matches, MAX_CACHED_FILTERS);
+    lruSet(this.#parsed, key, matches, MAX_CACHED_FILTERS);
     return matches;
   }
 }

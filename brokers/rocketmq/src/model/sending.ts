@@ -1,4 +1,5 @@
-import { mistakeIn, priorityShardOf, shardOf, sizeOf, toDeadLetter } from '@robustmq/broker-common';
+import { shardOf, sizeOf, toDeadLetter } from '@robustmq/broker-common';
+import { priorityShardOf, validateRecord } from '@robustmq/broker-common/internal';
 import {
   type DelayedMessage,
   isStorageError,
@@ -160,7 +161,7 @@ export class Sending {
       topic,
       priorityShardOf(topic, record) ?? (queue < DEFAULT_QUEUES ? chosen % topic.shards : queue),
     );
-    const invalid = mistakeIn({ shard, record });
+    const invalid = validateRecord({ shard, record });
     if (invalid !== undefined) throw invalid;
     return {
       message,
@@ -242,7 +243,7 @@ export class Sending {
     const history = { ...place, kind: 'group', consumer: group, reason, deliveries };
     const letter = toDeadLetter(record, history, Math.floor(ctx.clock.wall()));
     const shard = topics.shard(target, from.index % target.shards);
-    const invalid = mistakeIn({ shard, record: letter });
+    const invalid = validateRecord({ shard, record: letter });
     if (invalid !== undefined) throw invalid;
     await this.#appends.append(shard, [letter]);
   }

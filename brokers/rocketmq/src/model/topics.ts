@@ -1,4 +1,4 @@
-import { reportAutoCreated } from '@robustmq/broker-common';
+import { reportAutoCreated } from '@robustmq/broker-common/internal';
 import { type BrokerContext, isStorageError, type Operation, type Shard, type Topic } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
 import type { RocketSettings } from '../settings.ts';

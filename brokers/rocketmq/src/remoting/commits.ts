@@ -1,4 +1,4 @@
-import { setNewest } from '@robustmq/broker-common';
+import { lruSet } from '@robustmq/broker-common/internal';
 import type { Clock } from '@robustmq/core';
 import type { Caller, Model, Queue } from '../model/port.ts';
 
@@ -38,7 +38,7 @@ export class Commits {
     const forget = (): void => void this.#open.delete(done);
     const done: Promise<void> = stored.then(forget, forget);
     this.#open.add(done);
-    setNewest(this.#last, key, { offset, at: this.#clock.monotonic(), done }, MAX_QUEUES);
+    lruSet(this.#last, key, { offset, at: this.#clock.monotonic(), done }, MAX_QUEUES);
     return stored;
   }
 

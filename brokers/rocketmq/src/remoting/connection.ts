@@ -1,16 +1,9 @@
 import { setMaxListeners } from 'node:events';
 import { isIPv4, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import {
-  type ClientLog,
-  type Deadline,
-  type DeadlineSweep,
-  type FewATurn,
-  PacketRoom,
-  type Peer,
-  TurnBudget,
-} from '@robustmq/broker-common';
-import { ClientSocket } from '@robustmq/broker-common/internal';
+import type { ClientLog, Deadline, DeadlineSweep, Peer } from '@robustmq/broker-common';
+import type { TickBudget } from '@robustmq/broker-common/internal';
+import { ClientSocket, PacketReservation, TurnBudget } from '@robustmq/broker-common/internal';
 import type { ConnectedClient } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
 import type { Services } from '../frontend.ts';
@@ -40,7 +33,7 @@ export interface Shared extends Services {
   readonly handlers: Handlers;
   readonly cluster: AllClients;
   readonly sweep: DeadlineSweep;
-  readonly reading: FewATurn;
+  readonly reading: TickBudget;
   closed(connection: Connection): void;
 }
 
@@ -63,7 +56,7 @@ export class Connection implements Client, Deadline {
   readonly #shared: Shared;
   readonly #log: ClientLog;
   readonly #reader = new FrameReader();
-  readonly #reservation: PacketRoom;
+  readonly #reservation: PacketReservation;
   readonly #budget: TurnBudget;
   readonly #polls = new AbortController();
   readonly #maxFrameBytes: number;
@@ -102,7 +95,7 @@ export class Connection implements Client, Deadline {
     this.#socket = new ClientSocket(stream);
     this.#shared = shared;
     this.#log = log;
-    this.#reservation = new PacketRoom(ctx.memory, ctx.clock);
+    this.#reservation = new PacketReservation(ctx.memory, ctx.clock);
     this.#budget = new TurnBudget(ctx.clock);
     this.#maxFrameBytes = Math.max(FRAME_BYTES, ctx.config.maxMessageBytes + 1_048_576);
     this.#openedAt = this.#activeAt = ctx.clock.monotonic();

@@ -1,6 +1,6 @@
 /** Remoting, the protocol of RocketMQ 4's clients and of `mqadmin`: name server and broker on one port. */
-import { DeadlineSweep, FewATurn } from '@robustmq/broker-common';
-import { ConnectionSet } from '@robustmq/broker-common/internal';
+import { DeadlineSweep } from '@robustmq/broker-common';
+import { ConnectionSet, TickBudget } from '@robustmq/broker-common/internal';
 import type { Frontend, Services } from '../frontend.ts';
 import { groupAdmin } from './admin-groups.ts';
 import { topicAdmin } from './admin-topics.ts';
@@ -23,7 +23,7 @@ export function openRemoting({ ctx, model }: Services): Frontend {
     handlers: { ...nameServer, ...sending, ...pulling, ...grouping, ...topicAdmin, ...groupAdmin },
     cluster: new AllClients(ctx, connections),
     sweep: new DeadlineSweep(ctx.clock, SWEEP_MS),
-    reading: new FewATurn(BYTES_PER_TICK),
+    reading: new TickBudget(BYTES_PER_TICK),
     closed: (connection) => connections.delete(connection),
   };
   ctx.authenticator?.onChange(() => {

@@ -1,4 +1,4 @@
-import { setNewest } from '@robustmq/broker-common';
+import { lruSet } from '@robustmq/broker-common/internal';
 import type { Caller, Outgoing } from '../model/port.ts';
 import { Request } from './codes.ts';
 import type { Fields } from './frame.ts';
@@ -54,7 +54,7 @@ export class Requesters {
       this.#byClient.set(client, requester);
       this.#byId.set(clientId, (this.#byId.get(clientId) ?? new Set<Requester>()).add(requester));
     }
-    setNewest(requester.open, correlationId, { caller, topic }, MAX_OPEN_REQUESTS);
+    lruSet(requester.open, correlationId, { caller, topic }, MAX_OPEN_REQUESTS);
   }
 
   delete(client: Client): void {

@@ -11,7 +11,7 @@
  *
  * The response is a `NodeMessage` with one entry per append: the end offset of its copy, or an error.
  */
-import { StorageError, type TravellingError } from '@robustmq/core';
+import { type SerializedError, StorageError } from '@robustmq/core';
 import type { AppendOptions, Target } from './port.ts';
 
 const HEAD_BYTES = 32;
@@ -23,7 +23,7 @@ export interface SentAppend extends Target, AppendOptions {
   readonly batches: Uint8Array;
 }
 
-export type AppendResponse = number | TravellingError;
+export type AppendResponse = number | SerializedError;
 
 /** Name of the service for batched appends. All other requests go to `service`. */
 export function appendsService(service: string): string {

@@ -1,12 +1,13 @@
-import { type Amount, StorageError, type ToldError, toldError, verifyArchive } from '@robustmq/core';
+import { type Amount, type ErrorJson, StorageError, verifyArchive } from '@robustmq/core';
 import { formatUnit } from '@robustmq/core/config';
+import { errorToJson } from '@robustmq/core/internal';
 import { headline, STORE_FLAGS, type Store, withStore } from '../archive-store.ts';
 import { type Command, EXIT } from '../command.ts';
 import { Orphans } from '../orphans.ts';
 import { roughSize, withProgress } from '../progress.ts';
 import { table } from '../table.ts';
 
-interface FailedSegment extends ToldError {
+interface FailedSegment extends ErrorJson {
   readonly topic: string;
   readonly shard: number;
   readonly segment: string;
@@ -77,7 +78,7 @@ async function verify(
     showProgress(`${checked.segments} of ${all} segments checked, ${roughSize(checked.bytes)}`);
     if (error === undefined) continue;
     const { id, base, end } = segment;
-    wrong.push({ topic, shard, segment: id, base, end, ...toldError(error) });
+    wrong.push({ topic, shard, segment: id, base, end, ...errorToJson(error) });
   }
   return { checked, wrong, strays };
 }

@@ -1,5 +1,6 @@
 import { extname } from 'node:path';
-import { COMPATIBILITIES, SCHEMA_MODES, SCHEMA_TYPES, type SchemaReference } from '@robustmq/broker-common';
+import { COMPATIBILITIES, SCHEMA_TYPES, type SchemaReference } from '@robustmq/broker-common';
+import { SCHEMA_MODES } from '@robustmq/broker-common/internal';
 import { decodeText } from '@robustmq/core/config';
 import type { SchemaJson, VersionJson } from '../../admin/schema-json.ts';
 import { AdminClient } from '../admin-client.ts';

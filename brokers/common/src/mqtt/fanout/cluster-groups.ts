@@ -26,7 +26,13 @@ import {
 } from './group-requests.ts';
 import { HostedGroups } from './hosted-groups.ts';
 import { RendezvousHash } from './rendezvous-hash.ts';
-import { type GroupMember, type GroupSeat, groupId, type Place, type SharedGroups } from './shared-groups.ts';
+import {
+  type GroupMember,
+  type GroupMembership,
+  groupId,
+  type ShardOffset,
+  type SharedGroups,
+} from './shared-groups.ts';
 import type { Subscription } from './subscription.ts';
 
 /** Messages that a member requests at a time. */
@@ -87,7 +93,7 @@ export class ClusterGroups {
     member: GroupMember,
     subscription: Subscription,
     positions?: ReadonlyMap<Shard, number>,
-  ): Promise<GroupSeat> {
+  ): Promise<GroupMembership> {
     const id = groupId(name, subscription.filter);
     const memberships = this.#memberships.get(id) ?? new Map<GroupMember, Membership>();
     this.#memberships.set(id, memberships);
@@ -103,7 +109,7 @@ export class ClusterGroups {
     return seat;
   }
 
-  leave(name: string, filter: string, member: GroupMember, unacknowledged: readonly Place[], awayMs = 0): void {
+  leave(name: string, filter: string, member: GroupMember, unacknowledged: readonly ShardOffset[], awayMs = 0): void {
     const id = groupId(name, filter);
     const memberships = this.#memberships.get(id);
     void memberships?.get(member)?.leave(unacknowledged, awayMs);
@@ -130,7 +136,7 @@ interface MembershipOptions extends ClusterGroupsOptions {
 }
 
 /** A member's side of its group membership. */
-class Membership implements GroupSeat {
+class Membership implements GroupMembership {
   subscription: Subscription;
   /** Resolves when the group's host knows the member. */
   readonly started: Promise<void>;
@@ -182,7 +188,7 @@ class Membership implements GroupSeat {
     this.#wake.abort();
   }
 
-  async leave(held: readonly Place[], awayMs: number): Promise<void> {
+  async leave(held: readonly ShardOffset[], awayMs: number): Promise<void> {
     this.stop();
     const leave: LeaveRequest = {
       name: this.#name,

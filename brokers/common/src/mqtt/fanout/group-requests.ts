@@ -1,6 +1,6 @@
 /** Messages between the members of a shared subscription and the node that hosts their group. */
 import type { Shard, StorageAdapter } from '@robustmq/core';
-import type { Place, SharedDelivery } from './shared-groups.ts';
+import type { ShardOffset, SharedDelivery } from './shared-groups.ts';
 import type { Subscription } from './subscription.ts';
 
 export type PackedPlace = readonly [topicId: string, shard: number, offset: number, hasFailed?: true];
@@ -55,7 +55,7 @@ export interface GroupRequest {
   readonly forget?: ForgetRequest;
 }
 
-export function packPlace({ shard, offset, hasFailed }: Place): PackedPlace {
+export function packPlace({ shard, offset, hasFailed }: ShardOffset): PackedPlace {
   return hasFailed === true ? [shard.topic.id, shard.index, offset, true] : [shard.topic.id, shard.index, offset];
 }
 
@@ -67,7 +67,7 @@ export function packPositions(positions: ReadonlyMap<Shard, number>): PackedPlac
 export function unpackPlaces(
   storage: Pick<StorageAdapter, 'topicById' | 'shard'>,
   places: readonly PackedPlace[],
-): Place[] {
+): ShardOffset[] {
   return places.flatMap(([topicId, index, offset, hasFailed]) => {
     const topic = storage.topicById(topicId);
     return topic === undefined || index >= topic.shards
@@ -76,6 +76,6 @@ export function unpackPlaces(
   });
 }
 
-export function positionsIn(places: readonly Place[]): Map<Shard, number> {
+export function positionsIn(places: readonly ShardOffset[]): Map<Shard, number> {
   return new Map(places.map(({ shard, offset }) => [shard, offset]));
 }

@@ -9,7 +9,7 @@ import {
   type TakeRequest,
   unpackPlaces,
 } from './group-requests.ts';
-import type { GroupMember, Place, SharedDelivery, SharedGroup, SharedGroups } from './shared-groups.ts';
+import type { GroupMember, ShardOffset, SharedDelivery, SharedGroup, SharedGroups } from './shared-groups.ts';
 
 /** How long a member's poll waits for a message. */
 const LONG_POLL_MS = 5000;
@@ -89,7 +89,7 @@ export class HostedGroups {
     return member.buildResponse();
   }
 
-  #remove(seat: string, member: RemoteMember, held: readonly Place[], awayMs: number): void {
+  #remove(seat: string, member: RemoteMember, held: readonly ShardOffset[], awayMs: number): void {
     this.#members.delete(seat);
     this.#options.groups.leave(member.name, member.filter, member, held, awayMs);
   }
@@ -118,7 +118,7 @@ class RemoteMember implements GroupMember {
   /**
    * Messages that the member reported as unacknowledged, those in the last response, and those waiting for the next.
    */
-  #held: readonly Place[] = [];
+  #held: readonly ShardOffset[] = [];
   #given: readonly SharedDelivery[] = [];
   #waiting: SharedDelivery[] = [];
   #bytes = 0;
@@ -154,7 +154,7 @@ class RemoteMember implements GroupMember {
     this.#wake();
   }
 
-  held(): readonly Place[] {
+  held(): readonly ShardOffset[] {
     return [...this.#held, ...placesOf(this.#given), ...placesOf(this.#waiting)];
   }
 
@@ -171,7 +171,7 @@ class RemoteMember implements GroupMember {
   }
 
   /** A new poll confirms that the member received the last response. */
-  onPoll(held: readonly Place[], room: number): void {
+  onPoll(held: readonly ShardOffset[], room: number): void {
     this.#held = held;
     this.#given = [];
     this.#capacity = room;
@@ -217,7 +217,7 @@ class RemoteMember implements GroupMember {
   }
 
   /** `number`: the last response that the member received. @returns the messages to redeliver to other members */
-  left(held: readonly Place[], number: number): readonly Place[] {
+  left(held: readonly ShardOffset[], number: number): readonly ShardOffset[] {
     const unheard = this.#last?.number === number ? [] : placesOf(this.#given);
     const open = [...held, ...unheard, ...placesOf(this.#waiting)];
     this.#waiting = [];
@@ -231,6 +231,6 @@ class RemoteMember implements GroupMember {
 }
 
 /** QoS 0 messages are never redelivered. */
-function placesOf(deliveries: readonly SharedDelivery[]): Place[] {
+function placesOf(deliveries: readonly SharedDelivery[]): ShardOffset[] {
   return deliveries.flatMap(({ tail: { shard }, offset, qos }) => (qos === 0 ? [] : [{ shard, offset }]));
 }

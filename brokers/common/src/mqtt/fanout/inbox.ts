@@ -3,7 +3,7 @@ import type { Filterable } from '../../filter/record-filter.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
 import { filterMatches } from '../mapping/names.ts';
 import type { Message } from '../message/message.ts';
-import { Behind, type BehindStart } from './behind.ts';
+import { type BehindStart, CatchUpCursor } from './catch-up-cursor.ts';
 import type { LiveFeed } from './live-feed.ts';
 import { type Delivery, Match, type Subscription, wants } from './subscription.ts';
 
@@ -25,7 +25,7 @@ export class Inbox {
   readonly sink: DeliverySink;
   readonly subscriptions: Map<string, Subscription> = new Map();
   readonly #feed: LiveFeed;
-  readonly #behind = new Map<TailReader, Behind>();
+  readonly #behind = new Map<TailReader, CatchUpCursor>();
   #closed = false;
 
   constructor(sink: DeliverySink, feed: LiveFeed) {
@@ -163,7 +163,7 @@ export class Inbox {
 
   #fallBehind(tail: TailReader, start: BehindStart): void {
     // nothing is read for the subscriber until the tail has started
-    const behind = new Behind(tail.hasBegun ? start : { ...start, ahead: true });
+    const behind = new CatchUpCursor(tail.hasBegun ? start : { ...start, ahead: true });
     this.#behind.set(tail, behind);
     this.#feed.scan(tail).join(this, behind);
   }

@@ -12,13 +12,13 @@ export interface GroupMember {
   /** Identifies a member that leaves and comes back. */
   readonly clientId?: string | undefined;
   hasRoom(): boolean;
-  takeShared(delivery: SharedDelivery, group: GroupSeat): void;
+  takeShared(delivery: SharedDelivery, group: GroupMembership): void;
   /** The member's unacknowledged messages, which go to others if it leaves. */
-  held?(group: GroupSeat): readonly Place[];
+  held?(group: GroupMembership): readonly ShardOffset[];
 }
 
 /** A member's handle on its group. */
-export interface GroupSeat {
+export interface GroupMembership {
   /** `name/filter` */
   readonly id: string;
   /** Called when the member has capacity again. */
@@ -29,7 +29,7 @@ export interface GroupSeat {
   floor?(): Map<Shard, number>;
 }
 
-export interface Place {
+export interface ShardOffset {
   readonly shard: Shard;
   readonly offset: number;
   /** A member disconnected while this was the next message it had to acknowledge. */
@@ -42,7 +42,7 @@ type GiveBack = Pick<Queues, 'giveBack'>;
  * A subscription shared by several subscribers. Each message goes to the next member with capacity, in round-robin
  * order.
  */
-export class SharedGroup implements DeliverySink, GroupSeat {
+export class SharedGroup implements DeliverySink, GroupMembership {
   /** Empty, because no-local does not apply to a group. */
   readonly clientId = '';
   readonly id: string;
@@ -59,7 +59,7 @@ export class SharedGroup implements DeliverySink, GroupSeat {
   readonly #queues: GiveBack | undefined;
   readonly #members: { readonly member: GroupMember; subscription: Subscription }[] = [];
   /** Messages left unacknowledged by members that left. */
-  readonly #returned: Place[] = [];
+  readonly #returned: ShardOffset[] = [];
   /** Where it began, if it began at the end of the log: after a restart, an absent member may know of a backlog. */
   #began: Map<Shard, number> | undefined;
   /** While it reads such a backlog: the offsets behind it that it has given out already. */
@@ -137,7 +137,7 @@ export class SharedGroup implements DeliverySink, GroupSeat {
   }
 
   /** `unacknowledged` is redelivered to the other members. */
-  leave(member: GroupMember, unacknowledged: readonly Place[]): void {
+  leave(member: GroupMember, unacknowledged: readonly ShardOffset[]): void {
     const at = this.#members.findIndex((each) => each.member === member);
     if (at >= 0) this.#members.splice(at, 1);
     for (const place of unacknowledged) this.#returned.push(place);
@@ -268,7 +268,7 @@ export class SharedGroups {
    * A group ends when its last member leaves, or `awayMs` later if that member may return. A member that returns in
    * time resumes at the group's position.
    */
-  leave(name: string, filter: string, member: GroupMember, unacknowledged: readonly Place[], awayMs = 0): void {
+  leave(name: string, filter: string, member: GroupMember, unacknowledged: readonly ShardOffset[], awayMs = 0): void {
     const id = groupId(name, filter);
     const group = this.#groups.get(id);
     if (group === undefined) return;
@@ -298,7 +298,7 @@ export class SharedGroups {
   }
 }
 
-function lowered(positions: Map<Shard, number>, open: readonly Place[]): Map<Shard, number> {
+function lowered(positions: Map<Shard, number>, open: readonly ShardOffset[]): Map<Shard, number> {
   for (const { shard, offset } of open) if (offset < (positions.get(shard) ?? 0)) positions.set(shard, offset);
   return positions;
 }

@@ -2,7 +2,7 @@ import { type Clock, Pace, type Timer } from '@robustmq/core';
 import type { TailReader } from '../../log/tail-reader.ts';
 import { SubscriptionTrie } from '../mapping/trie.ts';
 import type { Message } from '../message/message.ts';
-import type { Behind } from './behind.ts';
+import type { CatchUpCursor } from './catch-up-cursor.ts';
 import type { Inbox } from './inbox.ts';
 import type { FeedRecord } from './live-feed.ts';
 import type { NextMatch } from './name-index.ts';
@@ -82,9 +82,9 @@ const LONE_GRACE_MS = 5000;
 export class SharedScan {
   readonly #tail: TailReader;
   readonly #options: SharedScanOptions;
-  readonly #behind = new Map<Inbox, Behind>();
+  readonly #behind = new Map<Inbox, CatchUpCursor>();
   /** Subscribers that have capacity and are not attached to a reader. */
-  readonly #waiting = new Map<Inbox, Behind>();
+  readonly #waiting = new Map<Inbox, CatchUpCursor>();
   readonly #trie = new SubscriptionTrie<Inbox, Subscription>();
   readonly #readers = new Set<Reader>();
   /** Reused from message to message. */
@@ -102,7 +102,7 @@ export class SharedScan {
     this.#options = options;
   }
 
-  join(inbox: Inbox, behind: Behind): void {
+  join(inbox: Inbox, behind: CatchUpCursor): void {
     this.#behind.set(inbox, behind);
     if (!behind.isLive) this.#joinedAt = this.#options.clock.monotonic();
     for (const subscription of inbox.subscriptions.values()) this.subscribed(inbox, subscription);
@@ -146,7 +146,7 @@ export class SharedScan {
     for (const wake of this.#wake) wake();
   }
 
-  #wait(inbox: Inbox, behind: Behind): void {
+  #wait(inbox: Inbox, behind: CatchUpCursor): void {
     this.#waiting.set(inbox, behind);
     if (behind.isLive) this.#readForLive();
     else this.#readForReconnected();
@@ -336,7 +336,7 @@ export class SharedScan {
 
   /** Delivers to the subscribers attached to the reader at `from`, and to those waiting between there and `next`. */
   #deliver(reader: Reader, records: readonly FeedRecord[], from: number, next: number): void {
-    const takes = ({ cursor, full, ahead, reader: own }: Behind, offset: number): boolean =>
+    const takes = ({ cursor, full, ahead, reader: own }: CatchUpCursor, offset: number): boolean =>
       !full && !ahead && cursor >= from && cursor <= offset && (own === undefined || own === reader);
     for (const { offset, message, client, stored = NO_FIELDS } of records) {
       this.#trie.match(message.topic, (inbox, subscription) => {
@@ -405,7 +405,7 @@ export class SharedScan {
     else this.#waiting.set(inbox, behind);
   }
 
-  #shouldDrop({ awayUntil }: Behind, offset: number, { timestamp }: Message): boolean {
+  #shouldDrop({ awayUntil }: CatchUpCursor, offset: number, { timestamp }: Message): boolean {
     if (offset < awayUntil) return true;
     if (this.#options.clock.wall() - timestamp <= this.#options.maxLagMs) return false;
     this.#options.dropped();

@@ -11,7 +11,7 @@ const BYTES_PER_MS = 64;
  * Reserves node memory for a large packet that arrives in pieces. The whole size is reserved at once, so that partial
  * packets cannot deadlock, and with a deadline, so that a stalled client cannot hold it.
  */
-export class PacketRoom {
+export class PacketReservation {
   readonly #memory: MemoryShare;
   readonly #clock: Clock;
   #held = 0;

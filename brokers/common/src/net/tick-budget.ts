@@ -2,7 +2,7 @@
  * Spreads a burst of work, such as closing ten thousand connections, over ticks of the event loop. Work runs
  * immediately while the tick's budget lasts, and the rest runs in order in later ticks.
  */
-export class FewATurn {
+export class TickBudget {
   readonly #budget: number;
   #left: number;
   #waiting: { readonly work: () => void; readonly amount: number }[] = [];

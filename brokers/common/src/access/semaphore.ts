@@ -1,5 +1,5 @@
 /** A semaphore: limits the number of concurrent tasks. The others wait in FIFO order. */
-export class Turns {
+export class Semaphore {
   #free: number;
   readonly #waiting: (() => void)[] = [];
 

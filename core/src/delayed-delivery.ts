@@ -41,7 +41,7 @@ export interface ScheduledMessage {
   readonly dueAt: number;
 }
 
-export interface Later {
+export interface DelayedDelivery {
   /**
    * Checks that the message would be accepted now.
    * @throws INVALID_ARGUMENT (invalid time), TOPIC_INVALID, SHARD_UNKNOWN, KEY_MISSING, BATCH_TOO_LARGE, BACKPRESSURE

@@ -3,9 +3,9 @@ import type { Subscription } from './subscription.ts';
 /** The initial state of a subscriber that starts to read behind the tail. */
 export interface BehindStart {
   readonly cursor: number;
-  /** As {@link Behind.ahead}. */
+  /** As {@link CatchUpCursor.ahead}. */
   readonly ahead?: boolean;
-  /** As {@link Behind.full}. */
+  /** As {@link CatchUpCursor.full}. */
   readonly full?: boolean;
   /** The first offset for each subscription. Unlisted subscriptions start at the beginning. */
   readonly since?: Map<Subscription, number>;
@@ -14,7 +14,7 @@ export interface BehindStart {
 }
 
 /** A subscriber's catch-up cursor in a shard that it reads behind the tail. */
-export class Behind {
+export class CatchUpCursor {
   readonly since: Map<Subscription, number>;
   readonly awayUntil: number;
   /** The subscriber's queue was full at the last offer. */
