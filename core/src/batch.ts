@@ -25,6 +25,7 @@ export {
   viewOf,
   writeHeader,
 } from './batch/header.ts';
+export type { RecordHeader, RecordToWrite } from './batch/record-types.ts';
 export {
   type BatchFields,
   type DecodeOptions,
@@ -35,8 +36,6 @@ export {
   firstRecordAtOrAfter,
   packBatch,
   RecordCursor,
-  type RecordHeader,
-  type RecordToWrite,
   type StoredRecord,
 } from './batch/records.ts';
 export { someRecords } from './batch/some-records.ts';

@@ -3,7 +3,7 @@
  */
 import type { Principal } from './access.ts';
 import type { Shard, Topic } from './adapter.ts';
-import type { RecordToWrite } from './batch/records.ts';
+import type { RecordToWrite } from './batch/record-types.ts';
 
 /** When a message is delivered. A time in the past means immediately. */
 export type When =

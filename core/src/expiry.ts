@@ -3,7 +3,7 @@
  * specification.
  */
 import type { TopicSettings } from './adapter.ts';
-import type { RecordToWrite } from './batch/records.ts';
+import type { RecordToWrite } from './batch/record-types.ts';
 
 /** The headers that set a record's own expiry. Their values are decimal integers. */
 export const EXPIRY_HEADERS = {

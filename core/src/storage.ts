@@ -16,7 +16,7 @@ import type {
 } from './adapter.ts';
 import type { AppendGuard, AppendRoom } from './append-guard.ts';
 import { Manifests } from './archive/manifests.ts';
-import { type ArchiveStatus, archiveStatusOf, watchArchives } from './archive/status.ts';
+import { type ArchiveStatus, archiveStatusOf } from './archive/status.ts';
 import { Pace } from './async/pace.ts';
 import { sleep } from './async/sleep.ts';
 import { Background } from './background.ts';
@@ -45,15 +45,9 @@ import { offsetsWithGaps } from './shard/reading.ts';
 import { LogShard } from './shard/shard.ts';
 import { Shards } from './shard/shards.ts';
 import { type PauseAnswer, type PauseRequest, SnapshotPause } from './snapshot/pause.ts';
-import type {
-  Appended,
-  MoveOptions,
-  PolicyOptions,
-  Storage,
-  StorageOptions,
-  StorageProblem,
-  StorageStatus,
-} from './storage-options.ts';
+import type { MoveOptions, PolicyOptions, Storage } from './storage-interface.ts';
+import { registerStorageGauges } from './storage-metrics.ts';
+import type { Appended, StorageOptions, StorageProblem, StorageStatus } from './storage-options.ts';
 import { storageStatus } from './storage-status.ts';
 import { loopUtilization } from './system.ts';
 import { TopicChanges, unknownTopic } from './topics/changes.ts';
@@ -63,6 +57,7 @@ import { refuseRiskyPolicy } from './topics/policy-risks.ts';
 import { ProducerIds } from './topics/producer-ids.ts';
 import { storedOnInstances } from './topics/stored.ts';
 import { type TopicRow, TopicTable } from './topics/table.ts';
+import { topicEvents } from './topics/topic-events.ts';
 import { Deadlines } from './wait/deadlines.ts';
 import { type Position, type WaitOptions, waitForAny } from './wait/wait-for-any.ts';
 import type { Clock, Timer } from './world.ts';
@@ -170,7 +165,12 @@ class NodeStorage implements Storage {
       isOpen: (id, index) => this.#shards.isInUse(id, index),
       log: (topic, index) => this.#shards.shard(topic, index).log,
     });
-    this.#watchMetrics();
+    registerStorageGauges({
+      environment: this.#environment,
+      table: this.#table,
+      shards: this.#shards,
+      loops: this.#background.loops,
+    });
   }
 
   async start(): Promise<void> {
@@ -297,33 +297,8 @@ class NodeStorage implements Storage {
     return { settings: this.#table.policy.defaults, autoCreate: this.#table.policy.autoCreate };
   }
 
-  async *watch(signal: AbortSignal): AsyncGenerator<TopicEvent> {
-    const events: TopicEvent[] = [...this.#table.all()].map((topic) => ({ type: 'created', topic }));
-    let taken: TopicEvent[] = [];
-    let wake: (() => void) | undefined;
-    const stop = this.#table.listen((event) => {
-      events.push(event);
-      wake?.();
-    });
-    const onAbort = () => wake?.();
-    signal.addEventListener('abort', onAbort);
-    this.#stopping.signal.addEventListener('abort', onAbort);
-    try {
-      while (!signal.aborted && !this.#stopping.signal.aborted) {
-        // avoid shift(), which moves all other elements each time; initially there is one event per topic
-        if (taken.length === 0) taken = events.splice(0).reverse();
-        const event = taken.pop();
-        if (event !== undefined) yield event;
-        else
-          await new Promise<void>((resolve) => {
-            wake = resolve;
-          });
-      }
-    } finally {
-      stop();
-      signal.removeEventListener('abort', onAbort);
-      this.#stopping.signal.removeEventListener('abort', onAbort);
-    }
+  watch(signal: AbortSignal): AsyncGenerator<TopicEvent> {
+    return topicEvents(this.#table, signal, this.#stopping.signal);
   }
 
   setPolicy(policy: TopicPolicy, { protectData = false }: PolicyOptions = {}): void {
@@ -625,48 +600,5 @@ class NodeStorage implements Storage {
   #recovered(instance: string): void {
     const woken = [...this.#shards.logs()].filter((log) => log.moves.recovered(instance));
     if (woken.length > 0) this.#background.run('moves');
-  }
-
-  #watchMetrics(): void {
-    const { metrics, deadlines, readers, clock } = this.#environment;
-    watchArchives(
-      metrics,
-      () => clock.monotonic(),
-      () => archiveStatusOf(this.#shards.logs()),
-    );
-    metrics.gauge('robust_topics', 'Topics', () => [...this.#table.all()].length);
-    metrics.gauge(
-      'robust_shards_open',
-      'Shards that are in memory on this node',
-      () => [...this.#shards.logs()].length,
-    );
-    metrics.gauge(
-      'robust_shards_unavailable',
-      'Shards that cannot be served',
-      () => [...this.#shards.logs()].filter((log) => log.error !== undefined).length,
-    );
-    metrics.gauge('robust_segment_readers_open', 'Open readers of sealed segments', () => readers.size);
-    metrics.gauge('robust_wait_timers', 'Timers held by all waiting reads', () => deadlines.timers);
-    metrics.gauge('robust_shard_held_bytes', 'Bytes of appends that are not settled', () =>
-      [...this.#shards.logs()].reduce((sum, log) => sum + log.heldBytes, 0),
-    );
-    metrics.gauge(
-      'robust_oldest_transaction_seconds',
-      'Age of the oldest open transaction in a shard of this node: readers of committed records wait for it',
-      () => {
-        const now = clock.wall();
-        const ages = [...this.#shards.logs()].map((log) => log.derivedState?.transactions.oldestAgeMs(now) ?? 0);
-        return ages.reduce((oldest, age) => Math.max(oldest, age), 0) / 1000;
-      },
-    );
-    for (const loop of this.#background.loops)
-      metrics.gauge(
-        'robust_loop_progress_age_seconds',
-        'Time since a background loop last finished a round',
-        () => loop.sinceProgressMs / 1000,
-        {
-          loop: loop.name,
-        },
-      );
   }
 }

@@ -1,5 +1,5 @@
 import { type Clock, type Logger, silentLogger, systemClock } from '@robustmq/core';
-import type { EtcdAccess } from './etcd/connection.ts';
+import type { EtcdAccess } from './etcd/access.ts';
 import type { LevelMeta } from './level-meta.ts';
 
 export interface EtcdMetaOptions extends EtcdAccess {

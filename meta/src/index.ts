@@ -4,7 +4,7 @@
  */
 export { type EtcdMetaOptions, openEtcdMeta } from './etcd.ts';
 export { type LevelMeta, type LevelMetaOptions, type MetaHealth, openLevelMeta } from './level-meta.ts';
-export type { MemberStatus } from './raft/member.ts';
+export type { MemberStatus } from './raft/member-status.ts';
 export {
   type Beginning,
   isRaftMember,

@@ -32,7 +32,7 @@ import {
 import { Level } from 'level';
 import { causeOf, isDamage, openError } from './level-errors.ts';
 import { type Database, LevelRows } from './level-rows.ts';
-import type { MetaMember } from './raft/open.ts';
+import type { MetaMember } from './raft/options.ts';
 
 /** Maximum mutations and bytes per batch. A single mutation may exceed the byte limit. */
 const MAX_GROUP = 256;

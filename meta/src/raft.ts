@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { hasRole, type Random } from '@robustmq/core';
 import type { LevelMeta } from './level-meta.ts';
 import type { FormerClusterOptions } from './raft/former-cluster.ts';
-import type { Beginning, MetaMember, RaftMetaOptions } from './raft/open.ts';
+import type { Beginning, MetaMember, RaftMetaOptions } from './raft/options.ts';
 import type { Recovery } from './raft/recover.ts';
 
 export type { Beginning, MetaMember, RaftMetaOptions, Recovery };

@@ -8,14 +8,8 @@ export {
   /** @deprecated */
   expiresAt,
 } from '@robustmq/core';
-export {
-  Access,
-  type AccessOptions,
-  type AccessSettings,
-  type ExternalAuthenticator,
-  type UserChange,
-  userUnknown,
-} from './access/access.ts';
+export { Access, type UserChange, userUnknown } from './access/access.ts';
+export type { AccessOptions, AccessSettings, ExternalAuthenticator } from './access/access-options.ts';
 export type { AuditEvent } from './access/audit-event.ts';
 export {
   /** @deprecated */
@@ -76,7 +70,8 @@ export {
   /** @deprecated */
   OrderedNames,
 } from './log/ordered-names.ts';
-export { Publisher, type PublisherOptions, type PublishSink } from './log/publisher.ts';
+export type { PublishSink } from './log/publish-sink.ts';
+export { Publisher, type PublisherOptions } from './log/publisher.ts';
 export { recordsAt } from './log/records-at.ts';
 export { batchesIn, openBatch, recordOf } from './log/records-in.ts';
 export { TailReader } from './log/tail-reader.ts';

@@ -1,38 +1,11 @@
 /** A child process of a run. It runs the checks that its parent sends, one at a time, until the parent disconnects. */
 import { type EngineDefinition, systemClock } from '@robustmq/core';
-import { type Facts, FailedWithSeed } from '../check.ts';
+import { FailedWithSeed } from '../check.ts';
 import { runScorecard } from '../scorecard.ts';
-import type { Settings } from '../settings.ts';
+import type { Begin, FromChild, SerializedFailure, ToChild } from './child-messages.ts';
 import { reportLeakedResources } from './leaked-resources.ts';
 import { stageOf, type Task } from './stages.ts';
 import { messageOf } from './verdict.ts';
-
-/** The parent sends one `Begin`, followed by tasks. */
-export type ToChild = Begin | Task;
-
-export interface Begin {
-  /** URL of the engine's module. */
-  readonly url: string;
-  readonly config: Settings;
-  readonly seed: number;
-}
-
-export type FromChild = Outcome;
-
-export interface Outcome {
-  readonly result: 'passed' | 'failed' | 'not claimed';
-  readonly facts: Facts;
-  /** The error and its causes. */
-  readonly seen: readonly SerializedFailure[];
-  /** The seed that reproduces the failure. */
-  readonly seed: number;
-}
-
-/** An error, serialized for sending between processes. */
-export interface SerializedFailure {
-  readonly message: string;
-  readonly stack: string;
-}
 
 const EXIT_GRACE_MS = 2500;
 

@@ -5,7 +5,7 @@ import { type Facts, FailedWithSeed } from '../check.ts';
 import { checks } from '../promises.ts';
 import type { Stage } from '../run-check.ts';
 import { type Scorecard, withFacts } from '../scorecard.ts';
-import type { Begin, FromChild, Outcome, SerializedFailure, ToChild } from './checking-child.ts';
+import type { Begin, FromChild, Outcome, SerializedFailure, ToChild } from './child-messages.ts';
 import { STAGES, type Task, tasksOf } from './stages.ts';
 
 export interface SharedRun extends Begin {

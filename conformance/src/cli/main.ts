@@ -11,6 +11,7 @@ import { formatMarkdown } from './markdown.ts';
 import { Progress } from './progress.ts';
 import { type Proof, prove, suiteVersion } from './prove.ts';
 import { loadSubject } from './subject.ts';
+import type { Terminal } from './terminal.ts';
 import { judge, nothingRan, type Verdict } from './verdict.ts';
 
 const FAILED = 1;
@@ -66,12 +67,6 @@ function scratchFolder(): string | undefined {
     process.exitCode = WRONG;
     return undefined;
   }
-}
-
-export interface Terminal {
-  readonly cwd: string;
-  readonly stdout: { write(text: string): unknown };
-  readonly stderr: { write(text: string): unknown; readonly isTTY?: boolean; readonly columns?: number };
 }
 
 /** @returns the exit code */

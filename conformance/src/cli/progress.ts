@@ -1,5 +1,5 @@
-import type { Terminal } from './main.ts';
 import type { Step } from './prove.ts';
+import type { Terminal } from './terminal.ts';
 
 /** Reports progress: one updating line on a terminal, otherwise one line per check. */
 export class Progress {

@@ -4,7 +4,7 @@ import { decompressAsync } from './codec/async.ts';
 import { decompress, MAX_DECOMPRESSED_BYTES } from './codec/codec.ts';
 import { BATCH_HEADER_BYTES, type BatchHeader, type Codec, codecOf, isLogAppendTime } from './header.ts';
 import { decodedHeaders } from './limits.ts';
-import type { RecordHeader } from './records.ts';
+import type { RecordHeader } from './record-types.ts';
 import { VarintReader } from './varint.ts';
 
 const NO_HEADERS: readonly RecordHeader[] = [];

@@ -11,7 +11,7 @@ import {
   NO_PRODUCER,
   writeHeader,
 } from './header.ts';
-import type { RecordToWrite } from './records.ts';
+import type { RecordToWrite } from './record-types.ts';
 import { sizeOfInt32, sizeOfInt64, writeInt32, writeInt64 } from './varint.ts';
 
 /** The number of records and headers encoded between yield points. */

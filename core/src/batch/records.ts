@@ -4,24 +4,11 @@
  * object per record.
  */
 import { MAX_DECOMPRESSED_BYTES } from './codec/codec.ts';
+import type { RecordHeader } from './record-types.ts';
 import { RecordCursor } from './records-cursor.ts';
 
 export { RecordCursor } from './records-cursor.ts';
 export { type BatchFields, type EncodeOptions, encodeBatch, encodeBatchPaced, packBatch } from './records-encode.ts';
-
-export interface RecordHeader {
-  readonly key: string;
-  readonly value: Uint8Array | null;
-}
-
-export interface RecordToWrite {
-  /** Milliseconds since 1970; -1: none. */
-  readonly timestamp: number;
-  /** `null` is distinct from an empty key. */
-  readonly key: Uint8Array | null;
-  readonly value: Uint8Array | null;
-  readonly headers?: readonly RecordHeader[];
-}
 
 export interface StoredRecord {
   readonly offset: number;

@@ -6,44 +6,22 @@ import type {
   ShardAppendOptions,
   ShardOffsets,
   ShardRead,
-  StorageAdapter,
-  Topic,
   TransactionEnd,
 } from '../adapter.ts';
 import { sleep } from '../async/sleep.ts';
-import type { SegmentReader } from '../engine.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import type { GivenUp } from '../shard/give-up.ts';
 import type { ShardLog } from '../shard/log.ts';
 import { LogShard } from '../shard/shard.ts';
 import { ownerDown } from './errors.ts';
 import { ForwardedAppends, type Route } from './forwarded-appends.ts';
+import type { Peer, Peers } from './peer.ts';
 import type { OwnerRow } from './rows.ts';
 
 /** How long two nodes' views of a shard's owner may differ. */
 const OWNER_CHANGE_TIMEOUT_MS = 1000;
 /** Maximum number of successive owners that one call tries. */
 const MAX_OWNERS = 5;
-
-/**
- * The operations that a node offers to other nodes. It serves the shards it owns and rejects calls for others. It never
- * forwards to a third node.
- */
-export interface Peer extends Pick<StorageAdapter, 'wait'> {
-  /** @param way what the calling node knows about the owner */
-  ownShard(topic: Topic, index: number, way?: OwnerRoute): Shard;
-  /** Reads a sealed segment that is stored on the node's own disk. */
-  openSegment(instance: string, id: string): Promise<SegmentReader>;
-}
-
-export interface OwnerRoute {
-  readonly epoch: number;
-  /** Aborted when another node becomes the owner. Calls in flight then fail with NOT_OWNER. */
-  readonly moved: AbortSignal;
-}
-
-/** Looks up another node. Returns `undefined` if it cannot be reached. */
-export type Peers = (node: number) => Peer | undefined;
 
 /** A shard that is served locally if this node owns it, and forwarded to its owner otherwise. */
 export class RoutedShard extends LogShard {

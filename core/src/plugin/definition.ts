@@ -1,7 +1,7 @@
 import { RobustError } from '../errors.ts';
 import { isSupportedVersion } from './api-version.ts';
-import type { PluginSource } from './resolve.ts';
 import type { JsonSchema } from './schema.ts';
+import type { PluginSource } from './source.ts';
 
 export type PluginKind = 'engine' | 'broker';
 

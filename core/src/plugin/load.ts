@@ -3,7 +3,8 @@ import { ENGINE_API_VERSION, type EngineDefinition } from '../engine.ts';
 import { RobustError } from '../errors.ts';
 import { systemClock } from '../system.ts';
 import { checkDefinition, type PluginKind } from './definition.ts';
-import { type PluginSource, resolvePlugin } from './resolve.ts';
+import { resolvePlugin } from './resolve.ts';
+import type { PluginSource } from './source.ts';
 
 /** The server's built-in plug-ins: maps each name to a function that imports it. Core itself has none. */
 export type PluginTable = ReadonlyMap<string, () => Promise<unknown>>;

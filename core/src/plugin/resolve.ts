@@ -6,12 +6,7 @@ import { pathToFileURL } from 'node:url';
 import { suggest } from '../config/suggest.ts';
 import { RobustError } from '../errors.ts';
 import type { PluginKind } from './definition.ts';
-
-/** Where a plug-in was found. `expectedName` is the name that it must declare, if it was found by name. */
-export type PluginSource =
-  | { readonly kind: 'first-party'; readonly text: string; readonly expectedName: string }
-  | { readonly kind: 'package'; readonly text: string; readonly url: string; readonly expectedName: string | undefined }
-  | { readonly kind: 'path'; readonly text: string; readonly url: string; readonly expectedName: undefined };
+import type { PluginSource } from './source.ts';
 
 const PACKAGE_NAME = /^(@[a-z0-9~-][a-z0-9._~-]*\/)?[a-z0-9~-][a-z0-9._~-]*$/;
 

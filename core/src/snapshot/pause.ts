@@ -2,7 +2,7 @@
  * The work that a node pauses while a snapshot is taken. Every pause times out, because the node that requested it may
  * have died.
  */
-import type { ShardLog } from '../shard/log.ts';
+import type { Topic } from '../adapter.ts';
 import type { Clock, Timer } from '../world.ts';
 
 /** How long retention and compaction stay paused after the last request. */
@@ -36,6 +36,15 @@ export interface ShardEnd {
   readonly epoch: number;
 }
 
+/** The fields of a shard's log that a pause reads. */
+interface PausedShard {
+  readonly topic: Topic;
+  readonly index: number;
+  readonly logStart: number;
+  readonly committed: number;
+  readonly epoch: number;
+}
+
 export class SnapshotPause {
   readonly #clock: Clock;
   #lease: { readonly holder: string; readonly until: number; readonly compaction: boolean } | undefined;
@@ -50,7 +59,7 @@ export class SnapshotPause {
   }
 
   /** Compaction could drop a record of the snapshot in favour of a newer one that is not in it. */
-  keepsSegmentsOf({ topic }: ShardLog): boolean {
+  keepsSegmentsOf({ topic }: PausedShard): boolean {
     return this.keepsRetention && this.#lease?.compaction === true && topic.settings.cleanup !== 'delete';
   }
 
@@ -62,7 +71,7 @@ export class SnapshotPause {
   }
 
   /** `owned`: the open shards of this node. */
-  answer(request: PauseRequest, owned: () => readonly ShardLog[]): PauseAnswer {
+  answer(request: PauseRequest, owned: () => readonly PausedShard[]): PauseAnswer {
     const { holder } = request;
     if (this.keepsRetention && this.#lease?.holder !== holder) return { isBusy: true };
     switch (request.type) {
@@ -92,6 +101,6 @@ export class SnapshotPause {
   }
 }
 
-function endOf({ topic, index, logStart, committed, epoch }: ShardLog): ShardEnd {
+function endOf({ topic, index, logStart, committed, epoch }: PausedShard): ShardEnd {
   return { topicId: topic.id, shard: index, logStart, end: committed, epoch };
 }

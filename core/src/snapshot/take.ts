@@ -12,7 +12,7 @@ import type { BlobStore } from '../engine.ts';
 import { isStorageError, RobustError, StorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
-import type { Storage } from '../storage-options.ts';
+import type { Storage } from '../storage-interface.ts';
 import { TOPICS, topicCodec } from '../topics/table.ts';
 import type { Clock, Random } from '../world.ts';
 import { isUnreadable, snapshotsIn } from './catalog.ts';

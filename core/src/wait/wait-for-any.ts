@@ -1,5 +1,6 @@
 import type { StorageAdapter } from '../adapter.ts';
-import { type Peer, RoutedShard } from '../cluster/routed-shard.ts';
+import type { Peer } from '../cluster/peer.ts';
+import { RoutedShard } from '../cluster/routed-shard.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import type { ShardLog } from '../shard/log.ts';
 import type { LogShard } from '../shard/shard.ts';

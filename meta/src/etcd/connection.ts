@@ -3,6 +3,7 @@ import { type Clock, StorageError, type Timer } from '@robustmq/core';
 import { redactUrl } from '@robustmq/core/internal';
 import type { MetaHealth } from '../level-meta.ts';
 import { type Message, Protobuf } from '../protobuf.ts';
+import type { EtcdAccess } from './access.ts';
 import { etcdError, isDefinitiveError } from './errors.ts';
 import { EtcdMembers } from './members.ts';
 import { ETCD_MESSAGES, type EtcdCalls, type RangeRequest, type WatchResponse } from './schema.ts';
@@ -11,15 +12,6 @@ import { ETCD_MESSAGES, type EtcdCalls, type RangeRequest, type WatchResponse } 
 const TIMEOUT_MS = 5000;
 /** Interval between checks whether etcd is available again. */
 const PROBE_INTERVAL_MS = 1000;
-
-export interface EtcdAccess {
-  /** `http://host:port` or `https://host:port` of its members. */
-  readonly endpoints: readonly string[];
-  readonly user?: string | undefined;
-  readonly password?: string | undefined;
-  /** PEM files. */
-  readonly tls?: { readonly authorities?: string; readonly certificate?: string; readonly key?: string } | undefined;
-}
 
 const PROTOBUF = new Protobuf(ETCD_MESSAGES);
 

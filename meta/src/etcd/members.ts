@@ -3,7 +3,7 @@ import { isIP } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
 import { type ChannelCredentials, Client, credentials, type VerifyOptions } from '@grpc/grpc-js';
 import { describeError, RobustError } from '@robustmq/core';
-import type { EtcdAccess } from './connection.ts';
+import type { EtcdAccess } from './access.ts';
 
 const SETTINGS = {
   // gRPC would otherwise use the environment's `http_proxy`, even for localhost

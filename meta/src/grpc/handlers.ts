@@ -1,7 +1,8 @@
 import { type Clock, checkMutation, RobustError, type SentMutation, StorageError, sleep } from '@robustmq/core';
 import { encodeMutations } from '../raft/entries.ts';
 import { admitted, type JoinAnswer, type JoinRequest, refusal, removed } from '../raft/join.ts';
-import type { Member, MemberStatus } from '../raft/member.ts';
+import type { Member } from '../raft/member.ts';
+import type { MemberStatus } from '../raft/member-status.ts';
 import { MAX_GROUP } from '../raft/numbered-commits.ts';
 import type { ChangeFeed } from './change-feed.ts';
 import type { Caller, Handlers } from './server.ts';

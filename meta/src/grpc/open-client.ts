@@ -4,7 +4,7 @@ import { joinWith, parseAddress, refuseOtherId, seedsOf, untilReady } from '../r
 import { removeMember } from '../raft/join.ts';
 import { type ClientIdentity, MemberDirectory, readToken } from '../raft/member-directory.ts';
 import { MEMBER_PREFIX, memberCodec } from '../raft/member-rows.ts';
-import type { MetaMember, RaftMetaOptions } from '../raft/open.ts';
+import type { MetaMember, RaftMetaOptions } from '../raft/options.ts';
 import { Failover, RETRY_MS } from './failover.ts';
 import { duplicateNodeError } from './handlers.ts';
 import { RemoteMeta } from './remote-meta.ts';

@@ -14,7 +14,7 @@ import {
 } from '@robustmq/core';
 import { errorToJson } from '@robustmq/core/internal';
 import type { MetaHealth } from '../level-meta.ts';
-import type { MemberStatus } from '../raft/member.ts';
+import type { MemberStatus } from '../raft/member-status.ts';
 import { NumberedCommits } from '../raft/numbered-commits.ts';
 import { eventsOf } from './change-feed.ts';
 import type { Channel } from './channel.ts';

@@ -12,7 +12,7 @@ import {
 } from '@robustmq/core';
 import { META_PROTO } from '@robustmq/proto';
 import { type Message, messagesOf, Protobuf } from '../protobuf.ts';
-import type { MemberStatus } from '../raft/member.ts';
+import type { MemberStatus } from '../raft/member-status.ts';
 import { packFailure } from '../raft/service.ts';
 
 type Empty = Record<string, never>;

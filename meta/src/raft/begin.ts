@@ -3,7 +3,7 @@ import { RobustError, StorageError, sleep, systemClock, systemRandom } from '@ro
 import type { Address } from '@robustmq/proto';
 import { type Identity, type MemberDirectory, readToken } from './member-directory.ts';
 import { addressOf } from './member-rows.ts';
-import type { RaftMetaOptions } from './open.ts';
+import type { RaftMetaOptions } from './options.ts';
 
 const RETRY_MS = 100;
 

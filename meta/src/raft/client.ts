@@ -15,7 +15,8 @@ import {
 import type { MetaHealth } from '../level-meta.ts';
 import { decodeCommits, encodeMutations } from './entries.ts';
 import type { JoinAnswer, JoinRequest } from './join.ts';
-import { closed, type MemberStatus } from './member.ts';
+import { closed } from './member.ts';
+import type { MemberStatus } from './member-status.ts';
 import { NumberedCommits } from './numbered-commits.ts';
 import { type CallMessage, type Calls, type FromMember, packFailure, type ToMember } from './service.ts';
 

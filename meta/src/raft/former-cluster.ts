@@ -5,7 +5,7 @@ import type { Greeting } from './address-book.ts';
 import { clusterExists } from './join.ts';
 import { isNameOfCluster, nameOfCluster } from './member-directory.ts';
 import { addressOf } from './member-rows.ts';
-import type { RaftMetaOptions } from './open.ts';
+import type { RaftMetaOptions } from './options.ts';
 import { fromJson, GREET, WHO } from './peer-calls.ts';
 
 /**

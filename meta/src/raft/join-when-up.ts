@@ -2,7 +2,7 @@ import { MessageChannel } from 'node:worker_threads';
 import { hasRole, isStorageError, messageWithHint, sleep, systemClock, systemRandom } from '@robustmq/core';
 import { errorToJson } from '@robustmq/core/internal';
 import type { Admission, JoinRequest } from './join.ts';
-import type { RaftMetaOptions } from './open.ts';
+import type { RaftMetaOptions } from './options.ts';
 import { type JoinOptions, NoResponseError, requestJoin } from './request-join.ts';
 
 const RETRY_MS = 400;

@@ -12,8 +12,8 @@ import {
   sleep,
   unpackError,
 } from '@robustmq/core';
-import type { MemberStatus } from './member.ts';
 import { isInRaft, MEMBER_PREFIX, type MemberRow, memberCodec } from './member-rows.ts';
+import type { MemberStatus } from './member-status.ts';
 
 /** Sent by a node that wants to join, and by a member that has moved to another address. */
 export interface JoinRequest {

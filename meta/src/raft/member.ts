@@ -3,16 +3,7 @@
  * synchronously, so votes and acknowledgements are durable before they are sent. The rows are updated asynchronously,
  * and the log retains what they do not have yet.
  */
-import {
-  type Clock,
-  type DirectoryMarker,
-  type Logger,
-  type Meta,
-  type MetaEntry,
-  type Random,
-  StorageError,
-  type Timer,
-} from '@robustmq/core';
+import { type Meta, type MetaEntry, StorageError, type Timer } from '@robustmq/core';
 import {
   Core,
   CoreFailed,
@@ -28,14 +19,16 @@ import {
 } from '@robustmq/raft-core';
 import { corrupt } from '../level-errors.ts';
 import { ByteReader, ByteWriter } from './bytes.ts';
-import { type RowsDirectory, sendCopy } from './copy.ts';
+import { sendCopy } from './copy.ts';
 import { isDamageOf } from './damaged-rows.ts';
 import { DiskWatch } from './disk-watch.ts';
-import { encodeEntry, type PublishedCommit } from './entries.ts';
+import { encodeEntry } from './entries.ts';
 import { contradicts, forkedLog } from './forked-log.ts';
 import { clusterExists } from './join.ts';
 import { framesOf, type MemberLog, reconcileLog } from './member-log.ts';
+import type { MemberOptions } from './member-options.ts';
 import { MemberRows, nextChange } from './member-rows.ts';
+import type { MemberStatus } from './member-status.ts';
 import { OfferedCopies } from './offered-copies.ts';
 import { explainOlderLog } from './older-log.ts';
 import { type LogEnd, PeerReports, type Report } from './peer-reports.ts';
@@ -66,59 +59,6 @@ const REPORT_MS = 1000;
 const HANDOVER_MS = 5000;
 /** An even number of voters is normal for a moment, while two learners are promoted one after the other. */
 const DEMOTE_MS = 3000;
-
-/** The other members, as this one sees them. */
-export interface Peers {
-  /** @returns false if the message was dropped. It may be lost even if this returns true. */
-  send(to: number, kind: 'raft' | 'propose', bytes: Uint8Array): boolean;
-  /** Sends one part of a copy. */
-  copy(to: number, part: Uint8Array): Promise<unknown>;
-  /** Calls `transfer` on the leader. */
-  transfer(leader: number, to: number | undefined): Promise<unknown>;
-  /** Calls `report` on another member. It must settle within seconds. */
-  report(to: number): Promise<Report>;
-}
-
-export interface MemberOptions {
-  readonly id: number;
-  /** The session of this node's client, unique to the process. It starts with the node id and `-`. */
-  readonly session: string;
-  readonly directory: RowsDirectory;
-  readonly log: MemberLog;
-  readonly peers: Peers;
-  /** Tells whether log and rows were restored from a backup. */
-  readonly marker?: Pick<DirectoryMarker, 'isCopy' | 'trust'> | undefined;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly logger: Logger;
-  readonly tickMs?: number;
-  committed(commits: readonly PublishedCommit[]): void;
-  /** Called when the rows were replaced by a copy. Changes up to this revision are not reported. */
-  skipped(revision: number): void;
-  /** Called on a fatal error. The member must be closed and reopened. */
-  failed(error: unknown): void;
-}
-
-export interface MemberStatus extends Omit<Status, 'progress'> {
-  readonly id: number;
-  /** How long there has been no leader. */
-  readonly silentMs: number;
-  /** Voters that have answered in the last seconds, the reporting member included. */
-  readonly votersUp?: number;
-  /**
-   * Entries that are known to be committed, and that this member has not applied. Absent on a node without the role
-   * meta.
-   */
-  readonly lagEntries?: number;
-  readonly members: readonly {
-    readonly id: number;
-    readonly address: string | undefined;
-    readonly isVoter: boolean;
-    /** How many entries it lags by, and whether it responds, as seen by the leader. */
-    readonly lag?: number;
-    readonly isActive?: boolean;
-  }[];
-}
 
 export class Member {
   readonly #options: MemberOptions;

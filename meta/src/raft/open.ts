@@ -1,98 +1,19 @@
 import type { SecureContextOptions } from 'node:tls';
 import { MessageChannel, Worker } from 'node:worker_threads';
-import {
-  type Clock,
-  type Logger,
-  type NodeRole,
-  type Random,
-  type RestoreCheck,
-  RobustError,
-  StorageError,
-  systemClock,
-  systemRandom,
-  unpackError,
-} from '@robustmq/core';
+import { type Clock, RobustError, StorageError, systemClock, systemRandom, unpackError } from '@robustmq/core';
 import type { LevelMeta } from '../level-meta.ts';
 import { joinWith, refuseOtherId, seedsOf, untilReady } from './begin.ts';
 import { RaftClient } from './client.ts';
 import { refuseFormerCluster } from './former-cluster.ts';
 import { admit, admitted, removeMember } from './join.ts';
-import type { MemberStatus } from './member.ts';
 import { MemberDirectory, readToken } from './member-directory.ts';
+import type { Beginning, MetaMember, RaftMetaOptions } from './options.ts';
 import { ThreadWatch } from './thread-watch.ts';
 import type { ThreadMessage, ToThread, WorkerStart } from './worker.ts';
 
 /** How long to wait for the thread to exit before terminating it. */
 const STOP_TIMEOUT_MS = 5000;
 const BLOCKED = 'the thread of Meta has been blocked for seconds, most likely by a write: check the disk and its mount';
-
-/** How a data directory becomes a member. It has no effect on an existing member. */
-export type Beginning =
-  /** Found a cluster with this node's metadata. A token is generated if none is given. */
-  | { readonly kind: 'init'; readonly tokenFile?: string | undefined }
-  /** Join a cluster with an empty directory. `at` is the `host:port` of a member. */
-  | { readonly kind: 'join'; readonly at: string; readonly tokenFile: string };
-
-export interface RaftMetaOptions {
-  /** The member's directory: `raft` in the data directory. */
-  readonly dir: string;
-  /** The database directory of a standalone node: `meta` in the data directory. */
-  readonly alone: string;
-  readonly host: string;
-  readonly port: number;
-  /** The `host:port` at which other members reach this one, if it differs from `host` and `port`. */
-  readonly advertised?: string | undefined;
-  /** `host:port` of members, tried when the stored addresses do not answer. */
-  readonly seeds?: readonly string[] | undefined;
-  /** When `dir` is suspected of being restored from a backup; `copies` by default. */
-  readonly restoreCheck?: RestoreCheck | undefined;
-  /** Mutual TLS. The CAs must sign only this cluster's nodes. */
-  readonly tls?: SecureContextOptions | undefined;
-  /** Set only if the id is configured explicitly. */
-  readonly nodeId?: number | undefined;
-  /**
-   * All roles by default. Without `meta` the node is not a member, does not listen, and calls the members over gRPC.
-   */
-  readonly roles?: readonly NodeRole[];
-  readonly begin?: Beginning | undefined;
-  readonly clock?: Clock;
-  readonly random?: Random;
-  readonly logger: Logger;
-  /** Receives an object that reports health while the node waits for the other members. */
-  readonly opening?: ((meta: Pick<LevelMeta, 'health'>) => void) | undefined;
-  /**
-   * Receives a function that replaces the certificates. Called before the wait, since an expired certificate may be its
-   * cause.
-   */
-  readonly renewable?: (useTls: MetaMember['useTls']) => void;
-  /** Ends the wait for the other members. */
-  readonly signal?: AbortSignal;
-}
-
-/** This node's cluster membership, and the operator's commands for managing members. */
-export interface MetaMember {
-  /** The node id, which the cluster may have assigned. */
-  readonly nodeId: number;
-  /** Whether this node founded the cluster. */
-  readonly isFounder: boolean;
-  /**
-   * It was recovered alone after a majority was lost, so Meta may lack the last commits. Stays set across restarts
-   * until `passed` is called.
-   */
-  readonly isRecovered: boolean;
-  passed(): Promise<void>;
-  /** Starts accepting join requests. */
-  letIn(): void;
-  /** Applies to new connections. Has no effect if the member was started without TLS. */
-  useTls(tls: SecureContextOptions): void;
-  status(): Promise<MemberStatus>;
-  /** Removes a member permanently. @throws INVALID_ARGUMENT if there is no such member, or no other one */
-  remove(id: number): Promise<void>;
-  /** Transfers leadership to `to`, or to the most up-to-date member. */
-  transfer(to?: number): Promise<void>;
-  /** Anyone with the token in this file can join. */
-  readonly tokenFile: string;
-}
 
 /** Implements `openRaftMeta`. */
 export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & { readonly member: MetaMember }> {

@@ -13,7 +13,8 @@ import {
 } from '@robustmq/core';
 import { encodeCommits, type PublishedCommit } from './entries.ts';
 import type { JoinAnswer, JoinRequest } from './join.ts';
-import type { Member, MemberStatus } from './member.ts';
+import type { Member } from './member.ts';
+import type { MemberStatus } from './member-status.ts';
 
 /** Slightly longer than a member itself waits for a leader. */
 const TIMEOUT_MS = 11_000;

@@ -2,16 +2,13 @@ import {
   type AccessControl,
   type Authenticator,
   type Authorizer,
-  type Clock,
   FollowedRows,
-  type Logger,
   type Login,
   type Meta,
   type Operation,
   type Principal,
   type Quota,
   type QuotaMeter,
-  type Random,
   type Resource,
   RobustError,
   type Role,
@@ -20,7 +17,8 @@ import {
 } from '@robustmq/core';
 import { CHANGE_OPERATIONS } from '@robustmq/core/internal';
 import { DEFAULT_TENANT } from '../topics/tenancy.ts';
-import { type AuditEvent, auditEventOf } from './audit-event.ts';
+import type { AccessOptions, ExternalAuthenticator } from './access-options.ts';
+import { auditEventOf } from './audit-event.ts';
 import { canonicalHost } from './canonical-host.ts';
 import { FailedLogins } from './failed-logins.ts';
 import { PasswordCache } from './password-cache.ts';
@@ -44,30 +42,6 @@ import { fits, keysOfNobody } from './scram.ts';
 import { secretBytes } from './secrets.ts';
 import { Semaphore } from './semaphore.ts';
 import { hasAllKeys, keysOfPassword } from './user-keys.ts';
-
-/** `access` in the config. */
-export interface AccessSettings {
-  /** Role of clients that don't authenticate. */
-  readonly anonymous: Role | 'refused';
-  /** Role of clients that are identified by a certificate or token but are not users of this cluster. */
-  readonly external: Role;
-  readonly rules: readonly Rule[];
-}
-
-export interface AccessOptions {
-  readonly settings: AccessSettings;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly logger: Logger;
-  /** Receives logins, changes and denied requests. */
-  readonly audit?: (event: AuditEvent) => void;
-}
-
-/** Authentication outside this cluster: tokens or a hook. */
-export interface ExternalAuthenticator {
-  /** Resolves to `undefined` if this authenticator does not handle the login. */
-  authenticate(login: Login): Promise<Pick<Principal, 'name' | 'role' | 'until'> | 'refused' | undefined>;
-}
 
 /** Maximum concurrent password checks. Each occupies a pool thread that file I/O also needs. */
 const MAX_CONCURRENT_DERIVATIONS = 2;

@@ -1,4 +1,5 @@
-import type { Clock, Counter, MemoryShare, Metrics, RecordToWrite, Shard, StorageError } from '@robustmq/core';
+import type { Clock, Counter, MemoryShare, Metrics, RecordToWrite, Shard } from '@robustmq/core';
+import type { PublishSink } from './publish-sink.ts';
 import { ShardPublisher } from './shard-publisher.ts';
 
 export interface PublisherOptions {
@@ -11,17 +12,6 @@ export interface PublisherOptions {
   readonly maxPendingBytes: number;
   /** How long to retry an append that was temporarily refused. */
   readonly retryForMs: number;
-}
-
-/** Receives publish results by token, which needs one object per connection instead of one promise per message. */
-export interface PublishSink {
-  /**
-   * Called once per token, with the name it was published under, when the record is as durable as its topic's engine
-   * guarantees or has failed. `offset` is the record's offset on success.
-   */
-  published(token: number, error: StorageError | undefined, name: string, offset?: number): void;
-  /** The client has disconnected. After a failure it resends its unacknowledged messages in order. */
-  readonly hasEnded?: boolean;
 }
 
 /**

@@ -12,7 +12,7 @@ import {
 } from '@robustmq/core';
 import { Condition, encodeBatchPaced } from '@robustmq/core/internal';
 import { smallBatches } from '../mqtt/retained/small-batches.ts';
-import type { PublishSink } from './publisher.ts';
+import type { PublishSink } from './publish-sink.ts';
 
 export interface PendingRecord {
   readonly record: RecordToWrite;

@@ -1,6 +1,7 @@
 import { type Api, defineApi, MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
-import { isFailure, type TopicRef, topicFor } from '../api/partition.ts';
+import { isFailure, topicFor } from '../api/partition.ts';
+import type { TopicRef } from '../api/topic-ref.ts';
 import { ERRORS } from '../error-codes.ts';
 import { deleteTopicsRequest, deleteTopicsResponse } from '../schema/delete-topics.ts';
 import { failure, failureOf, type KafkaFailure } from '../storage-errors.ts';

@@ -5,7 +5,8 @@ import { type Api, defineApi, MAX_CONCURRENT_CHANGES, NO_RESPONSE, type RequestC
 import { authorizedOperations } from '../api/authorized-operations.ts';
 import { autoCreate } from '../api/changes.ts';
 import { clusterBrokers } from '../api/cluster-brokers.ts';
-import { isFailure, type TopicRef } from '../api/partition.ts';
+import { isFailure } from '../api/partition.ts';
+import type { TopicRef } from '../api/topic-ref.ts';
 import { ERRORS } from '../error-codes.ts';
 import { isFiltered, unfiltered } from '../filtered/filtered-topics.ts';
 import { readableTopic } from '../filtered/readable-topic.ts';

@@ -7,12 +7,7 @@ import { failure, failureOf, type KafkaFailure } from '../storage-errors.ts';
 import { clientName, findTopic } from '../tenant.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 import type { RequestContext } from './api.ts';
-
-export interface TopicRef {
-  /** Absent in versions that identify topics by id. */
-  readonly name?: string | null;
-  readonly topicId: string;
-}
+import type { TopicRef } from './topic-ref.ts';
 
 /**
  * The topic that a request names, if the client may do `operation` on it. Names are authorized before they are looked

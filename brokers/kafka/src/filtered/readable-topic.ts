@@ -1,7 +1,8 @@
 import { filteredName, RecordFilter } from '@robustmq/broker-common';
 import { type Operation, RobustError, type Topic } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
-import { isFailure, type TopicRef, topicFor, topicOrOffsetsFor } from '../api/partition.ts';
+import { isFailure, topicFor, topicOrOffsetsFor } from '../api/partition.ts';
+import type { TopicRef } from '../api/topic-ref.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { findTopic } from '../tenant.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';

@@ -3,7 +3,7 @@
  * stored under its name or id, so a request that does not know the view cannot reach the records behind it.
  */
 import type { StorageAdapter, Topic } from '@robustmq/core';
-import type { TopicRef } from '../api/partition.ts';
+import type { TopicRef } from '../api/topic-ref.ts';
 import type { TopicView } from '../filtered/topic-view.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 

@@ -5,7 +5,7 @@ import type { Target } from '../replica/port.ts';
 import type { ByteThrottle } from '../replica/replica.ts';
 import { type Disk, isSameDisk, type SegmentRow } from '../rows.ts';
 import type { KnownSegment } from '../segment-rows.ts';
-import type { UpkeepOptions } from './upkeep.ts';
+import type { UpkeepOptions } from './options.ts';
 
 export interface HealerOptions extends UpkeepOptions {
   readonly signal: AbortSignal;

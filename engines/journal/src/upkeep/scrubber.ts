@@ -3,7 +3,7 @@ import { isDamage } from '../any-copy.ts';
 import type { ByteThrottle } from '../replica/replica.ts';
 import { type Disk, isSameDisk, type SegmentRow } from '../rows.ts';
 import type { KnownSegment } from '../segment-rows.ts';
-import type { UpkeepOptions } from './upkeep.ts';
+import type { UpkeepOptions } from './options.ts';
 
 /** Each copy is verified once per interval. */
 const SCRUB_INTERVAL_MS = 14 * 24 * 3_600_000;

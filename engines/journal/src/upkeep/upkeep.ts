@@ -1,27 +1,14 @@
-import type { Clock, Logger, MaintainOptions, Random, SegmentConfigs, SegmentId, StorageError } from '@robustmq/core';
-import type { Members } from '../members.ts';
+import type { MaintainOptions, SegmentConfigs, SegmentId, StorageError } from '@robustmq/core';
 import { ensembleOf, isAmong, type Member } from '../placement.ts';
-import { allCopies, type CopyStore, type Replica } from '../replica/replica.ts';
-import type { RestoredDisk } from '../restored-disk.ts';
+import { allCopies } from '../replica/replica.ts';
 import type { Disk, SegmentRow } from '../rows.ts';
-import type { KnownSegment, SegmentRows } from '../segment-rows.ts';
-import { type JournalSettings, replicasOf } from '../settings.ts';
+import type { KnownSegment } from '../segment-rows.ts';
+import { replicasOf } from '../settings.ts';
 import type { JournalWriter } from '../writer/journal-writer.ts';
 import { Healer } from './healer.ts';
+import type { UpkeepOptions } from './options.ts';
 import { Scrubber } from './scrubber.ts';
 import { throttle } from './throttle.ts';
-
-export interface UpkeepOptions {
-  readonly settings: JournalSettings;
-  readonly rows: SegmentRows;
-  readonly members: Members;
-  readonly replica: Replica;
-  readonly store: CopyStore;
-  readonly restored: RestoredDisk | undefined;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly logger: Logger;
-}
 
 /** Grace period before deleting a copy that no row references: its row may be about to be written. */
 const ORPHAN_GRACE_MS = 3_600_000;

@@ -1,0 +1,27 @@
+import type { Clock, Logger, Login, Principal, Random, Role } from '@robustmq/core';
+import type { AuditEvent } from './audit-event.ts';
+import type { Rule } from './rules.ts';
+
+/** `access` in the config. */
+export interface AccessSettings {
+  /** Role of clients that don't authenticate. */
+  readonly anonymous: Role | 'refused';
+  /** Role of clients that are identified by a certificate or token but are not users of this cluster. */
+  readonly external: Role;
+  readonly rules: readonly Rule[];
+}
+
+export interface AccessOptions {
+  readonly settings: AccessSettings;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  /** Receives logins, changes and denied requests. */
+  readonly audit?: (event: AuditEvent) => void;
+}
+
+/** Authentication outside this cluster: tokens or a hook. */
+export interface ExternalAuthenticator {
+  /** Resolves to `undefined` if this authenticator does not handle the login. */
+  authenticate(login: Login): Promise<Pick<Principal, 'name' | 'role' | 'until'> | 'refused' | undefined>;
+}

@@ -1,0 +1,82 @@
+import type { Shard, ShardOffsets, StorageAdapter, Topic } from './adapter.ts';
+import type { ArchiveStatus } from './archive/status.ts';
+import type { Listener } from './broker.ts';
+import type { ClusterOperator } from './cluster/operator.ts';
+import type { Peer } from './cluster/peer.ts';
+import type { PauseAnswer, PauseRequest } from './snapshot/pause.ts';
+import type { Appended, StorageStatus } from './storage-options.ts';
+import type { TopicPolicy } from './topics/policy.ts';
+
+/** A node's storage: the adapter that brokers use, and the operations that only the server calls. */
+export interface Storage extends StorageAdapter, Peer {
+  status(): StorageStatus;
+  /**
+   * The status of this node's shards: those of one topic, which are opened if necessary, or all that are open.
+   * @throws TOPIC_UNKNOWN
+   */
+  archiveStatus(topicName?: string): Promise<ArchiveStatus>;
+  /**
+   * Opens a topic's unrecoverable shards by giving up lost or damaged data. Call it only on an operator's explicit
+   * request.
+   * @returns the offset ranges given up.
+   * @throws TOPIC_UNKNOWN, IO_ERROR, ...
+   */
+  acceptLosses(
+    topicName: string,
+  ): Promise<readonly { readonly shard: number; readonly base: number; readonly end: number }[]>;
+  /**
+   * Returns a shard for a request from another node, which has seen the shard's owner at `epoch`. If this node's view
+   * is older, it waits up to a second for Meta to catch up.
+   * @throws NOT_OWNER with the owner known to this node, TOPIC_UNKNOWN
+   */
+  shardFor(topicId: string, index: number, epoch: number): Promise<Shard>;
+  /** Publishes this node's client listeners to the other nodes. */
+  announce(listeners: readonly Listener[]): Promise<void>;
+  /** `undefined` on a standalone node. */
+  readonly cluster: ClusterOperator | undefined;
+  /**
+   * Asks the shard's owner to hand it over. The move is complete when `ownerOf` shows the new owner.
+   * @throws INVALID_ARGUMENT if there is no such node, or no cluster
+   */
+  moveShard(topic: Topic, index: number, to: number, options?: MoveOptions): Promise<void>;
+  /** The offsets of an open shard, or undefined. Opens nothing, so it suits callers that scan many shards. */
+  offsetsInMemory(topic: Topic, index: number): ShardOffsets | undefined;
+  /** What has been appended to a topic's shards on this node since they were opened. */
+  appended(topic: Topic): Appended;
+  /** The topic rules and defaults currently in effect. */
+  readonly policy?: TopicPolicy;
+  /**
+   * Replaces the topic rules and defaults. In a cluster it only reports whether they match the cluster's.
+   * @throws TOPIC_INVALID, ENGINE_UNKNOWN, NOT_SUPPORTED, in which case nothing has changed
+   */
+  setPolicy(policy: TopicPolicy, options?: PolicyOptions): void;
+  /** Like `setPolicy`, for all nodes of a cluster. They follow one policy regardless of their configurations. */
+  sharePolicy(policy: TopicPolicy, options?: PolicyOptions): Promise<void>;
+  /** Handles this node's part of a snapshot, whichever node takes it. */
+  pauseForSnapshot?(request: PauseRequest): PauseAnswer;
+  /** Call when the node is about to stop. Reads that are waiting for their turn proceed immediately. */
+  release?(): void;
+  /** @deprecated Use {@link release}. */
+  letGo(): void;
+  /** Refuses new appends (CLOSED), settles those in flight, seals open segments. */
+  drain(): Promise<void>;
+  /** Stops loops and watches. The engines stay open; whoever opened them must close them. */
+  close(): Promise<void>;
+}
+
+/** Options of {@link Storage.moveShard}. */
+export interface MoveOptions {
+  /**
+   * Throws ONLY_COPY if the shard has segments on its owner's own disk. Without this option, the owner silently ignores
+   * such a request.
+   */
+  readonly refusePinned?: boolean;
+}
+
+export interface PolicyOptions {
+  /**
+   * Throws RULES_RISK_DATA if an existing topic would get a weaker engine, or would lose records because its rule no
+   * longer applies.
+   */
+  readonly protectData?: boolean;
+}

@@ -1,0 +1,18 @@
+import type { Clock, Logger, Random } from '@robustmq/core';
+import type { Members } from '../members.ts';
+import type { CopyStore, Replica } from '../replica/replica.ts';
+import type { RestoredDisk } from '../restored-disk.ts';
+import type { SegmentRows } from '../segment-rows.ts';
+import type { JournalSettings } from '../settings.ts';
+
+export interface UpkeepOptions {
+  readonly settings: JournalSettings;
+  readonly rows: SegmentRows;
+  readonly members: Members;
+  readonly replica: Replica;
+  readonly store: CopyStore;
+  readonly restored: RestoredDisk | undefined;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+}

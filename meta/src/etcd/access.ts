@@ -1,0 +1,8 @@
+export interface EtcdAccess {
+  /** `http://host:port` or `https://host:port` of its members. */
+  readonly endpoints: readonly string[];
+  readonly user?: string | undefined;
+  readonly password?: string | undefined;
+  /** PEM files. */
+  readonly tls?: { readonly authorities?: string; readonly certificate?: string; readonly key?: string } | undefined;
+}
