@@ -8,15 +8,15 @@
 import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
-import { install } from '../tools/install.ts';
-import { median } from './closed-loop.ts';
-import { machineFacts } from './machine.ts';
+import { install } from '../tools/install/install.ts';
 import { BROKERS, beside, type RunningBroker, SECURED, usageOf } from './peers/brokers.ts';
 import { chartOf, type Group } from './peers/chart.ts';
 import { diskLatencies } from './peers/disk.ts';
 import { Latencies } from './peers/latencies.ts';
 import { PACED_RATE, ROWS, type Row } from './peers/row.ts';
-import { allowProfiles, printProfile } from './profile.ts';
+import { median } from './support/closed-loop.ts';
+import { machineFacts } from './support/machine.ts';
+import { allowProfiles, printProfile } from './support/profile.ts';
 
 const { values } = parseArgs({
   options: {

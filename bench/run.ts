@@ -2,13 +2,15 @@
  * `npm run bench -- NAME [flags]`: installs a benchmark's prerequisites and runs it. Without a name, lists the
  * benchmarks.
  */
-import { install } from '../tools/install.ts';
+import { install } from '../tools/install/install.ts';
 
 interface Benchmark {
   readonly what: string;
   /** Relative to this folder. The file's header comment lists its flags. */
   readonly file: string;
-  /** Prerequisites for every run (see tools/install.ts). The benchmark installs those that depend on its flags. */
+  /**
+   * Prerequisites for every run (see tools/install/install.ts). The benchmark installs those that depend on its flags.
+   */
   readonly needs?: readonly string[];
 }
 
@@ -17,51 +19,55 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     what: 'this node compared with Apache Kafka, mosquitto, aedes, RabbitMQ and Apache RocketMQ',
     file: 'peers.ts',
   },
-  storage: { what: 'local-file and memory compared with the raw disk', file: 'storage.ts' },
-  engine: { what: 'the engines given as arguments, on the same workloads', file: 'engine.ts' },
+  storage: { what: 'local-file and memory compared with the raw disk', file: 'storage/storage.ts' },
+  engine: { what: 'the engines given as arguments, on the same workloads', file: 'storage/engine.ts' },
   engines: {
     what: 'all built-in engines on the same workloads',
-    file: 'engines.ts',
+    file: 'storage/engines.ts',
     needs: ['s3-servers minio', 'hdfs'],
   },
-  objects: { what: 'the S3 and HDFS engines compared with plain requests', file: 'objects.ts' },
-  archive: { what: 'archiving under load, through hundreds of kills', file: 'archive.ts', needs: ['s3-servers minio'] },
-  start: { what: 'time from launch to the first connection; idle memory', file: 'start.ts' },
-  recovery: { what: 'time until every shard responds after kill -9 with 11 GiB of data', file: 'recovery.ts' },
-  takeover: { what: 'time to take over a thousand open segments after kill -9', file: 'takeover.ts' },
+  objects: { what: 'the S3 and HDFS engines compared with plain requests', file: 'storage/objects.ts' },
+  archive: {
+    what: 'archiving under load, through hundreds of kills',
+    file: 'archive/archive.ts',
+    needs: ['s3-servers minio'],
+  },
+  start: { what: 'time from launch to the first connection; idle memory', file: 'server/start.ts' },
+  recovery: { what: 'time until every shard responds after kill -9 with 11 GiB of data', file: 'storage/recovery.ts' },
+  takeover: { what: 'time to take over a thousand open segments after kill -9', file: 'storage/takeover.ts' },
   meta: {
     what: 'three-member Meta compared with three-member etcd; recovery from killed leaders',
-    file: 'meta.ts',
+    file: 'cluster/meta.ts',
     needs: ['commands etcd'],
   },
-  failover: { what: 'time until two nodes take over the shards of a killed third', file: 'failover.ts' },
+  failover: { what: 'time until two nodes take over the shards of a killed third', file: 'cluster/failover.ts' },
   cluster: {
     what: 'a three-node journal cluster compared with three standalone nodes and three Kafka brokers',
-    file: 'cluster.ts',
+    file: 'cluster/cluster.ts',
   },
-  journal: { what: 'the journal compared with local-file, without a protocol layer', file: 'journal.ts' },
-  backfill: { what: 'restoring the replicas of a wiped node under producer load', file: 'backfill.ts' },
-  forwarded: { what: 'appends to a remote shard compared with appends to a local one', file: 'forwarded.ts' },
-  checks: { what: 'Produce with and without decoding each record', file: 'checks.ts' },
-  filters: { what: 'Fetch with and without a filter', file: 'filters.ts', needs: ['commands kcat'] },
-  snapshots: { what: 'a full snapshot, an incremental one, and a restore', file: 'snapshots.ts' },
-  schemas: { what: 'topics with and without schema validation', file: 'schemas.ts' },
-  groups: { what: 'a thousand consumer group members joining and leaving', file: 'kafka-groups.ts' },
-  partitions: { what: 'requests for thousands of partitions', file: 'many-partitions.ts' },
-  sessions: { what: 'ten thousand offline MQTT clients', file: 'mqtt-sessions.ts' },
-  tenfold: { what: 'the same jobs with ten times as many topics, clients, groups, queues', file: 'tenfold.ts' },
-  limits: { what: 'the most expensive valid requests, and their effect on another client', file: 'limits.ts' },
+  journal: { what: 'the journal compared with local-file, without a protocol layer', file: 'cluster/journal.ts' },
+  backfill: { what: 'restoring the replicas of a wiped node under producer load', file: 'cluster/backfill.ts' },
+  forwarded: { what: 'appends to a remote shard compared with appends to a local one', file: 'cluster/forwarded.ts' },
+  checks: { what: 'Produce with and without decoding each record', file: 'protocols/checks.ts' },
+  filters: { what: 'Fetch with and without a filter', file: 'protocols/filters.ts', needs: ['commands kcat'] },
+  snapshots: { what: 'a full snapshot, an incremental one, and a restore', file: 'storage/snapshots.ts' },
+  schemas: { what: 'topics with and without schema validation', file: 'protocols/schemas.ts' },
+  groups: { what: 'a thousand consumer group members joining and leaving', file: 'protocols/kafka-groups.ts' },
+  partitions: { what: 'requests for thousands of partitions', file: 'protocols/many-partitions.ts' },
+  sessions: { what: 'ten thousand offline MQTT clients', file: 'protocols/mqtt-sessions.ts' },
+  tenfold: { what: 'the same jobs with ten times as many topics, clients, groups, queues', file: 'tenfold/tenfold.ts' },
+  limits: { what: 'the most expensive valid requests, and their effect on another client', file: 'limits/limits.ts' },
   handshakes: {
     what: "one client's latency while ten thousand connections stall at a TLS listener",
-    file: 'handshakes.ts',
+    file: 'protocols/handshakes.ts',
   },
   dashboard: {
     what: 'dashboard views with 10,000 topics and 1,000 clients',
-    file: 'dashboard.ts',
+    file: 'server/dashboard.ts',
     needs: ['dashboard'],
   },
-  later: { what: 'a million delayed messages: memory, restart, lateness', file: 'later.ts' },
-  retained: { what: 'a million retained MQTT messages', file: 'retained.ts' },
+  later: { what: 'a million delayed messages: memory, restart, lateness', file: 'protocols/later.ts' },
+  retained: { what: 'a million retained MQTT messages', file: 'protocols/retained.ts' },
 };
 
 const [name = ''] = process.argv.splice(2, 1);

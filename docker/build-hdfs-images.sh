@@ -3,7 +3,7 @@
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 
-"$here/../tools/install-hdfs.sh"
+"$here/../tools/install/hdfs.sh"
 hadoop=$(sed -n 's:.*<hadoop.version>\(.*\)</hadoop.version>.*:\1:p' "$here/hdfs/pom.xml")
 recipe=$(cat "$here/hdfs.Dockerfile" "$here"/hdfs/*.sh | sha256sum | cut -c1-12)
 # an image of another Hadoop, or of another recipe, is built anew

@@ -3,7 +3,7 @@
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 
-"$here/../tools/install-s3-servers.sh"
+"$here/../tools/install/s3-servers.sh"
 servers=${ROBUST_CACHE:-$HOME/.cache/robustmq}/s3-servers
 for name in minio versitygw; do
   context=$(mktemp -d)

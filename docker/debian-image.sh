@@ -5,7 +5,7 @@ set -euo pipefail
 name=$1
 if docker image inspect "$name" >/dev/null 2>&1; then exit 0; fi
 echo "building $name"
-"$(dirname "$0")/../tools/install-commands.sh" debootstrap
+"$(dirname "$0")/../tools/install/commands.sh" debootstrap
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 # the mirror that this machine uses itself, if it names one

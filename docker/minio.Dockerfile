@@ -1,4 +1,4 @@
-# MinIO, built from its Go module by tools/install-s3-servers.sh: nothing is pulled.
+# MinIO, built from its Go module by tools/install/s3-servers.sh: nothing is pulled.
 FROM scratch
 COPY minio /minio
 VOLUME /data

@@ -21,9 +21,9 @@ if [ "${1:-}" = down ]; then
   COMPOSE_PROFILES=grafana compose "$@"
   exit
 fi
-"$root/tools/start-docker.sh"
+"$root/tools/install/start-docker.sh"
 if ! docker compose version >/dev/null 2>&1 && ! command -v docker-compose >/dev/null; then
-  "$root/tools/install-commands.sh" docker-compose
+  "$root/tools/install/commands.sh" docker-compose
 fi
 
 here_or_pulled() { docker image inspect "$1" >/dev/null 2>&1 || timeout 90 docker pull -q "$1" >/dev/null 2>&1; }
@@ -58,7 +58,7 @@ if [ "$file" = compose.yaml ] && ! here_or_pulled "$PROMETHEUS_IMAGE"; then
   if ! docker image inspect "$PROMETHEUS_IMAGE" >/dev/null 2>&1; then
     echo "building $PROMETHEUS_IMAGE"
     mkdir -p "$work/prometheus"
-    "$root/tools/apt-install.sh" --unpack "$root/.cache/prometheus" Prometheus prometheus
+    "$root/tools/install/apt-install.sh" --unpack "$root/.cache/prometheus" Prometheus prometheus
     cp "$root/.cache/prometheus/usr/bin/prometheus" "$work/prometheus/"
     cp "$here/prometheus.Dockerfile" "$work/prometheus/Dockerfile"
     build prometheus

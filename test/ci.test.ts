@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { installCommand } from '../tools/install.ts';
-import { LOCAL_FILE_CONFORMANCE, PACKAGES, SUITES } from '../tools/parts.ts';
-import { ALL, CI, FIRST } from '../tools/plans.ts';
-import { tally } from '../tools/tally.ts';
+import { installCommand } from '../tools/install/install.ts';
+import { LOCAL_FILE_CONFORMANCE, PACKAGES, SUITES } from '../tools/suites/parts.ts';
+import { ALL, CI, FIRST } from '../tools/suites/plans.ts';
+import { tally } from '../tools/suites/tally.ts';
 
 test('test:all runs every suite', () => {
   const exceptions = [

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import type { Proof } from '@robustmq/conformance';
 import { describe, expect, it } from 'vitest';
-import { unshownFaults } from '../tools/shown-faults.ts';
+import { unshownFaults } from '../tools/suites/shown-faults.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 

@@ -7,7 +7,7 @@ import { CORE_SCHEMA, loadConfig } from '@robustmq/core/config';
 import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES, startNode } from '@robustmq/server';
 import { describe, expect, test } from 'vitest';
 import { ERRORS } from '../server/src/errors-explained.ts';
-import { codesInSource, filesBelow, metricNamesInSource, metricsInSource, pages, ROOT } from '../tools/docs.ts';
+import { codesInSource, filesBelow, metricNamesInSource, metricsInSource, pages, ROOT } from '../tools/docs/docs.ts';
 
 describe('the pages that follow from the source are what `npm run docs` writes:', async () => {
   for (const { path, text } of await pages())

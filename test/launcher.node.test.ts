@@ -3,7 +3,7 @@ import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } fr
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { ROOT } from '../tools/docs.ts';
+import { ROOT } from '../tools/docs/docs.ts';
 
 test.each([
   ['22.18.0', 'server/src/cli.ts', /Node 24.0 or newer/],

@@ -4,8 +4,8 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Declaration, Declarations } from './declarations.ts';
-import { publishedPackages } from './published.ts';
+import { type Declaration, Declarations } from './release/declarations.ts';
+import { publishedPackages } from './release/published.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 const PAGES = 'docs/api';

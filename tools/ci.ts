@@ -4,8 +4,8 @@
  */
 import { randomInt } from 'node:crypto';
 import { parseArgs } from 'node:util';
-import { ALL, CI, FIRST, type Step } from './plans.ts';
-import { LOGS, runStep, type StepResult } from './run-step.ts';
+import { ALL, CI, FIRST, type Step } from './suites/plans.ts';
+import { LOGS, runStep, type StepResult } from './suites/run-step.ts';
 
 /** Lines of output shown for each failed step. */
 const SHOWN_LINES = 80;

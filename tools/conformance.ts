@@ -20,7 +20,7 @@ import {
   prove,
 } from '@robustmq/conformance';
 import { seed as defaultSeed } from '../test/support/seeds.ts';
-import { unshownFaults } from './shown-faults.ts';
+import { unshownFaults } from './suites/shown-faults.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 

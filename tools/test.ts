@@ -7,8 +7,8 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { install } from './install.ts';
-import { PACKAGES, type Part, SUITES } from './parts.ts';
+import { install } from './install/install.ts';
+import { PACKAGES, type Part, SUITES } from './suites/parts.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 

@@ -41,7 +41,7 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: ~/.cache/robustmq
-          key: servers-${{ github.event_name }}-${{ hashFiles('tools/install-*.sh', '**/*pom.xml') }}
+          key: servers-${{ github.event_name }}-${{ hashFiles('tools/install/*.sh', '**/*pom.xml') }}
           restore-keys: servers-
       - if: github.event_name == 'push' || github.event_name == 'pull_request'
         run: .ci/run

@@ -15,7 +15,7 @@ export interface AmqpShape {
   readonly unconfirmed: number;
 }
 
-/** Installed by tools/install-perf-test.sh. */
+/** Installed by tools/install/perf-test.sh. */
 const CLASS_PATH = join(import.meta.dirname, '../../.cache/perf-test/lib/*');
 /** Time for the client's JIT to warm up. It is not counted. */
 const WARM_SECONDS = 3;

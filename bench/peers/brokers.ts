@@ -23,7 +23,7 @@ export interface RunningBroker {
 
 export interface BrokerKind {
   readonly name: string;
-  /** What to install for it (see tools/install.ts). */
+  /** What to install for it (see tools/install/install.ts). */
   readonly needs?: string;
   start(): Promise<RunningBroker>;
 }
@@ -125,7 +125,7 @@ const aedes = await Aedes.createBroker();
 const server = createServer(aedes.handle).listen(0, '127.0.0.1', () => console.log(server.address().port));
 `;
 
-/** Starts the aedes that tools/install-aedes.sh installs. */
+/** Starts the aedes that tools/install/aedes.sh installs. */
 async function startAedes(): Promise<RunningBroker> {
   const folder = join(process.env.ROBUST_CACHE ?? join(homedir(), '.cache/robustmq'), 'aedes');
   const child: ChildProcess = spawn(process.execPath, ['--input-type=module', '-', folder], {

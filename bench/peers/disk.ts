@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { RawGroupCommit } from '../raw-group-commit.ts';
+import { RawGroupCommit } from '../support/raw-group-commit.ts';
 import { Latencies } from './latencies.ts';
 import { paced } from './paced.ts';
 

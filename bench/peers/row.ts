@@ -19,7 +19,7 @@ export interface Row {
   readonly name: string;
   readonly protocol: 'kafka' | 'mqtt' | 'amqp' | 'rocketmq';
   readonly what: string;
-  /** What to install for its client (see tools/install.ts). */
+  /** What to install for its client (see tools/install/install.ts). */
   readonly needs?: string;
   /** The load is limited to {@link PACED_RATE} messages per second. */
   readonly isPaced?: boolean;

@@ -43,7 +43,7 @@ describe('a mutant', () => {
 
   it("is listed in the mutants' README", async () => {
     const page = new URL('../mutants/README.md', import.meta.url);
-    expect(await readFile(page, 'utf8'), 'run node tools/mutants.ts --docs').toBe(describeMutants(mutants));
+    expect(await readFile(page, 'utf8'), 'run node tools/suites/mutants.ts --docs').toBe(describeMutants(mutants));
   });
 });
 

@@ -33,8 +33,8 @@ beforeAll(() => {
 afterAll(() => rmSync(folder, { recursive: true }));
 
 /**
- * Run elsewhere: by create.long.test.ts, by `npm test -- packed`, by bench/engine.long.test.ts; or only by those who
- * publish.
+ * Run elsewhere: by create.long.test.ts, by `npm test -- packed`, by bench/storage/engine.long.test.ts; or only by
+ * those who publish.
  */
 const ELSEWHERE = [
   /^npm create robust-engine my-engine$/,

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- What NameNode, DataNode, JournalNode, ZooKeeper and ZKFC need to run. tools/install-hdfs.sh fetches it. -->
+<!-- What NameNode, DataNode, JournalNode, ZooKeeper and ZKFC need to run. tools/install/hdfs.sh fetches it. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>robustmq</groupId>

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, inject, test } from 'vitest';
 import { type Program, startProgram } from '../kafka-clients/program.ts';
 
-/** Where `tools/install-amqp-clients.sh` puts what the programs are made of. */
+/** Where `tools/install/amqp-clients.sh` puts what the programs are made of. */
 export const BUILT: string = join(import.meta.dirname, '../../.cache/amqp-clients');
 
 /** What it shows, the step of the program that does it, and what that answers. */

@@ -1,4 +1,4 @@
-// Whose integration tests tools/install-amqp-suites.sh builds.
+// Whose integration tests tools/install/amqp-suites.sh builds.
 module amqp-suites
 
 go 1.25.0

@@ -8,7 +8,7 @@ export interface Exception {
 }
 
 /**
- * The tests of a client for Go. tools/install-amqp-suites.sh builds them as NAME, and lists those that need a broker in
+ * The tests of a client for Go. tools/install/amqp-suites.sh builds them as NAME, and lists those that need a broker in
  * NAME.names.
  */
 export interface Suite {

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { cp, mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { npmInstall } from '../../tools/npm-install.ts';
+import { npmInstall } from '../../tools/release/npm-install.ts';
 
 const run = promisify(execFile);
 const ROOT = join(import.meta.dirname, '../..');
@@ -20,7 +20,7 @@ export async function exampleEngines(): Promise<string[]> {
 export async function installAll(home: string, engines: readonly string[]): Promise<string> {
   const tarballs = join(home, 'tarballs');
   const user = join(home, 'user');
-  await run('node', ['tools/pack.mjs', tarballs], { cwd: ROOT });
+  await run('node', ['tools/release/pack.mjs', tarballs], { cwd: ROOT });
   for (const name of engines) await packExample(name, join(home, name), tarballs);
   await mkdir(user);
   await writeFile(join(user, 'package.json'), '{ "private": true, "type": "module" }');

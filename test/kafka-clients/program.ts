@@ -31,7 +31,7 @@ export interface Program {
   end(): Promise<void>;
 }
 
-/** Where `tools/install-kafka-clients.sh` puts what the programs are made of. */
+/** Where `tools/install/kafka-clients.sh` puts what the programs are made of. */
 export const BUILT: string = join(import.meta.dirname, '../../.cache/kafka-clients');
 
 export const SMALL_JVM: readonly string[] = ['-Xmx256m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];

@@ -51,11 +51,11 @@ export class TestRunner {
 
   /** @param directory where the tests may write */
   static async open(directory: string): Promise<TestRunner> {
-    const installer = join(import.meta.dirname, '../../tools/install-librdkafka.sh');
+    const installer = join(import.meta.dirname, '../../tools/install/librdkafka.sh');
     const version = /^package=.*@(.*)$/m.exec(readFileSync(installer, 'utf8'))?.[1] ?? '';
     const home = join(process.env.ROBUST_CACHE ?? join(homedir(), '.cache/robustmq'), 'librdkafka', version);
     if (!existsSync(join(home, 'java')))
-      throw new Error(`librdkafka's tests are not there (${home}). Build them once: tools/install-librdkafka.sh`);
+      throw new Error(`librdkafka's tests are not there (${home}). Build them once: tools/install/librdkafka.sh`);
     // one of them reads ../src/statistics_schema.json
     await symlink(home, join(directory, 'src'));
     const runner = new TestRunner(home, directory);

@@ -8,7 +8,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-/** Debian's package, which `tools/install-mqtt-clients.sh` brings where it can. */
+/** Debian's package, which `tools/install/mqtt-clients.sh` brings where it can. */
 export const CHROMIUM: string | undefined = ['/usr/bin/chromium'].find(existsSync);
 
 const MQTT_JS = join(import.meta.dirname, '../../node_modules/mqtt/dist/mqtt.min.js');

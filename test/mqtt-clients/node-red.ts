@@ -5,7 +5,7 @@ import { freePort } from '../support/free-port.ts';
 import { Daemon } from '../support/servers/daemon.ts';
 import { BUILT } from './program.ts';
 
-const [RED = 'node-red is not there: tools/install-mqtt-clients.sh'] = globSync(
+const [RED = 'node-red is not there: tools/install/mqtt-clients.sh'] = globSync(
   join(BUILT, 'node-red@*/node_modules/node-red/red.js'),
 );
 

@@ -21,5 +21,5 @@ export interface Message {
   readonly retain: boolean;
 }
 
-/** Where `tools/install-mqtt-clients.sh` puts what the programs are made of. */
+/** Where `tools/install/mqtt-clients.sh` puts what the programs are made of. */
 export const BUILT: string = join(import.meta.dirname, '../../.cache/mqtt-clients');

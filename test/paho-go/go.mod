@@ -1,4 +1,4 @@
-// Whose functional tests tools/install-paho-go.sh builds.
+// Whose functional tests tools/install/paho-go.sh builds.
 module paho-go
 
 go 1.25.0

@@ -49,7 +49,7 @@ export interface Program {
   end(): Promise<void>;
 }
 
-/** Where `tools/install-rocketmq-clients.sh` puts what the programs are made of. */
+/** Where `tools/install/rocketmq-clients.sh` puts what the programs are made of. */
 const BUILT = join(import.meta.dirname, '../../.cache/rocketmq-clients');
 const COMMON = ['fields', 'tags', 'sql', 'dead', 'fifo', 'delay', 'transactions'] as const;
 

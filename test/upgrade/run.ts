@@ -13,7 +13,7 @@ import { seed } from '../support/seeds.ts';
 import { BIN } from '../support/server-process.ts';
 
 const RELEASE = '015ad3f6';
-/** Where tools/install-release.sh puts it. */
+/** Where tools/install/release.sh puts it. */
 const INSTALLED = join(process.env.ROBUST_CACHE ?? join(homedir(), '.cache/robustmq'), 'releases', RELEASE);
 const BINS = { old: join(INSTALLED, 'bin/robust-server'), new: BIN };
 

@@ -115,7 +115,7 @@ async function startMember(
   };
 }
 
-/** Where `tools/install-kafka.sh` puts the jars of Apache Kafka: the server, the Java client and its tools. */
+/** Where `tools/install/kafka.sh` puts the jars of Apache Kafka: the server, the Java client and its tools. */
 export function kafkaJars(profile = ''): string {
   const pom = readFileSync(join(import.meta.dirname, 'apache-kafka.pom.xml'), 'utf8');
   const version = /<kafka.version>(.*)<\/kafka.version>/.exec(pom)?.[1] ?? '';
@@ -125,7 +125,7 @@ export function kafkaJars(profile = ''): string {
     profile ? `${version}-${profile}` : version,
   );
   if (!existsSync(jars))
-    throw new Error(`Apache Kafka is not there (${jars}). Fetch it once: tools/install-kafka.sh ${profile}`);
+    throw new Error(`Apache Kafka is not there (${jars}). Fetch it once: tools/install/kafka.sh ${profile}`);
   return jars;
 }
 

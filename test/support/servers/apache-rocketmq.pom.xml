@@ -1,4 +1,4 @@
-<!-- Apache RocketMQ: name server, broker and proxy. tools/install-rocketmq-apache.sh fetches them. -->
+<!-- Apache RocketMQ: name server, broker and proxy. tools/install/rocketmq-apache.sh fetches them. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>robustmq</groupId>

@@ -25,7 +25,7 @@ interface Options {
   readonly flags: readonly string[];
 }
 
-/** Installed by tools/install-rocketmq-apache.sh. */
+/** Installed by tools/install/rocketmq-apache.sh. */
 const BUILT = join(import.meta.dirname, '../../../.cache/apache-rocketmq');
 const OPENED = ['java.nio', 'sun.nio.ch', 'jdk.internal.ref', 'jdk.internal.misc'];
 const START_MS = 300_000;

@@ -34,7 +34,7 @@ export async function startHdfsPairContainer(options: HdfsPairOptions = {}): Pro
 async function containerHost(ports: HdfsPorts, kind: PairKind, options: HdfsOptions): Promise<HdfsHost> {
   if (!(await isHere(IMAGE)))
     throw new Error(
-      `The image ${IMAGE} is not there. Build it once: tools/start-docker.sh && docker/build-hdfs-images.sh`,
+      `The image ${IMAGE} is not there. Build it once: tools/install/start-docker.sh && docker/build-hdfs-images.sh`,
     );
   await withoutReaper();
   // use the same ports inside and outside, because the NameNode redirects to the DataNode's own port

@@ -15,7 +15,7 @@ export interface RabbitMq {
   stop(): Promise<void>;
 }
 
-/** Installed by tools/install-rabbitmq.sh. */
+/** Installed by tools/install/rabbitmq.sh. */
 const SERVER = join(import.meta.dirname, '../../../.cache/rabbitmq/usr/lib/rabbitmq/bin/rabbitmq-server');
 const START_MS = 180_000;
 

@@ -39,7 +39,7 @@ export function startVersitygwContainer(): Promise<S3Server> {
 async function startContainer(recipe: S3Recipe, image: string): Promise<S3Server> {
   if (!(await isHere(image)))
     throw new Error(
-      `The image ${image} is not there. Build it once: tools/start-docker.sh && docker/build-s3-images.sh`,
+      `The image ${image} is not there. Build it once: tools/install/start-docker.sh && docker/build-s3-images.sh`,
     );
   await withoutReaper();
   // choose the port here, because a port that Docker chooses changes on each start

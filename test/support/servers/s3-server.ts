@@ -88,7 +88,7 @@ export function startVersitygw(options: NativeOptions = {}): Promise<NativeS3Ser
 async function startNative(options: NativeOptions, recipe: S3Recipe): Promise<NativeS3Server> {
   const binary = join(BINARIES, recipe.name);
   if (!existsSync(binary))
-    throw new Error(`${recipe.name} is not there (${binary}). Build it once: tools/install-s3-servers.sh`);
+    throw new Error(`${recipe.name} is not there (${binary}). Build it once: tools/install/s3-servers.sh`);
   const dir = options.dir ?? (await mkdtemp(join(tmpdir(), `robust-${recipe.name}-`)));
   const server = new NativeServer(recipe, binary, dir, await freePort(), options.dir === undefined);
   await server.start();

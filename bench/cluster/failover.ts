@@ -1,0 +1,116 @@
+/**
+ * `npm run bench -- failover [--kills 6] [--shards 100]`: three nodes and a journal topic with an open segment in each
+ * shard. It alternately kills the Meta leader and another node with SIGKILL, and measures the time until Meta has a
+ * leader, until Kafka's Metadata lists only live owners, and until each shard has accepted a record.
+ */
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
+import { encodeBatch } from '@robustmq/core';
+import { ClusterNodes } from '../../test/support/cluster-nodes.ts';
+import { KafkaWire } from '../../test/support/kafka-wire.ts';
+import { until } from '../../test/support/wait.ts';
+
+const TOPIC = 'failover';
+const GOALS_MS = { elected: 2000, named: 3000, 'named, leader killed': 4000, served: 5000 };
+/** Connections per node. */
+const CONNECTIONS = 64;
+
+const { values: flags } = parseArgs({
+  options: { kills: { type: 'string', default: '6' }, shards: { type: 'string', default: '100' } },
+});
+const shards = Number(flags.shards);
+const folder = await mkdtemp(join(tmpdir(), 'robust-failover-'));
+const nodes = new ClusterNodes({ folder, sets: [] });
+const rounds: Record<string, number>[] = [];
+try {
+  await nodes.begin();
+  await nodes.admin(1, 'POST', 'topics', { name: TOPIC, settings: { shards } });
+  for (let kill = 0; kill < Number(flags.kills); kill++) {
+    rounds.push(await round(kill % 2 === 0));
+    console.log(JSON.stringify(rounds.at(-1)));
+  }
+} finally {
+  await nodes.kill();
+  await rm(folder, { recursive: true });
+}
+for (const [what, goal] of Object.entries(GOALS_MS)) {
+  const times = rounds.flatMap((one) => one[what] ?? []).sort((a, b) => a - b);
+  const worst = times.at(-1);
+  if (worst === undefined) continue;
+  const verdict = `goal ${goal}: ${worst <= goal ? 'met' : 'MISSED'}`;
+  console.log(
+    `${what.padEnd(22)}median ${times[times.length >> 1]} ms, worst of ${times.length} ${worst} ms, ${verdict}`,
+  );
+}
+
+async function round(killsLeader: boolean): Promise<Record<string, number>> {
+  await until('an even spread', async () => {
+    const { moving } = JSON.parse(await nodes.admin(1, 'POST', 'cluster/balance', {}));
+    return moving === 0 && (await nodes.status(1)).moving === 0;
+  });
+  await writeToAll(nodes.ids);
+  // kill at a random point between two heartbeats
+  await sleep(1000 + Math.random() * 500);
+  const leader = await nodes.leader();
+  const victim = killsLeader ? leader : (leader % 3) + 1;
+  const living = nodes.others(victim);
+  const owned = (await owners(nodes.ids)).filter((owner) => owner === victim).length;
+  const killedAt = Date.now();
+  await nodes.node(victim).kill();
+  await owners(living);
+  const named = Date.now() - killedAt;
+  await writeToAll(living);
+  const served = Date.now() - killedAt;
+  const times = killsLeader
+    ? { elected: await electedAfter(killedAt, living), 'named, leader killed': named }
+    : { named };
+  await nodes.start(victim);
+  return { victim, owned, ...times, served };
+}
+
+/** Returns each partition's owner, once all owners are in `living`. */
+async function owners(living: readonly number[]): Promise<number[]> {
+  const wire = await KafkaWire.open(nodes.portsOf(living[0] ?? 1).kafka);
+  let found: number[] = [];
+  await until('living owners', async () => {
+    found = await wire.leaders(TOPIC);
+    return found.length === shards && found.every((owner) => living.includes(owner));
+  });
+  wire.close();
+  return found;
+}
+
+async function writeToAll(living: readonly number[]): Promise<void> {
+  const left = new Set(Array.from({ length: shards }, (_, partition) => partition));
+  const batch = encodeBatch([{ timestamp: Date.now(), key: null, value: Buffer.alloc(1000) }]);
+  const write = async (id: number, partitions: number[]): Promise<void> => {
+    const wire = await KafkaWire.open(nodes.portsOf(id).kafka);
+    for (let next = partitions.pop(); next !== undefined; next = partitions.pop())
+      if ((await wire.produce(TOPIC, next, batch)).error === 0) left.delete(next);
+    wire.close();
+  };
+  await until('a record in each shard', async () => {
+    const found = await owners(living);
+    const writing = living.flatMap((id) => {
+      const own = [...left].filter((partition) => found[partition] === id);
+      return own.slice(0, CONNECTIONS).map(() => write(id, own));
+    });
+    await Promise.all(writing);
+    return left.size === 0;
+  });
+}
+
+/**
+ * Time until the last live node knows the new leader. It is read from the logs, because a status request would itself
+ * wait for Meta.
+ */
+async function electedAfter(killedAt: number, living: readonly number[]): Promise<number> {
+  const logs = await Promise.all(living.map((id) => readFile(join(folder, `${id}.log`), 'utf8')));
+  const heard = logs.map((log) =>
+    [...log.matchAll(/^(\S+) .*Meta has a leader/gm)].map(([, at = '']) => Date.parse(at)).find((at) => at > killedAt),
+  );
+  return Math.max(...heard.map((at = Infinity) => at)) - killedAt;
+}

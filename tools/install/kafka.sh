@@ -1,0 +1,24 @@
+#!/usr/bin/env bash
+# Brings Apache Kafka: its jars by Maven, as test/support/servers/apache-kafka.pom.xml names them. Does nothing when they are there: they lie outside of the checkout, in
+# ${ROBUST_CACHE:-~/.cache/robustmq}, by version. With the name of a profile of that file: the same and its jars, in a folder of their own.
+set -euo pipefail
+
+pom=$(cd "$(dirname "$0")/../../test/support/servers" && pwd)/apache-kafka.pom.xml
+version=$(sed -n 's:.*<kafka.version>\(.*\)</kafka.version>.*:\1:p' "$pom")
+cache=${ROBUST_CACHE:-$HOME/.cache/robustmq}/kafka
+lib=$cache/$version${1:+-$1}
+
+packages=()
+java_version=$(java -version 2>&1 | sed -n 's/.*version "\([0-9]*\).*/\1/p' || true)
+[ "${java_version:-0}" -ge 17 ] || packages+=(default-jdk-headless)
+[ -d "$lib" ] || command -v mvn >/dev/null || packages+=(maven)
+[ ${#packages[@]} -eq 0 ] || "$(dirname "$0")/apt-install.sh" "Java 17 or newer, Maven" "${packages[@]}" ca-certificates
+
+[ -d "$lib" ] && exit 0
+echo "fetching Apache Kafka $(basename "$lib")"
+mkdir -p "$cache"
+# moved into place when it is whole, so that an end on the way leaves nothing half
+work=$(mktemp -d "$cache/.fetch-XXXXXX")
+trap 'rm -rf "$work"' EXIT
+mvn -q -B -Dstyle.color=never -f "$pom" ${1:+"-P$1"} dependency:copy-dependencies -DincludeScope=runtime "-DoutputDirectory=$work/lib"
+mv -T "$work/lib" "$lib"

@@ -1,0 +1,14 @@
+#!/usr/bin/env bash
+# Brings PerfTest, RabbitMQ's load generator, by Maven into .cache/perf-test. Does nothing when it is there.
+set -euo pipefail
+
+cd "$(dirname "$0")/../.."
+pom=$PWD/test/support/servers/perf-test.pom.xml
+built=$PWD/.cache/perf-test
+cmp -s "$pom" "$built/pom.xml" && exit 0
+
+command -v mvn >/dev/null || tools/install/apt-install.sh "Maven" maven ca-certificates
+echo "fetching PerfTest"
+rm -rf "$built"
+mvn -q -B -Dstyle.color=never -f "$pom" dependency:copy-dependencies -DincludeScope=runtime "-DoutputDirectory=$built/lib"
+cp "$pom" "$built/pom.xml"

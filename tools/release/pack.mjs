@@ -1,0 +1,81 @@
+// Packs every public workspace for release: `npm run pack`, or `node tools/release/pack.mjs DIRECTORY` after `tsc -b`.
+// In the repository, `exports` point to the source, so development needs no build. Node never strips types under
+// node_modules, so the packed manifest points to dist.
+//
+// With --into-root, the packages are staged in the folders that the root's dependencies name (file:built/NAME). This is
+// the root's `prepare` script. npm sets npm_package_resolved for it when it packs the root (npm pack, a git URL), but
+// not after `npm ci`.
+import { execFileSync } from 'node:child_process';
+import {
+  copyFileSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, relative, resolve } from 'node:path';
+import { publishedPackages } from './published.ts';
+
+const root = JSON.parse(readFileSync('package.json', 'utf8'));
+
+if (process.argv[2] === '--into-root') {
+  rmSync('built', { recursive: true, force: true });
+  for (const { folder, manifest } of publishedPackages()) {
+    const place = root.dependencies[manifest.name];
+    if (place !== undefined) stagePackage(folder, manifest, place.slice('file:'.length));
+  }
+} else packAll(resolve(process.argv[2] ?? 'packed'));
+
+function packAll(out) {
+  mkdirSync(out, { recursive: true });
+  for (const name of readdirSync(out)) if (name.endsWith('.tgz')) rmSync(join(out, name));
+  for (const { folder, manifest } of publishedPackages()) {
+    const stage = mkdtempSync(join(tmpdir(), 'robust-pack-'));
+    try {
+      stagePackage(folder, manifest, stage);
+      execFileSync('npm', ['pack', '--silent', '--pack-destination', out], { cwd: stage, stdio: 'inherit' });
+    } finally {
+      rmSync(stage, { recursive: true });
+    }
+  }
+}
+
+function stagePackage(path, pkg, stage) {
+  cpSync(path, stage, { recursive: true, filter: (from) => isShipped(path, relative(path, from)) });
+  copyFileSync('LICENSE', join(stage, 'LICENSE'));
+  writeFileSync(join(stage, 'package.json'), `${JSON.stringify(published(pkg, path), null, 2)}\n`);
+}
+
+/** The build does not delete the outputs of removed sources, and those must not be shipped. */
+function isShipped(path, file) {
+  const [top, ...rest] = file.split('/');
+  if (rest.includes('node_modules') || top === 'node_modules' || top === 'test') return false;
+  if (top !== 'dist' || rest.length === 0 || !/\.(js|d\.ts)(\.map)?$/.test(file)) return true;
+  return existsSync(join(path, 'src', rest.join('/').replace(/\.(js|d\.ts)(\.map)?$/, '.ts')));
+}
+
+/** The published manifest. Fields common to all packages come from the root manifest. */
+function published({ private: _private, scripts: _scripts, devDependencies: _dev, ...pkg }, path) {
+  const exports = Object.entries(pkg.exports ?? {}).map(([key, source]) => [key, builtEntry(source)]);
+  return {
+    ...pkg,
+    author: root.author,
+    // The project has no public address yet. Once the root names one, every package gets it.
+    homepage: root.homepage,
+    bugs: root.bugs,
+    repository: root.repository && { ...root.repository, directory: path },
+    ...(pkg.exports ? { exports: Object.fromEntries(exports) } : {}),
+    publishConfig: { access: 'public' },
+  };
+}
+
+function builtEntry(source) {
+  if (typeof source !== 'string' || !source.endsWith('.ts')) return source;
+  const dist = source.replace('./src/', './dist/').slice(0, -'.ts'.length);
+  return { types: `${dist}.d.ts`, default: `${dist}.js` };
+}

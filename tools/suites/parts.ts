@@ -1,0 +1,239 @@
+/** The targets of `npm test -- NAME`. `tools/ci.ts` uses the same names. */
+
+export interface Part {
+  readonly what: string;
+  /** What to install first: see install.ts. */
+  readonly needs?: readonly string[];
+  /** A shell command, run with `node_modules/.bin` on the PATH. */
+  readonly run: string;
+}
+
+export const LOCAL_FILE_CONFORMANCE = 'engines/local-file/test/conformance.long.test.ts';
+
+const CHECK = 'tsc -b && biome ci --diagnostic-level=warn .';
+const CONFORMANCE = 'NODE_COMPILE_CACHE=.cache/compile node tools/conformance.ts';
+const CRASH = 'node test/crash/rounds.ts';
+const MODEL = 'node engines/objects/test/model/run.ts';
+
+/** Flags are passed to the last command of `run`. */
+export const SUITES: Readonly<Record<string, Part>> = {
+  check: { what: 'types and lint', run: CHECK },
+  quick: {
+    what: 'what npm test runs: *.test.ts and *.node.test.ts',
+    run: "vitest run --project 'quick*' --reporter=minimal",
+  },
+  long: {
+    what: '*.long.test.ts: slower tests that need nothing installed',
+    run: 'tsc -b && vitest run --project long',
+  },
+  conformance: { what: 'every engine, the template and the examples pass every MUST check', run: CONFORMANCE },
+  mutants: {
+    what: 'the conformance suite catches each engine with an injected bug',
+    run: 'node tools/suites/mutants.ts',
+  },
+  crash: { what: 'kill -9 of a node under load loses nothing acknowledged', run: CRASH },
+  chaos: {
+    what: 'three nodes lose nothing to kills, partitions, bad disks and power cuts',
+    needs: ['chaos'],
+    run: 'node test/chaos/run.ts',
+  },
+  'three-hosts': {
+    what: 'the commands in docs/cluster.md work on three hosts; needs root',
+    needs: ['commands kcat mosquitto_pub openssl ip'],
+    run: 'node test/three-hosts/run.ts',
+  },
+  upgrade: {
+    what: 'a rolling upgrade under load loses nothing, nor does a rollback halfway',
+    needs: ['release 015ad3f6'],
+    run: 'node test/upgrade/run.ts',
+  },
+  'crash-delayed': {
+    what: 'delayed messages on three nodes arrive exactly once despite kills and pauses',
+    run: 'node test/crash/delayed-cluster.ts',
+  },
+  'crash-cluster': {
+    what: 'transactions on three nodes, each killed and paused',
+    run: 'node test/crash/transactions/three-nodes.ts',
+  },
+  'crash-amqp': { what: 'AMQP queues on three nodes, each killed and paused', run: 'node test/crash/amqp-cluster.ts' },
+  'crash-rocketmq': { what: 'RocketMQ on three nodes, each killed', run: 'node test/crash/rocketmq-cluster.ts' },
+  matrix: {
+    what: 'topics move live between every pair of engines',
+    needs: ['s3-servers minio', 'hdfs'],
+    run: 'node test/matrix/run.ts',
+  },
+  's3-model': { what: 'the S3 engine against a model, by seed', run: MODEL },
+  'hdfs-model': { what: 'the HDFS engine against the same model', run: `${MODEL} --kind files` },
+  's3-mutants': { what: 'the model catches each injected bug', run: 'node engines/objects/test/mutants/run.ts' },
+  sim: {
+    what: 'seeded simulations of nodes sharing Meta and of Raft members, also with each rule broken',
+    run: `tsc -b && node core/test/sim/run.ts`,
+  },
+  interop: {
+    what: 'kcat, mosquitto and shells',
+    needs: ['commands kcat mosquitto_pub zsh fish'],
+    run: 'vitest run --project interop',
+  },
+  dashboard: {
+    what: 'each dashboard task in Chromium; alerts and panels in Prometheus',
+    needs: ['dashboard'],
+    run: 'vitest run --project dashboard',
+  },
+  'kafka-clients': {
+    what: 'all features of ten Kafka clients, and invalid requests',
+    needs: ['kafka-clients'],
+    run: 'vitest run --project kafka-clients',
+  },
+  librdkafka: {
+    what: "librdkafka's own tests",
+    needs: ['kafka', 'librdkafka'],
+    run: 'node test/librdkafka/run.ts',
+  },
+  'mqtt-clients': {
+    what: 'all features of five MQTT clients, bridges, Node-RED',
+    needs: ['mqtt-clients'],
+    run: 'vitest run --project mqtt-clients',
+  },
+  'amqp-clients': {
+    what: 'amqplib, pika, Celery and Spring AMQP, and valid and invalid requests',
+    needs: ['amqp-clients'],
+    run: 'vitest run --project amqp-clients',
+  },
+  differential: {
+    what: 'generated scenarios give the same results as on the original brokers, also under faults',
+    needs: ['commands mosquitto', 'rabbitmq', 'kafka'],
+    run: 'node test/differential/run.ts',
+  },
+  'amqp-fuzz': { what: 'a million mutated frames of AMQP 0-9-1', run: 'node test/amqp-fuzz/run.ts' },
+  'amqp-suites': {
+    what: 'the test suites of two AMQP clients for Go',
+    needs: ['amqp-suites'],
+    run: 'node test/amqp-suites/run.ts',
+  },
+  'rocketmq-clients': {
+    what: "RocketMQ's clients for Node, Java (5 and 4) and Go, and mqadmin",
+    needs: ['rocketmq-clients'],
+    run: 'vitest run --project rocketmq-clients',
+  },
+  applications: {
+    what: 'third-party clients and applications on three nodes, with restarts, kills and expiry',
+    needs: ['kafka-clients', 'mqtt-clients', 'rsyslog', 'telegraf'],
+    run: 'node test/applications/run.ts',
+  },
+  'paho-go': { what: "Eclipse Paho's own tests for Go", needs: ['paho-go'], run: 'node test/paho-go/run.ts' },
+  'raft-core': {
+    what: "Raft's WebAssembly file matches its source, and etcd's own tests pass",
+    needs: ['raft-core'],
+    run: 'node test/raft-core/run.ts',
+  },
+  'mqtt-sequences': {
+    what: 'MQTT packet sequences from a folder, compared byte for byte',
+    run: 'node test/mqtt-sequences/run.ts',
+  },
+  native: {
+    what: 'MinIO, versitygw, HDFS and etcd as processes',
+    needs: ['commands kcat etcd', 's3-servers', 'hdfs', 'kerberos'],
+    run: 'vitest run --project native',
+  },
+  's3-archive': {
+    what: 'the part of native that archives to MinIO and restores from it',
+    needs: ['s3-servers minio'],
+    run: "vitest run --project native test/native/archive.test.ts -t 'on MinIO'",
+  },
+  containers: {
+    what: 'MinIO, versitygw and HDFS in containers',
+    needs: ['s3-servers', 'hdfs'],
+    run: 'tools/install/start-docker.sh && docker/build-s3-images.sh && docker/build-hdfs-images.sh && vitest run --project containers',
+  },
+  examples: { what: 'topics work on the engines in examples/', run: 'tsc -b && vitest run --project examples' },
+  released: {
+    what: 'data and engines of earlier versions work unchanged',
+    needs: ['commands kcat mosquitto_pub xz'],
+    run: 'vitest run --project released',
+  },
+  root: { what: 'full disks; needs root', needs: ['commands kcat mosquitto_sub'], run: 'vitest run --project root' },
+  fsync: {
+    what: 'a record is on disk before the reply is sent',
+    needs: ['commands strace'],
+    run: 'vitest run --project fsync',
+  },
+  packed: {
+    what: 'the packed packages, separately and as one, on Node 20, 22 and 24',
+    run: 'npm run pack && node tools/release/publish-checks.ts packed && node tools/release/try-packed.ts packed',
+  },
+  coverage: {
+    what: "branch coverage of core's guard and of local-file",
+    run: 'NODE_DISABLE_COMPILE_CACHE=1 ROBUST_CONFORMANCE_WHOLE=1 vitest run --coverage --testTimeout 120000 core/test/guard/ engines/local-file/test/ engines/segment-store/test/',
+  },
+  stryker: {
+    what: 'mutation testing of the same code, one operator at a time',
+    needs: ['stryker'],
+    run: 'ROBUST_TEST_PROJECT=mutation stryker run tools/suites/stryker.config.mjs',
+  },
+  'stryker-engine': {
+    what: 'mutation testing of the parts that need a running engine',
+    needs: ['stryker'],
+    run: 'ROBUST_TEST_PROJECT=mutation-engine stryker run tools/suites/stryker.config.mjs',
+  },
+};
+
+/** All three tiers. The conformance suite, which follows, covers local-file's own conformance test. */
+const tests = (...folders: string[]): string =>
+  `${CHECK} && ROBUST_TEST_WHOLE=1 ROBUST_TEST_EXCLUDE_LONG=${LOCAL_FILE_CONFORMANCE} vitest run ${folders.map((folder) => `${folder}/test/`).join(' ')}`;
+
+/** `run`, followed by the named suites, with what they need. */
+function withSuites(what: string, run: string, ...names: string[]): Part {
+  const suites = names.map((name) => SUITES[name]);
+  return {
+    what,
+    needs: suites.flatMap(({ needs = [] }) => needs),
+    run: [run, ...suites.map((suite) => suite.run)].join(' && '),
+  };
+}
+
+/** The checks to run after changing each package, quickest first. */
+export const PACKAGES: Readonly<Record<string, Part>> = {
+  core: {
+    what: 'its tests, conformance on the memory engine, kill -9',
+    run: `${tests('core')} && ${CONFORMANCE} --engine memory && ${CRASH} --rounds 5`,
+  },
+  memory: {
+    what: 'its tests, conformance',
+    run: `${tests('engines/memory')} && ${CONFORMANCE} --engine memory`,
+  },
+  journal: {
+    what: 'its tests, the simulator, conformance',
+    run: `${tests('engines/journal')} && ${CONFORMANCE} --engine journal`,
+  },
+  'local-file': {
+    what: 'its tests, conformance, kill -9',
+    run: `${tests('engines/local-file', 'engines/segment-store')} && ${CONFORMANCE} --engine local-file && ${CRASH} --rounds 5 --alter`,
+  },
+  s3: {
+    what: 'its tests, the model, conformance and faults on MinIO and versitygw',
+    needs: ['s3-servers'],
+    run: `${tests('engines/s3', 'engines/objects')} && ${MODEL} --seconds 15 && vitest run --project native engines/s3/`,
+  },
+  hdfs: {
+    what: 'its tests, the model, conformance and faults on a real HDFS',
+    needs: ['hdfs'],
+    run: `${tests('engines/hdfs', 'engines/objects')} && ${MODEL} --kind files --seconds 15 && vitest run --project native engines/hdfs/`,
+  },
+  kafka: withSuites('its tests, ten clients', tests('brokers/kafka', 'brokers/common'), 'kafka-clients'),
+  mqtt: withSuites('its tests, five clients', tests('brokers/mqtt', 'brokers/common'), 'mqtt-clients'),
+  amqp: withSuites(
+    'its tests, four clients, the test suites of two more',
+    tests('brokers/amqp', 'brokers/common'),
+    'amqp-clients',
+    'amqp-suites',
+  ),
+  rocketmq: withSuites('its tests, four clients', tests('brokers/rocketmq', 'brokers/common'), 'rocketmq-clients'),
+  meta: {
+    what: 'its tests, on a real etcd too, kill -9',
+    needs: ['commands etcd'],
+    run: `${tests('meta')} && vitest run --project native meta/ && ${CRASH} --rounds 5`,
+  },
+  proto: { what: 'its tests', run: tests('proto') },
+  server: withSuites('its tests, kcat and mosquitto', tests('server'), 'interop'),
+  suite: { what: 'the conformance suite itself, and the generator', run: tests('conformance', 'create-robust-engine') },
+};
