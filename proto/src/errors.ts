@@ -1,3 +1,4 @@
+import { errorMessage } from '@robustmq/core/internal';
 import {
   isStorageError,
   STORAGE_CODES,
@@ -12,7 +13,7 @@ import {
 export function encodeError(error: unknown): Uint8Array {
   const known = isStorageError(error)
     ? error
-    : new StorageError('IO_ERROR', error instanceof Error ? error.message : String(error));
+    : new StorageError('IO_ERROR', errorMessage(error));
   const { code, message, hint, retryable, outcome, where, offsets, owner } = known;
   const suffix = where === undefined ? '' : ` (${where})`;
   const text = message.endsWith(suffix) ? message.slice(0, message.length - suffix.length) : message;

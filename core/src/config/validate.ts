@@ -1,3 +1,4 @@
+import { errorMessage } from '../error-message.ts';
 import { Ajv, type ErrorObject, type ValidateFunction } from 'ajv';
 import { RobustError } from '../errors.ts';
 import type { JsonSchema } from '../plugin/schema.ts';
@@ -65,7 +66,7 @@ export function compile(schema: JsonSchema): ValidateFunction {
     shared ??= createAjv();
     validate = shared.compile(schema);
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorMessage(error);
     throw new RobustError('PLUGIN_INVALID', `configSchema is not a valid JSON Schema (draft-07): ${reason}`, {
       cause: error,
     });

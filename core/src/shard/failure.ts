@@ -1,9 +1,10 @@
+import { errorMessage } from '../error-message.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 
 /** Converts any thrown value to a `StorageError`. */
 export function asStorageError(error: unknown, where: string): StorageError {
   if (isStorageError(error)) return error;
-  return new StorageError('WRITER_FAILED', error instanceof Error ? error.message : String(error), {
+  return new StorageError('WRITER_FAILED', errorMessage(error), {
     where,
     cause: error,
   });

@@ -1,3 +1,4 @@
+import { errorMessage } from '@robustmq/core/internal';
 import { existsSync, readFileSync } from 'node:fs';
 import { isAbsolute, resolve } from 'node:path';
 import tls, { createSecureContext } from 'node:tls';
@@ -96,7 +97,7 @@ export function tlsOf({ caFile, certFile, keyFile }: HdfsSettings): Tls {
   try {
     return { secureContext: createSecureContext(options) };
   } catch (cause) {
-    const why = cause instanceof Error ? cause.message : String(cause);
+    const why = errorMessage(cause);
     throw new StorageError('STORE_MISCONFIGURED', `caFile, certFile and keyFile cannot be used: ${why}`, {
       hint: 'Each must be a PEM file: certificates, or one key without a passphrase that matches certFile',
       cause,

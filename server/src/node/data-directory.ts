@@ -1,3 +1,4 @@
+import { errorMessage } from '@robustmq/core/internal';
 import { open, readdir, readFile, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDiskFull, lockDirectory, nodeFileSystem, RobustError, StorageError } from '@robustmq/core';
@@ -61,7 +62,7 @@ export async function openDataDirectory(path: string): Promise<DataDirectory> {
         hint: 'Free space there, then start again',
         cause: error,
       });
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorMessage(error);
     throw new RobustError('DATA_UNUSABLE', `the data directory ${path} can't be used: ${reason}`, {
       hint: 'Choose a directory that this user can write to, with --data DIR or data: in the config',
       cause: error,

@@ -1,3 +1,4 @@
+import { errorMessage } from '@robustmq/core/internal';
 import type { Logger } from '@robustmq/core';
 import type { RunningNode } from './running-node.ts';
 
@@ -25,7 +26,7 @@ export function guardProcess(logger: Logger): ProcessGuard {
     if (failed) return;
     logger.error({ err: error instanceof Error ? error : new Error(String(error)) }, what);
     failed = true;
-    node?.fail(`${what}: ${error instanceof Error ? error.message : String(error)}`);
+    node?.fail(`${what}: ${errorMessage(error)}`);
     // before the node exists, there is nothing to stop gracefully
     if (node === undefined) process.exit(70);
     resolve();

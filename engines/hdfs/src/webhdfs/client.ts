@@ -5,6 +5,7 @@
  * files created since. If another NameNode does not answer, the one that reported "not found" must first prove that it
  * can write. Throws only StoreError.
  */
+import { errorMessage } from '@robustmq/core/internal';
 import { Agent as HttpAgent, type IncomingMessage, validateHeaderName, validateHeaderValue } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
 import type { Clock } from '@robustmq/core';
@@ -451,7 +452,7 @@ export class WebHdfs {
       }
       return headers;
     } catch (cause) {
-      const why = cause instanceof Error ? cause.message : String(cause);
+      const why = errorMessage(cause);
       throw new StoreError('credentials', `authorize failed: ${why}`, { mayBeApplied: false, cause });
     }
   }

@@ -2,6 +2,7 @@
  * The delegation token sent with requests: either a fixed token, or the content of a file that another process keeps up
  * to date.
  */
+import { errorMessage } from '@robustmq/core/internal';
 import { readFile } from 'node:fs/promises';
 import type { Clock } from '@robustmq/core';
 import { StoreError } from '@robustmq/engine-objects';
@@ -55,7 +56,7 @@ export class TokenFile implements DelegationToken {
     } catch (cause) {
       // the file may be in the middle of a rewrite, and the current token has not been rejected
       if (this.current !== '') return;
-      throw new StoreError('credentials', messageOf(cause), { mayBeApplied: false, cause });
+      throw new StoreError('credentials', errorMessage(cause), { mayBeApplied: false, cause });
     }
   }
 
@@ -65,7 +66,7 @@ export class TokenFile implements DelegationToken {
     try {
       this.current = await readToken(this.#path);
     } catch (cause) {
-      throw new StoreError('credentials', `the token was rejected, and ${messageOf(cause)}`, {
+      throw new StoreError('credentials', `the token was rejected, and ${errorMessage(cause)}`, {
         mayBeApplied: false,
         cause,
       });
@@ -87,8 +88,4 @@ async function readToken(path: string): Promise<string> {
   if (!/^[\x21-\x7e]+$/.test(token) || token.length > MAX_TOKEN_BYTES)
     throw new Error(`delegationTokenFile ${path} does not contain a token in one line of text`);
   return token;
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

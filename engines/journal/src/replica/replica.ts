@@ -1,3 +1,4 @@
+import { errorMessage } from '@robustmq/core/internal';
 import { type SegmentId, type SegmentRead, type SegmentReader, StorageError } from '@robustmq/core';
 import type { CopyWriter, SegmentStore } from '@robustmq/engine-segment-store';
 import { copyMayUseReserve } from '../copy-name.ts';
@@ -186,7 +187,7 @@ export class Replica implements ReplicaPort {
       try {
         splitBatches(bytes);
       } catch (error) {
-        throw damaged(target, error instanceof Error ? error.message : String(error));
+        throw damaged(target, errorMessage(error));
       }
       if (next <= at) throw damaged(target, `no data at offset ${at}`);
       at = next;

@@ -1,3 +1,4 @@
+import { errorMessage } from '@robustmq/core/internal';
 import type { Clock } from '@robustmq/core';
 import { StoreError } from '@robustmq/engine-objects';
 import type { S3Settings } from '../settings.ts';
@@ -49,7 +50,7 @@ export function renewed(clock: Clock, find: () => Promise<Credentials>): Credent
     } catch (error) {
       // the cached credentials may still be valid, so let the store decide
       if (current !== undefined) return current.credentials;
-      throw new StoreError('credentials', `no credentials: ${error instanceof Error ? error.message : String(error)}`, {
+      throw new StoreError('credentials', `no credentials: ${errorMessage(error)}`, {
         mayBeApplied: false,
         cause: error,
       });
