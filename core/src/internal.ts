@@ -14,5 +14,5 @@ export { errorToJson } from './errors.ts';
 export { openDirectoryMarker } from './fs/directory-marker.ts';
 export { scopedMeta } from './guard/scoped-meta.ts';
 export { HeadRow } from './meta/head-row.ts';
-export { rowsOf } from './meta/rows-of.ts';
+export { pagesOf, rowsOf } from './meta/rows-of.ts';
 export { holdAnnotations, holdOn } from './topics/hold.ts';

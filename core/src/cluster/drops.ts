@@ -3,6 +3,7 @@
  * archive, where the controller knows which segments the manifests reference. The commit that delegates the deletion
  * also removes their rows, so a shard never waits for another node.
  */
+import { pagesOf } from '../meta/rows-of.ts';
 import { deletionTime } from '../deletion-clock.ts';
 import { isStorageError } from '../errors.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
@@ -88,8 +89,8 @@ export async function sweepDrops(environment: ShardEnvironment): Promise<void> {
 
 async function sweep(environment: ShardEnvironment, prefix: string): Promise<void> {
   const { meta, random, signal } = environment;
-  for (let after: string | undefined, more = true; more && !signal.aborted; ) {
-    const page = await meta.list({ prefix, limit: PAGE, ...(after !== undefined && { after }) });
+  if (signal.aborted) return;
+  for await (const page of pagesOf(meta, { prefix, limit: PAGE })) {
     const done: string[] = [];
     const drops = page.entries.map(({ key, value }) => ({ key, drop: dropCodec.decode(value, key) }));
     const topics = drops.flatMap(({ drop }) => ('prefix' in drop ? drop.prefix : []));
@@ -98,8 +99,7 @@ async function sweep(environment: ShardEnvironment, prefix: string): Promise<voi
       if (await ('prefix' in drop ? dropTopic(environment, drop, isEmpty) : dropSegment(environment, drop)))
         done.push(key);
     if (done.length > 0) await meta.commit({ id: random.uuid(), deletes: done });
-    after = page.entries.at(-1)?.key;
-    more = page.more && after !== undefined;
+    if (signal.aborted) return;
   }
 }
 

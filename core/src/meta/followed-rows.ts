@@ -1,3 +1,4 @@
+import { pagesOf } from './rows-of.ts';
 import { sleep } from '../async/sleep.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import type { Clock, Logger, Random } from '../world.ts';
@@ -123,16 +124,13 @@ export class FollowedRows<Row> {
     const { meta, prefix, codec } = this.#options;
     const seen = new Set<string>();
     let first = Number.MAX_SAFE_INTEGER;
-    for (let after: string | undefined, more = true; more; ) {
-      const page = await meta.list({ prefix, ...(after !== undefined && { after }) });
+    for await (const page of pagesOf(meta, { prefix })) {
       // a watch from the first page's revision sees what changed in later ones
       first = Math.min(first, page.revision);
       for (const { key, value, revision } of page.entries) {
         seen.add(key.slice(prefix.length));
         this.take(key.slice(prefix.length), codec.decode(value, key), revision);
       }
-      after = page.entries.at(-1)?.key;
-      more = page.more && after !== undefined;
     }
     for (const key of [...this.#rows.keys()]) if (!seen.has(key)) this.take(key, undefined, first);
     this.#caughtUp(first);

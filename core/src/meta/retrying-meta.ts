@@ -1,3 +1,4 @@
+import { rowsOf } from './rows-of.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import type { Clock } from '../world.ts';
 import type { Meta, MetaCommitResult, MetaEntry, MetaMutation } from './port.ts';
@@ -32,14 +33,8 @@ export class RetryingMeta {
   }
 
   /** All rows with `prefix`, page by page. Concurrent changes may or may not be seen. */
-  async *rows(prefix: string, after?: string): AsyncGenerator<MetaEntry> {
-    for (let last = after; ; ) {
-      const request = { prefix, ...(last === undefined ? {} : { after: last }) };
-      const page = await this.list(request);
-      yield* page.entries;
-      last = page.entries.at(-1)?.key;
-      if (!page.more || last === undefined) return;
-    }
+  rows(prefix: string, after?: string): AsyncGenerator<MetaEntry> {
+    return rowsOf(this, prefix, after);
   }
 
   commit(mutation: MetaMutation): Promise<MetaCommitResult> {

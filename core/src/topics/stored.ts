@@ -1,4 +1,5 @@
 /** Computes the bytes of each shard on each engine instance from the chains in Meta, without opening any shard. */
+import { pagesOf } from '../meta/rows-of.ts';
 import type { StoredOnInstance, Topic } from '../adapter.ts';
 import { Pace } from '../async/pace.ts';
 import { type SegmentRow, segmentCodec } from '../shard/chain.ts';
@@ -49,8 +50,7 @@ const ROWS_PER_STEP = 100;
 async function chains({ meta }: ShardEnvironment, below: readonly string[], pace: Pace): Promise<Map<string, Bytes>> {
   const shards = new Map<string, Bytes>();
   for (const start of below)
-    for (let after: string | undefined, more = true; more; ) {
-      const page = await meta.list({ prefix: `${CHAINS}${start}`, ...(after === undefined ? {} : { after }) });
+    for await (const page of pagesOf(meta, { prefix: `${CHAINS}${start}` })) {
       for (const [index, { key, value }] of page.entries.entries()) {
         const shard = key.slice(CHAINS.length, key.lastIndexOf('/'));
         const bytes = shards.get(shard) ?? new Map<string, number>();
@@ -58,8 +58,6 @@ async function chains({ meta }: ShardEnvironment, below: readonly string[], pace
         add(bytes, segmentCodec.decode(value, key));
         if (index % ROWS_PER_STEP === 0) await pace.turn();
       }
-      after = page.entries.at(-1)?.key;
-      more = page.more && after !== undefined;
     }
   return shards;
 }

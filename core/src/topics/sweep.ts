@@ -1,4 +1,5 @@
 /** Background work for shards that are not open: those of deleted topics, and those unused since startup. */
+import { pagesOf } from '../meta/rows-of.ts';
 import type { TopicOverrides, TopicSettings } from '../adapter.ts';
 import { delegateDeletion, delegateTopicDeletion } from '../cluster/drops.ts';
 import { MOVES, OWNERS } from '../cluster/rows.ts';
@@ -38,8 +39,7 @@ export async function sweepDeletedTopics(environment: ShardEnvironment, topicIds
     }
     return;
   }
-  for (let after: string | undefined, more = true; more; ) {
-    const page = await meta.list({ prefix: 'deleting/', ...(after === undefined ? {} : { after }) });
+  for await (const page of pagesOf(meta, { prefix: 'deleting/' })) {
     const now = deletionTime(environment.clock);
     const due = page.entries
       .map(({ key, value }) => deletedCodec.decode(value, key))
@@ -52,8 +52,6 @@ export async function sweepDeletedTopics(environment: ShardEnvironment, topicIds
       if (environment.signal.aborted) return;
       await sweepEntry(environment, entry, isEmpty);
     }
-    after = page.entries.at(-1)?.key;
-    more = page.more && after !== undefined;
   }
 }
 
@@ -193,8 +191,8 @@ async function* unopenedBelow(
 ): AsyncGenerator<{ topicId: string; shard: number }> {
   let offered = '';
   let size: ShardSize | undefined;
-  for (let after: string | undefined, more = true; more && !environment.signal.aborted; ) {
-    const page = await environment.meta.list({ prefix, ...(after === undefined ? {} : { after }) });
+  if (environment.signal.aborted) return;
+  for await (const page of pagesOf(environment.meta, { prefix })) {
     for (const entry of page.entries) {
       const [, topicId = '', shardText = ''] = entry.key.split('/');
       const shard = Number(shardText);
@@ -209,8 +207,7 @@ async function* unopenedBelow(
       offered = name;
       yield { topicId, shard };
     }
-    after = page.entries.at(-1)?.key;
-    more = page.more && after !== undefined;
+    if (environment.signal.aborted) return;
   }
 }
 

@@ -1,4 +1,5 @@
-import type { MetaMutation, Random, RetryingMeta, SegmentCheckpoint, SegmentId } from '@robustmq/core';
+import { pagesOf } from '@robustmq/core/internal';
+import type { MetaEntry, MetaMutation, Random, RetryingMeta, SegmentCheckpoint, SegmentId } from '@robustmq/core';
 import { CHECKPOINT_PREFIX, checkpointCodec, SEGMENT_PREFIX, type SegmentRow, segmentCodec } from './rows.ts';
 
 const PAGE = 1000;
@@ -70,22 +71,13 @@ export class SegmentRows {
       limit,
       ...(after !== undefined && { after: SEGMENT_PREFIX + after }),
     });
-    const segments = entries.map(({ key, value, revision }) => ({
-      id: key.slice(SEGMENT_PREFIX.length),
-      row: segmentCodec.decode(value, key),
-      revision,
-    }));
-    return { segments, more };
+    return { segments: entries.map(segmentOf), more };
   }
 
   /** All segments, a page at a time. */
   async *pages(): AsyncGenerator<readonly KnownSegment[]> {
-    for (let after: SegmentId | undefined, more = true; more; ) {
-      const page = await this.page({ prefix: '', after, limit: PAGE });
-      yield page.segments;
-      after = page.segments.at(-1)?.id;
-      more = page.more && after !== undefined;
-    }
+    for await (const page of pagesOf(this.#meta, { prefix: SEGMENT_PREFIX, limit: PAGE }))
+      yield page.entries.map(segmentOf);
   }
 
   /** @returns the commit's revision, or `undefined` if a guard failed */
@@ -93,4 +85,8 @@ export class SegmentRows {
     const result = await this.#meta.commit({ ...mutation, id: this.#random.uuid() });
     return result.ok ? result.revision : undefined;
   }
+}
+
+function segmentOf({ key, value, revision }: MetaEntry): KnownSegment {
+  return { id: key.slice(SEGMENT_PREFIX.length), row: segmentCodec.decode(value, key), revision };
 }

@@ -1,3 +1,4 @@
+import { scopedMeta } from '@robustmq/core/internal';
 import { DelayedMessages, Queues, Schemas } from '@robustmq/broker-common';
 import {
   type Broker,
@@ -41,7 +42,6 @@ import { addNodeMetrics } from '../metrics/node-metrics.ts';
 import { PrometheusMetrics } from '../metrics/prometheus.ts';
 import { NodeSnapshots } from '../snapshot/node-snapshots.ts';
 import { VERSION } from '../version.ts';
-import { brokerMeta } from './broker-meta.ts';
 import { inOpeningOrder } from './broker-order.ts';
 import { clusterIdOf, clusterSecretOf } from './cluster-id.ts';
 import { bridgeIssues } from './config-issues.ts';
@@ -333,7 +333,7 @@ export async function startNode(
     for (const broker of inOpeningOrder(config.brokers)) {
       const ctx = {
         ...common,
-        meta: brokerMeta(meta, broker.name),
+        meta: scopedMeta(meta, `brokers/${broker.name}/`),
         storage,
         node,
         ...(links !== undefined && { nodes: links.nodes }),
