@@ -1,3 +1,5 @@
+import { Condition } from './async/condition.ts';
+
 /**
  * A share of the node's memory budget, for bytes that many owners hold temporarily. Code that accepts external input
  * reserves the bytes here first, and stops reading its socket while the share is exhausted.
@@ -7,7 +9,7 @@ export class MemoryShare {
   readonly limit: number;
   #used = 0;
   #peak = 0;
-  #waiting: (() => void)[] = [];
+  readonly #released = new Condition();
 
   constructor(name: string, limit: number) {
     this.name = name;
@@ -23,7 +25,7 @@ export class MemoryShare {
   }
 
   get waiting(): number {
-    return this.#waiting.length;
+    return this.#released.waiting;
   }
 
   /** Reserves the bytes if they fit, or if nothing else is held, so that a single large request can always proceed. */
@@ -37,15 +39,12 @@ export class MemoryShare {
   /** Resolves when `bytes` fit, or when any bytes are released. Call {@link tryTake} again then. */
   room(bytes = 1): Promise<void> {
     if (this.#used === 0 || this.#used + bytes <= this.limit) return Promise.resolve();
-    return new Promise((resolve) => this.#waiting.push(resolve));
+    return this.#released.wait();
   }
 
   give(bytes: number): void {
     if (bytes > this.#used) throw new Error(`memory share ${this.name}: ${bytes} bytes given back, ${this.#used} held`);
     this.#used -= bytes;
-    if (this.#waiting.length === 0) return;
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const wake of waiting) wake();
+    this.#released.notifyAll();
   }
 }

@@ -7,6 +7,7 @@
  *        ^         |
  *        +---------+  not applied or outcome unknown: resent in order once nothing is in flight
  */
+import { Condition } from '../async/condition.ts';
 import type { AppendResult } from '../adapter.ts';
 import { sleep } from '../async/sleep.ts';
 import { checkBatch, writeCrc } from '../batch/check.ts';
@@ -95,7 +96,7 @@ export class ForwardedAppends {
   #pauseMs = FIRST_PAUSE_MS;
   #heldBytes = 0;
   #order = 0;
-  #capacityWaiters: (() => void)[] = [];
+  readonly #capacityFreed = new Condition();
 
   constructor(options: ForwardedAppendsOptions) {
     this.#options = options;
@@ -108,7 +109,7 @@ export class ForwardedAppends {
 
   ready(): Promise<void> | undefined {
     if (this.#heldBytes < WINDOW_BYTES) return undefined;
-    return new Promise((resolve) => this.#capacityWaiters.push(resolve));
+    return this.#capacityFreed.wait();
   }
 
   /** @throws as `Shard.append` */
@@ -306,10 +307,7 @@ export class ForwardedAppends {
 
   #release(entry: Entry): void {
     this.#heldBytes -= entry.bytes;
-    if (this.#heldBytes >= WINDOW_BYTES) return;
-    const waiting = this.#capacityWaiters;
-    this.#capacityWaiters = [];
-    for (const wake of waiting) wake();
+    if (this.#heldBytes < WINDOW_BYTES) this.#capacityFreed.notifyAll();
   }
 }
 

@@ -6,6 +6,7 @@
  *     ready, rolling -> recovering -> ready            writer-recovery.ts
  *     any -> stopped
  */
+import { Condition } from '../async/condition.ts';
 import type { ChainRows } from './chain-rows.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import type { ShardLog } from './log.ts';
@@ -22,7 +23,7 @@ export interface LogParts {
 
 export class LogState {
   #phase: Phase = 'new';
-  #waiters: (() => void)[] = [];
+  readonly #changed = new Condition();
 
   get phase(): Phase {
     return this.#phase;
@@ -38,10 +39,10 @@ export class LogState {
 
   /** Resolves when a phase has ended or an append has settled. */
   changed(): Promise<void> {
-    return new Promise((resolve) => this.#waiters.push(resolve));
+    return this.#changed.wait();
   }
 
   notifyChange(): void {
-    if (this.#waiters.length > 0) for (const wake of this.#waiters.splice(0)) wake();
+    this.#changed.notifyAll();
   }
 }

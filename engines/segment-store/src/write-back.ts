@@ -1,3 +1,4 @@
+import { Condition } from '@robustmq/core/internal';
 import { type FileHandle, StorageError } from '@robustmq/core';
 import type { FileCache } from './file-cache.ts';
 import type { OpenSegment } from './segment/open-segment.ts';
@@ -30,7 +31,7 @@ export class WriteBack {
   readonly #queue = new Set<OpenSegment>();
   /** Segments with data in memory. */
   readonly #unwritten = new Set<OpenSegment>();
-  #waiting: (() => void)[] = [];
+  readonly #capacityFreed = new Condition();
   readonly #scratches: Buffer[] = [];
   #active = 0;
   #stopped = false;
@@ -52,7 +53,7 @@ export class WriteBack {
 
   /** Returns `undefined` if there is capacity, otherwise a promise that resolves when there is. */
   room(): Promise<void> | undefined {
-    return this.full ? new Promise((resolve) => this.#waiting.push(resolve)) : undefined;
+    return this.full ? this.#capacityFreed.wait() : undefined;
   }
 
   /** Called when bytes were committed to the segment. */
@@ -195,10 +196,7 @@ export class WriteBack {
   }
 
   #wake(): void {
-    if (this.#waiting.length === 0 || this.full) return;
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const wake of waiting) wake();
+    if (!this.full) this.#capacityFreed.notifyAll();
   }
 }
 

@@ -1,3 +1,4 @@
+import { Condition } from '@robustmq/core/internal';
 import type { StorageError } from '@robustmq/core';
 import { WINDOW_BYTES } from '../limits.ts';
 
@@ -30,7 +31,7 @@ export class AppendWindow {
   /** Acknowledged appends that immediately precede the waiting ones. */
   #retained: Append[] = [];
   #retainedBytes = 0;
-  #wakers: (() => void)[] = [];
+  readonly #settled = new Condition();
 
   hasCapacity(bytes: number): boolean {
     return this.#bytes === 0 || this.#bytes + bytes <= WINDOW_BYTES;
@@ -60,7 +61,7 @@ export class AppendWindow {
     }
     if (count > 0) {
       this.#waiting.splice(0, count);
-      this.#wake();
+      this.#settled.notifyAll();
     }
     return settled;
   }
@@ -71,7 +72,7 @@ export class AppendWindow {
     this.#bytes = 0;
     this.#release(Number.POSITIVE_INFINITY);
     for (const { reject } of failed) reject(error);
-    this.#wake();
+    this.#settled.notifyAll();
   }
 
   /** Whole appends starting at `offset`; `undefined` if no append in the window starts there. */
@@ -90,8 +91,8 @@ export class AppendWindow {
   }
 
   /** Resolves once `isDone` returns true. It is checked whenever an append settles. */
-  async until(isDone: () => boolean): Promise<void> {
-    while (!isDone()) await new Promise<void>((resolve) => void this.#wakers.push(resolve));
+  until(isDone: () => boolean): Promise<void> {
+    return this.#settled.until(isDone);
   }
 
   #retain({ batches, base, next, bytes }: Append): void {
@@ -107,12 +108,5 @@ export class AppendWindow {
       this.#retained.shift();
       this.#retainedBytes -= first.bytes;
     }
-  }
-
-  #wake(): void {
-    if (this.#wakers.length === 0) return;
-    const wakers = this.#wakers;
-    this.#wakers = [];
-    for (const wake of wakers) wake();
   }
 }

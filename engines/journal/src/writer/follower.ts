@@ -1,3 +1,4 @@
+import { Condition } from '@robustmq/core/internal';
 import { type Clock, isStorageError, StorageError, sleep } from '@robustmq/core';
 import { REPLICA_TIMEOUT_MS } from '../limits.ts';
 import { nextOf } from '../replica/batches.ts';
@@ -45,7 +46,7 @@ export class Follower {
   readonly #leader: Leader;
   #isRunning = false;
   #isStopped = false;
-  #wakers: (() => void)[] = [];
+  readonly #changed = new Condition();
 
   constructor(disk: Disk, port: ReplicaPort, target: Target, leader: Leader) {
     this.disk = disk;
@@ -65,12 +66,12 @@ export class Follower {
 
   stop(): void {
     this.#isStopped = true;
-    this.#wakeWaiters();
+    this.#changed.notifyAll();
   }
 
   /** Resolves when the replica has everything below `end`, or the follower has stopped. */
-  async reached(end: number): Promise<void> {
-    while (this.end < end && !this.#isStopped) await new Promise<void>((resolve) => void this.#wakers.push(resolve));
+  reached(end: number): Promise<void> {
+    return this.#changed.until(() => this.end >= end || this.#isStopped);
   }
 
   /** Asks the replica for its current end offset. @throws the error that the request fails with */
@@ -124,14 +125,7 @@ export class Follower {
         where: `copy ${this.#target.copy} on node ${this.disk.node}`,
       });
     this.end = Math.min(end, this.#leader.end);
-    this.#wakeWaiters();
-  }
-
-  #wakeWaiters(): void {
-    if (this.#wakers.length === 0) return;
-    const wakers = this.#wakers;
-    this.#wakers = [];
-    for (const wake of wakers) wake();
+    this.#changed.notifyAll();
   }
 }
 

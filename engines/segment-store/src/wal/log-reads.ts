@@ -1,3 +1,4 @@
+import { Condition } from '@robustmq/core/internal';
 import { type FileHandle, type FileSystem, StorageError } from '@robustmq/core';
 import { isMissing } from '../durable-file.ts';
 
@@ -60,7 +61,7 @@ export class LogFile {
   #holders = 1;
   #reading = 0;
   #ended = false;
-  #idle: (() => void)[] = [];
+  readonly #idle = new Condition();
 
   constructor(path: string, handle: FileHandle, onUnused: () => void) {
     this.path = path;
@@ -97,13 +98,13 @@ export class LogFile {
   async end(): Promise<void> {
     this.#holders = 0;
     this.#closeIfUnused();
-    if (!this.#ended) await new Promise<void>((resolve) => this.#idle.push(resolve));
+    if (!this.#ended) await this.#idle.wait();
   }
 
   #closeIfUnused(): void {
     if (this.#holders > 0 || this.#reading > 0 || this.#ended) return;
     this.#ended = true;
     this.#onUnused();
-    for (const resolve of this.#idle) resolve();
+    this.#idle.notifyAll();
   }
 }

@@ -1,3 +1,4 @@
+import { Condition } from '@robustmq/core/internal';
 import { crc32c } from '@node-rs/crc32';
 import type { Clock, StorageError, Timer } from '@robustmq/core';
 import { crc32cSmall } from '@robustmq/core/crc32c';
@@ -69,7 +70,7 @@ export class Wal {
   #markTimer: Timer | undefined;
   /** The end of the last entry that was not a mark. */
   #dataEnd = 0;
-  #idle: (() => void)[] = [];
+  readonly #idle = new Condition();
   #closed = false;
   #dead: StorageError | undefined;
   /** The worker is waiting for disk space. */
@@ -188,7 +189,7 @@ export class Wal {
 
   #settled(): Promise<void> {
     if (this.#head === this.#pending.length) return Promise.resolve();
-    return new Promise((resolve) => this.#idle.push(resolve));
+    return this.#idle.wait();
   }
 
   /** Resolves when all entries currently in flight have succeeded or failed. */
@@ -348,9 +349,7 @@ export class Wal {
     if (this.#head === this.#pending.length) {
       this.#pending = [];
       this.#head = 0;
-      const idle = this.#idle;
-      this.#idle = [];
-      for (const wake of idle) wake();
+      this.#idle.notifyAll();
     } else if (this.#head > 4096 && this.#head * 2 > this.#pending.length) {
       this.#pending = this.#pending.slice(this.#head);
       this.#head = 0;
