@@ -5,6 +5,7 @@
  * A failed write, such as on a full disk, stops commits but not reads. Once the disk accepts writes again, the database
  * is reopened and reloaded, which shows whether the commits with an unknown outcome were applied.
  */
+import { Backoff } from '@robustmq/core/internal';
 import {
   applyMeta,
   type Clock,
@@ -263,15 +264,15 @@ class LevelMetaStore implements LevelMeta {
     this.#reopening = this.#reopen();
     if (await this.#reopening) return;
     for (const { reject } of group.waiting) reject(this.#failure);
-    this.#retryIn(FIRST_RETRY_MS);
+    this.#scheduleReopen(new Backoff(FIRST_RETRY_MS, MAX_RETRY_MS));
   }
 
-  #retryIn(delayMs: number): void {
+  #scheduleReopen(backoff: Backoff): void {
     if (this.#closed || this.#isCorrupt) return;
-    this.#retry = this.#clock.timer(delayMs, () => {
+    this.#retry = this.#clock.timer(backoff.next(), () => {
       this.#reopening = this.#reopen();
       void this.#reopening.then((done) => {
-        if (!done) this.#retryIn(Math.min(2 * delayMs, MAX_RETRY_MS));
+        if (!done) this.#scheduleReopen(backoff);
       });
     });
   }

@@ -1,3 +1,4 @@
+import { Backoff } from '@robustmq/core/internal';
 import type { Socket } from 'node:net';
 import { connect as connectPlain } from 'node:net';
 import { connect as connectTls, type SecureContextOptions } from 'node:tls';
@@ -71,13 +72,14 @@ export class Link {
   #isPausing = false;
   readonly #launched = new Map<number, Pending>();
   #correlation = 0;
-  #backoffMs = INITIAL_BACKOFF_MS;
+  readonly #backoff: Backoff;
   #backoffUntil = Number.NEGATIVE_INFINITY;
   #lastError: Error | undefined;
   #isClosed = false;
 
   constructor(options: LinkOptions) {
     this.#options = options;
+    this.#backoff = new Backoff(INITIAL_BACKOFF_MS, options.maxRedialMs ?? MAX_BACKOFF_MS);
   }
 
   /** @throws the same errors as `Nodes.call` */
@@ -288,7 +290,7 @@ export class Link {
     }
     this.#creditBytes = hello.credit ?? MAX_MESSAGE_BYTES;
     this.#credit = new Credit(this.#creditBytes);
-    this.#backoffMs = INITIAL_BACKOFF_MS;
+    this.#backoff.reset();
     if (this.#lastError !== undefined) logger.info({ node: to }, 'another node is reached again');
     this.#lastError = undefined;
     this.#launch();
@@ -311,8 +313,7 @@ export class Link {
     this.#connection = undefined;
     this.#credit?.end(new StorageError('NODE_DOWN', why.message));
     this.#credit = undefined;
-    this.#backoffUntil = clock.monotonic() + this.#backoffMs * (0.5 + random.next() / 2);
-    this.#backoffMs = Math.min(2 * this.#backoffMs, this.#options.maxRedialMs ?? MAX_BACKOFF_MS);
+    this.#backoffUntil = clock.monotonic() + this.#backoff.next() * (0.5 + random.next() / 2);
     if (this.#lastError === undefined && !this.#isClosed)
       logger.warn({ node: to, why: why.message }, 'another node cannot be reached');
     this.#lastError = why;

@@ -7,6 +7,7 @@
  *        ^         |
  *        +---------+  not applied or outcome unknown: resent in order once nothing is in flight
  */
+import { Backoff } from '../async/backoff.ts';
 import { Condition } from '../async/condition.ts';
 import type { AppendResult } from '../adapter.ts';
 import { sleep } from '../async/sleep.ts';
@@ -93,7 +94,7 @@ export class ForwardedAppends {
    * two appends but accept the second.
    */
   #window = 1;
-  #pauseMs = FIRST_PAUSE_MS;
+  readonly #backoff = new Backoff(FIRST_PAUSE_MS, MAX_PAUSE_MS);
   #heldBytes = 0;
   #order = 0;
   readonly #capacityFreed = new Condition();
@@ -186,7 +187,7 @@ export class ForwardedAppends {
     append(batches).then(
       (result) => {
         this.#window = REMEMBERED_BATCHES;
-        this.#pauseMs = FIRST_PAUSE_MS;
+        this.#backoff.reset();
         this.#removeFromFlight(entry);
         this.#release(entry);
         // our own retry is not a duplicate from the caller's point of view
@@ -240,8 +241,7 @@ export class ForwardedAppends {
     if (again.length > 0) {
       // the backoff is skipped or cut short when the owner changes
       const { moved } = failed.find((one) => one.moved.aborted) ?? failed[0] ?? { moved: signal };
-      await sleep({ clock, signal: moved }, this.#pauseMs);
-      this.#pauseMs = Math.min(2 * this.#pauseMs, MAX_PAUSE_MS);
+      await sleep({ clock, signal: moved }, this.#backoff.next());
     }
     this.#isBusy = false;
     if (signal.aborted) this.#close();

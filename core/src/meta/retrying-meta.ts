@@ -1,3 +1,4 @@
+import { Backoff } from '../async/backoff.ts';
 import { rowsOf } from './rows-of.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import type { Clock } from '../world.ts';
@@ -58,14 +59,15 @@ export class RetryingMeta {
 
   /** Retries any other idempotent call that depends on Meta. */
   async retry<T>(call: () => Promise<T>): Promise<T> {
-    for (let delay = FIRST_RETRY_MS; ; delay = Math.min(2 * delay, MAX_RETRY_MS)) {
+    const backoff = new Backoff(FIRST_RETRY_MS, MAX_RETRY_MS);
+    for (;;) {
       if (this.#closed) throw closed();
       try {
         return await call();
       } catch (error) {
         if (this.#closed) throw closed(error);
         if (isStorageError(error) && !error.retryable) throw error;
-        await this.#pause(delay);
+        await this.#pause(backoff.next());
       }
     }
   }

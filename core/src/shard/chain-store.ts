@@ -1,3 +1,4 @@
+import { Backoff } from '../async/backoff.ts';
 import { sleep } from '../async/sleep.ts';
 import { notOwner } from '../cluster/errors.ts';
 import { OWNERS, ownerCodec, shardName } from '../cluster/rows.ts';
@@ -208,7 +209,8 @@ export class ChainStore {
   }
 
   async #withRetries<Result>(call: () => Promise<Result>): Promise<Result> {
-    for (let delay = FIRST_RETRY_MS, wasSent = false; ; delay = Math.min(delay * 2, MAX_RETRY_MS), wasSent = true) {
+    const backoff = new Backoff(FIRST_RETRY_MS, MAX_RETRY_MS);
+    for (let wasSent = false; ; wasSent = true) {
       if (this.#stopped)
         throw new StorageError('CLOSED', 'the node is stopping', {
           where: headKey(this.#topicId, this.#shard),
@@ -222,7 +224,7 @@ export class ChainStore {
         if (!(error instanceof StorageError) || error.code !== 'META_UNAVAILABLE') throw error;
         this.#failingSince ??= this.#clock.monotonic();
         this.#failure = error;
-        await sleep({ clock: this.#clock }, delay);
+        await sleep({ clock: this.#clock }, backoff.next());
       }
     }
   }

@@ -1,3 +1,4 @@
+import { Backoff } from '../async/backoff.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import type { SegmentRow } from './chain.ts';
 import type { ChainRows } from './chain-rows.ts';
@@ -24,7 +25,7 @@ export class Opener {
   #acceptLoss = false;
   /** Monotonic ms before which opening the shard is not tried again. */
   #retryAt = 0;
-  #retryDelay = FIRST_RETRY_MS;
+  readonly #backoff = new Backoff(FIRST_RETRY_MS, MAX_OPEN_RETRY_MS);
 
   constructor({ log, state, chain, dispatcher }: LogParts) {
     this.#log = log;
@@ -152,7 +153,7 @@ export class Opener {
       // keep the reason for the stop: it is what gets the shard a new log when it returns to this node
       if (this.#state.is('stopped')) throw this.#log.unavailable;
       this.#log.unavailable = undefined;
-      this.#retryDelay = FIRST_RETRY_MS;
+      this.#backoff.reset();
       this.#state.enter('ready');
     } catch (error) {
       // a freshly loaded chain can be taken over by a retry, but one that was loaded earlier is now stale
@@ -167,8 +168,7 @@ export class Opener {
   #openLater(error: unknown): void {
     this.#state.enter('idle');
     this.#log.unavailable = asStorageError(error, this.#log.where);
-    this.#retryAt = this.#log.environment.clock.monotonic() + this.#retryDelay;
-    this.#retryDelay = Math.min(2 * this.#retryDelay, MAX_OPEN_RETRY_MS);
+    this.#retryAt = this.#log.environment.clock.monotonic() + this.#backoff.next();
     this.#log.environment.logger.error({ shard: this.#log.where, err: error }, 'the shard cannot be opened');
   }
 }

@@ -1,3 +1,4 @@
+import { Backoff } from '../async/backoff.ts';
 import { sleep } from '../async/sleep.ts';
 import { StorageError } from '../errors.ts';
 import type { Dispatcher } from './dispatcher.ts';
@@ -57,7 +58,8 @@ export class WriterRecovery {
   }
 
   async #recoverUntilDone(open: OpenSegment): Promise<void> {
-    for (let delay = FIRST_RETRY_MS; this.#state.is('recovering'); delay = Math.min(delay * 2, MAX_RETRY_MS)) {
+    const backoff = new Backoff(FIRST_RETRY_MS, MAX_RETRY_MS);
+    while (this.#state.is('recovering')) {
       try {
         await open.recorded;
         const epoch = this.#log.store.head.epoch + 1;
@@ -80,7 +82,7 @@ export class WriterRecovery {
           return;
         }
         this.#dispatcher.timeOutOld(failure);
-        await sleep(this.#log.environment, delay);
+        await sleep(this.#log.environment, backoff.next());
       }
     }
   }

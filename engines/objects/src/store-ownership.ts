@@ -1,3 +1,4 @@
+import { Backoff } from '@robustmq/core/internal';
 import { createHash } from 'node:crypto';
 import { type Clock, isStorageError, type Random, type RetryingMeta, StorageError, type Timer } from '@robustmq/core';
 import type { ObjectBackend } from './backend.ts';
@@ -177,8 +178,9 @@ export class StoreOwnership {
   }
 
   async #keepTrying(): Promise<void> {
-    for (let delay = FIRST_RETRY_MS; ; delay = Math.min(2 * delay, MAX_RETRY_MS)) {
-      await this.#pause(delay);
+    const backoff = new Backoff(FIRST_RETRY_MS, MAX_RETRY_MS);
+    for (;;) {
+      await this.#pause(backoff.next());
       if (this.#closed) throw new StorageError('CLOSED', 'The engine is closed');
       try {
         await this.#check();

@@ -1,4 +1,4 @@
-import { Condition } from '@robustmq/core/internal';
+import { Backoff, Condition } from '@robustmq/core/internal';
 import { type Clock, isStorageError, StorageError, sleep } from '@robustmq/core';
 import { REPLICA_TIMEOUT_MS } from '../limits.ts';
 import { nextOf } from '../replica/batches.ts';
@@ -85,7 +85,8 @@ export class Follower {
     const leader = this.#leader;
     // send all appends of this tick together
     await null;
-    for (let delay = FIRST_RETRY_MS; !this.#isStopped && this.end < leader.end; ) {
+    const backoff = new Backoff(FIRST_RETRY_MS, MAX_RETRY_MS);
+    while (!this.#isStopped && this.end < leader.end) {
       const since = this.behindSince ?? leader.clock.monotonic();
       this.behindSince = since;
       try {
@@ -93,7 +94,7 @@ export class Follower {
         const batches = leader.waiting(this.end) ?? (await leader.acknowledged(this.end));
         this.#updateEnd((await this.#send(batches)).end);
         this.behindSince = undefined;
-        delay = FIRST_RETRY_MS;
+        backoff.reset();
         leader.advanced();
       } catch (error) {
         if (this.#isStopped) break;
@@ -104,8 +105,7 @@ export class Follower {
         }
         this.isDown = isStorageError(error, 'NODE_DOWN');
         if (leader.clock.monotonic() - since >= REPLICA_TIMEOUT_MS || leader.isLongDown(this)) leader.silent(this);
-        await sleep(leader, delay);
-        delay = Math.min(2 * delay, MAX_RETRY_MS);
+        await sleep(leader, backoff.next());
       }
     }
     this.#isRunning = false;

@@ -4,7 +4,7 @@
  * stays at the end of the old file as garbage.
  */
 import { type Clock, isStorageError, type Random, StorageError } from '@robustmq/core';
-import { Backoff, DENIED_TIMEOUT_MS } from '../store/backoff.ts';
+import { RequestBackoff, DENIED_TIMEOUT_MS } from '../store/backoff.ts';
 import type { RetryingOptions, RetryingStore } from '../store/retrying-store.ts';
 
 export interface GrowingFileOptions {
@@ -102,7 +102,7 @@ export class GrowingFile {
 
   async #retry(attempt: () => Promise<Appended>, mayRetry: () => boolean): Promise<Appended> {
     const { clock, random, patienceMs: timeoutMs } = this.#options;
-    const backoff = new Backoff(clock, random, timeoutMs);
+    const backoff = new RequestBackoff(clock, random, timeoutMs);
     for (;;) {
       try {
         return await attempt();

@@ -1,3 +1,4 @@
+import { Backoff } from '@robustmq/core/internal';
 import { type Clock, type Random, sleep } from '@robustmq/core';
 
 const FIRST_MS = 50;
@@ -9,12 +10,12 @@ export const DENIED_TIMEOUT_MS: number = 5000;
  * Exponential backoff between the attempts of one request, with jitter so that requests that failed together do not
  * retry together.
  */
-export class Backoff {
+export class RequestBackoff {
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #timeoutMs: number;
   readonly #since: number;
-  #next = FIRST_MS;
+  readonly #backoff = new Backoff(FIRST_MS, MAX_MS);
 
   constructor(clock: Clock, random: Random, timeoutMs: number) {
     this.#clock = clock;
@@ -30,8 +31,7 @@ export class Backoff {
   /** @returns false, without further waiting, if the timeout has passed or `signal` aborts */
   async wait(signal: AbortSignal): Promise<boolean> {
     if (this.elapsedMs >= this.#timeoutMs) return false;
-    const delay = Math.max(1, this.#next * this.#random.next());
-    this.#next = Math.min(2 * this.#next, MAX_MS);
+    const delay = Math.max(1, this.#backoff.next() * this.#random.next());
     await sleep({ clock: this.#clock, signal }, delay);
     return !signal.aborted;
   }

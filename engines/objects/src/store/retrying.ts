@@ -3,7 +3,7 @@ import { isStorageError, StorageError } from '@robustmq/core';
 import type { Hints } from '../backend.ts';
 import type { ObjectSettings } from '../settings.ts';
 import { asStorageError, isTransient, storeErrorKindOf } from './advice.ts';
-import { Backoff, DENIED_TIMEOUT_MS } from './backoff.ts';
+import { RequestBackoff, DENIED_TIMEOUT_MS } from './backoff.ts';
 import type { RequestBudget, RequestKind } from './budget.ts';
 import type { Meter, requestName } from './meter.ts';
 import {
@@ -277,7 +277,7 @@ class Retrying implements RetryingStore {
     const signal =
       options.signal === undefined ? this.#closing.signal : AbortSignal.any([this.#closing.signal, options.signal]);
     const patienceMs = options.patienceMs ?? settings.patienceMs;
-    const beginBackoff = (): Backoff => new Backoff(clock, random, patienceMs);
+    const beginBackoff = (): RequestBackoff => new RequestBackoff(clock, random, patienceMs);
     let backoff = options.isSlow === true ? undefined : beginBackoff();
     const access = ACCESS[request];
     let damaged = 0;

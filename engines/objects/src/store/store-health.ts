@@ -1,3 +1,4 @@
+import { Backoff } from '@robustmq/core/internal';
 import { type Clock, describeError, type EngineHealth, type StorageError, type Timer } from '@robustmq/core';
 import type { StoreTrouble } from './port.ts';
 
@@ -45,7 +46,7 @@ export class StoreHealth {
   #reported: string | undefined;
   #timer: Timer | undefined;
   #checking = false;
-  #nextMs = FIRST_CHECK_MS;
+  readonly #backoff = new Backoff(FIRST_CHECK_MS, MAX_CHECK_MS);
   #closed = false;
 
   constructor(options: StoreHealthOptions) {
@@ -58,7 +59,7 @@ export class StoreHealth {
     // other kinds of access may have recovered too, and may not be used for a long time, so check them soon
     this.#timer?.cancel();
     this.#timer = undefined;
-    this.#nextMs = FIRST_CHECK_MS;
+    this.#backoff.reset();
     this.#scheduleCheck();
   }
 
@@ -85,15 +86,14 @@ export class StoreHealth {
     const summary = `${health.status} ${health.detail}`;
     if (summary === this.#reported) return;
     this.#reported = summary;
-    if (health.status === 'ok') this.#nextMs = FIRST_CHECK_MS;
+    if (health.status === 'ok') this.#backoff.reset();
     this.#options.report(health);
   }
 
   #scheduleCheck(): void {
     if (this.#timer !== undefined || this.#checking || this.#closed || this.#errors.size === 0) return;
-    this.#timer = this.#options.clock.timer(this.#nextMs, () => {
+    this.#timer = this.#options.clock.timer(this.#backoff.next(), () => {
       this.#timer = undefined;
-      this.#nextMs = Math.min(2 * this.#nextMs, MAX_CHECK_MS);
       void this.#check();
     });
   }
