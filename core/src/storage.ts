@@ -1,3 +1,4 @@
+import { settlesWithin } from './async/timeout.ts';
 import type {
   AlterTopicOptions,
   ClusterNode,
@@ -527,10 +528,7 @@ class NodeStorage implements Storage {
 
   /** Resolves when `settled` resolves or rejects, or after `ms`. */
   async #waitAtMost(ms: number, settled: Promise<unknown> | undefined): Promise<void> {
-    const waiting = new AbortController();
-    const over = (): void => waiting.abort();
-    settled?.then(over, over);
-    if (settled !== undefined) await sleep({ clock: this.#environment.clock, signal: waiting.signal }, ms);
+    if (settled !== undefined) await settlesWithin(this.#environment.clock, ms, settled).catch(() => {});
   }
 
   // ---- background

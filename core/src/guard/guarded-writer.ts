@@ -1,3 +1,4 @@
+import { settlesWithin } from '../async/timeout.ts';
 import type { SegmentCheckpoint, SegmentOffsets, SegmentRead, SegmentState, SegmentWriter } from '../engine.ts';
 import { type StorageCode, StorageError } from '../errors.ts';
 import { checkAppendedBatch, checkOffset, checkState, invalid } from './arguments.ts';
@@ -411,14 +412,7 @@ export class GuardedWriter implements SegmentWriter {
   }
 
   async #withinGrace(promise: Promise<unknown>): Promise<void> {
-    await new Promise<void>((resolve) => {
-      const timer = this.#context.clock.timer(FAIL_GRACE_MS, resolve);
-      const over = (): void => {
-        timer.cancel();
-        resolve();
-      };
-      promise.then(over, over);
-    });
+    await settlesWithin(this.#context.clock, FAIL_GRACE_MS, promise).catch(ignore);
   }
 
   #serialize<T>(run: () => Promise<T>): Promise<T> {

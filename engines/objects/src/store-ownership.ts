@@ -1,6 +1,6 @@
-import { Backoff } from '@robustmq/core/internal';
+import { Backoff, settlesWithin } from '@robustmq/core/internal';
 import { createHash } from 'node:crypto';
-import { type Clock, isStorageError, type Random, type RetryingMeta, StorageError, type Timer } from '@robustmq/core';
+import { type Clock, isStorageError, type Random, type RetryingMeta, StorageError } from '@robustmq/core';
 import type { ObjectBackend } from './backend.ts';
 import { MARKER_OBJECT, type ObjectNames } from './keys.ts';
 import { MEDIUM_KEY, type MediumRow, mediumCodec } from './meta/rows.ts';
@@ -114,16 +114,8 @@ export class StoreOwnership {
   async confirmed(): Promise<void> {
     if (this.#failure === undefined) return await this.#confirmed;
     const { clock } = this.#options;
-    const { since } = this.#failure;
-    let timer: Timer | undefined;
-    const late = new Promise<never>((_, reject) => {
-      timer = clock.timer(Math.max(0, since + WAIT_MS - clock.monotonic()), () => reject(this.#unavailableError()));
-    });
-    try {
-      await Promise.race([this.#confirmed, late]);
-    } finally {
-      timer?.cancel();
-    }
+    const leftMs = Math.max(0, this.#failure.since + WAIT_MS - clock.monotonic());
+    if (!(await settlesWithin(clock, leftMs, this.#confirmed))) throw this.#unavailableError();
   }
 
   /** Call this before a write. It makes no request to the store. @throws INSTANCE_CHANGED */

@@ -1,3 +1,4 @@
+import { settlesWithin } from '@robustmq/core/internal';
 import { topicReadAs } from '@robustmq/broker-common';
 import {
   type Clock,
@@ -78,18 +79,9 @@ export class LagReader {
         await shard.offsets().catch(() => {}); // its end stays unknown, and /readyz says why
       }
     };
-    await new Promise<void>((resolve) => {
-      const timer = this.#clock.timer(withinMs, () => {
-        left = 0;
-        resolve();
-      });
-      const end = (): void => {
-        timer.cancel();
-        resolve();
-      };
-      // a topic may be deleted meanwhile
-      opening().then(end, end);
-    });
+    // a topic may be deleted meanwhile
+    const ended = opening().catch(() => {});
+    if (!(await settlesWithin(this.#clock, withinMs, ended))) left = 0;
   }
 
   #lag({ topic: name, shard: index, offset }: GroupPosition, others: readonly Ends[]): Lag {

@@ -2,6 +2,7 @@
  * `process.exit` joins worker threads and libuv's thread pool, so it never returns while one of them is blocked on a
  * disk.
  */
+import { settlesWithin } from '@robustmq/core/internal';
 import { type Logger, sleep, systemClock } from '@robustmq/core';
 
 const FILE_OPERATIONS_TIMEOUT_MS = 1000;
@@ -11,10 +12,7 @@ const FLUSH_TIMEOUT_MS = 200;
 
 /** Ends this process with SIGKILL. It returns only in process 1 of a container, which cannot kill itself. */
 export async function killProcess(): Promise<void> {
-  await Promise.race([
-    new Promise((resolve) => process.stderr.write('', resolve)),
-    sleep({ clock: systemClock }, FLUSH_TIMEOUT_MS),
-  ]);
+  await settlesWithin(systemClock, FLUSH_TIMEOUT_MS, new Promise((resolve) => process.stderr.write('', resolve)));
   process.kill(process.pid, 'SIGKILL');
 }
 

@@ -1,4 +1,5 @@
 /** Stops the parts of a node in the reverse of their start order, within a deadline. */
+import { settlesWithin } from '@robustmq/core/internal';
 import { type Clock, type Logger, RobustError, type Timer } from '@robustmq/core';
 
 /**
@@ -95,21 +96,12 @@ export class Shutdown {
   }
 
   /** Waits for `drained`, but no longer than `node.drainTimeoutMs`. Never rejects. */
-  drain(drained: Promise<unknown>, onTimeout: () => void = () => {}): Promise<void> {
+  async drain(drained: Promise<unknown>, onTimeout: () => void = () => {}): Promise<void> {
     const { clock, logger, drainTimeoutMs } = this.#options;
-    return new Promise((resolve) => {
-      const timer = clock.timer(drainTimeoutMs, () => {
-        logger.warn({}, `draining took longer than ${drainTimeoutMs} ms; continuing the shutdown`);
-        onTimeout();
-        resolve();
-      });
-      drained
-        .catch((error: unknown) => logger.error({ err: error }, 'draining failed'))
-        .finally(() => {
-          timer.cancel();
-          resolve();
-        });
-    });
+    const ended = drained.catch((error: unknown) => logger.error({ err: error }, 'draining failed'));
+    if (await settlesWithin(clock, drainTimeoutMs, ended)) return;
+    logger.warn({}, `draining took longer than ${drainTimeoutMs} ms; continuing the shutdown`);
+    onTimeout();
   }
 
   /** A part that fails to close does not keep the others open. */
