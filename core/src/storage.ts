@@ -1,4 +1,3 @@
-import { settlesWithin } from './async/timeout.ts';
 import type {
   AlterTopicOptions,
   ClusterNode,
@@ -20,6 +19,7 @@ import { Manifests } from './archive/manifests.ts';
 import { type ArchiveStatus, archiveStatusOf } from './archive/status.ts';
 import { Pace } from './async/pace.ts';
 import { sleep } from './async/sleep.ts';
+import { settlesWithin } from './async/timeout.ts';
 import { Background } from './background.ts';
 import type { Listener } from './broker.ts';
 import { Cluster } from './cluster/cluster.ts';

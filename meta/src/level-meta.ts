@@ -5,7 +5,7 @@
  * A failed write, such as on a full disk, stops commits but not reads. Once the disk accepts writes again, the database
  * is reopened and reloaded, which shows whether the commits with an unknown outcome were applied.
  */
-import { Backoff } from '@robustmq/core/internal';
+
 import {
   applyMeta,
   type Clock,
@@ -30,6 +30,7 @@ import {
   type Timer,
   WatchHub,
 } from '@robustmq/core';
+import { Backoff } from '@robustmq/core/internal';
 import { Level } from 'level';
 import { causeOf, isDamage, openError } from './level-errors.ts';
 import { type Database, LevelRows } from './level-rows.ts';

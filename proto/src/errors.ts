@@ -1,4 +1,3 @@
-import { errorMessage } from '@robustmq/core/internal';
 import {
   isStorageError,
   STORAGE_CODES,
@@ -6,14 +5,13 @@ import {
   StorageError,
   type StorageErrorDetails,
 } from '@robustmq/core';
+import { errorMessage } from '@robustmq/core/internal';
 
 /**
  * Serializes an error for another node. A non-storage error keeps only its message, since its type means nothing there.
  */
 export function encodeError(error: unknown): Uint8Array {
-  const known = isStorageError(error)
-    ? error
-    : new StorageError('IO_ERROR', errorMessage(error));
+  const known = isStorageError(error) ? error : new StorageError('IO_ERROR', errorMessage(error));
   const { code, message, hint, retryable, outcome, where, offsets, owner } = known;
   const suffix = where === undefined ? '' : ` (${where})`;
   const text = message.endsWith(suffix) ? message.slice(0, message.length - suffix.length) : message;

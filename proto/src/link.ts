@@ -1,8 +1,8 @@
-import { Backoff } from '@robustmq/core/internal';
 import type { Socket } from 'node:net';
 import { connect as connectPlain } from 'node:net';
 import { connect as connectTls, type SecureContextOptions } from 'node:tls';
 import { type Clock, Credit, type Logger, type Random, StorageError, type Timer } from '@robustmq/core';
+import { Backoff } from '@robustmq/core/internal';
 import type { Address } from './address.ts';
 import { Connection, MAX_MESSAGE_BYTES, type Message } from './connection.ts';
 import { decodeError } from './errors.ts';

@@ -3,10 +3,11 @@
  * archive, where the controller knows which segments the manifests reference. The commit that delegates the deletion
  * also removes their rows, so a shard never waits for another node.
  */
-import { pagesOf } from '../meta/rows-of.ts';
+
 import { deletionTime } from '../deletion-clock.ts';
 import { isStorageError } from '../errors.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
+import { pagesOf } from '../meta/rows-of.ts';
 import type { SegmentRow } from '../shard/chain.ts';
 import { diskOf, remoteDiskOf, type ShardEnvironment } from '../shard/environment.ts';
 import { emptyPrefixes, type IsEmpty } from '../topics/empty-prefixes.ts';

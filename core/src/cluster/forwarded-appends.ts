@@ -7,9 +7,10 @@
  *        ^         |
  *        +---------+  not applied or outcome unknown: resent in order once nothing is in flight
  */
+
+import type { AppendResult } from '../adapter.ts';
 import { Backoff } from '../async/backoff.ts';
 import { Condition } from '../async/condition.ts';
-import type { AppendResult } from '../adapter.ts';
 import { sleep } from '../async/sleep.ts';
 import { checkBatch, writeCrc } from '../batch/check.ts';
 import { patchProducer } from '../batch/header.ts';

@@ -1,5 +1,5 @@
-import { errorMessage } from '../error-message.ts';
 import { Ajv, type ErrorObject, type ValidateFunction } from 'ajv';
+import { errorMessage } from '../error-message.ts';
 import { RobustError } from '../errors.ts';
 import type { JsonSchema } from '../plugin/schema.ts';
 import { type Draft, dotted, isObject, type Json, type Path } from './draft.ts';

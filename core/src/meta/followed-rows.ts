@@ -1,9 +1,9 @@
-import { pagesOf } from './rows-of.ts';
 import { sleep } from '../async/sleep.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import type { Clock, Logger, Random } from '../world.ts';
 import type { Meta, MetaGuard } from './port.ts';
 import type { RowCodec } from './row.ts';
+import { pagesOf } from './rows-of.ts';
 
 /** Delay before a failed watch is restarted. */
 const RETRY_DELAY_MS = 1000;

@@ -1,8 +1,8 @@
 import { Backoff } from '../async/backoff.ts';
-import { rowsOf } from './rows-of.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import type { Clock } from '../world.ts';
 import type { Meta, MetaCommitResult, MetaEntry, MetaMutation } from './port.ts';
+import { rowsOf } from './rows-of.ts';
 
 /** Mutations per round trip. Meta limits the size of each mutation, and expects callers to split large sets. */
 const COMMIT_BATCH_SIZE = 200;

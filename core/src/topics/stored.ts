@@ -1,7 +1,8 @@
 /** Computes the bytes of each shard on each engine instance from the chains in Meta, without opening any shard. */
-import { pagesOf } from '../meta/rows-of.ts';
+
 import type { StoredOnInstance, Topic } from '../adapter.ts';
 import { Pace } from '../async/pace.ts';
+import { pagesOf } from '../meta/rows-of.ts';
 import { type SegmentRow, segmentCodec } from '../shard/chain.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import type { ShardLog } from '../shard/log.ts';

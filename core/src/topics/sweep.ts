@@ -1,11 +1,12 @@
 /** Background work for shards that are not open: those of deleted topics, and those unused since startup. */
-import { pagesOf } from '../meta/rows-of.ts';
+
 import type { TopicOverrides, TopicSettings } from '../adapter.ts';
 import { delegateDeletion, delegateTopicDeletion } from '../cluster/drops.ts';
 import { MOVES, OWNERS } from '../cluster/rows.ts';
 import { deletionTime } from '../deletion-clock.ts';
 import type { MetaEntry, MetaMutation } from '../meta/port.ts';
 import { type RowCodec, rowCodec } from '../meta/row.ts';
+import { pagesOf } from '../meta/rows-of.ts';
 import { isUnsealed, type SegmentRow, segmentCodec, segmentIdPrefix } from '../shard/chain.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import { mayMove } from '../shard/moves.ts';

@@ -1,9 +1,9 @@
-import { errorMessage } from '@robustmq/core/internal';
 import { existsSync, readFileSync } from 'node:fs';
 import { isAbsolute, resolve } from 'node:path';
 import tls, { createSecureContext } from 'node:tls';
 import { pathToFileURL } from 'node:url';
 import { type Clock, type Logger, StorageError } from '@robustmq/core';
+import { errorMessage } from '@robustmq/core/internal';
 import type { Hints, ObjectBackend } from '@robustmq/engine-objects';
 import { checkSettings, type HdfsSettings } from './settings.ts';
 import { HdfsStore } from './store.ts';

@@ -1,5 +1,5 @@
-import { pagesOf } from '@robustmq/core/internal';
 import type { MetaEntry, MetaMutation, Random, RetryingMeta, SegmentCheckpoint, SegmentId } from '@robustmq/core';
+import { pagesOf } from '@robustmq/core/internal';
 import { CHECKPOINT_PREFIX, checkpointCodec, SEGMENT_PREFIX, type SegmentRow, segmentCodec } from './rows.ts';
 
 const PAGE = 1000;

@@ -1,6 +1,6 @@
-import { Backoff, settlesWithin } from '@robustmq/core/internal';
 import { createHash } from 'node:crypto';
 import { type Clock, isStorageError, type Random, type RetryingMeta, StorageError } from '@robustmq/core';
+import { Backoff, settlesWithin } from '@robustmq/core/internal';
 import type { ObjectBackend } from './backend.ts';
 import { MARKER_OBJECT, type ObjectNames } from './keys.ts';
 import { MEDIUM_KEY, type MediumRow, mediumCodec } from './meta/rows.ts';

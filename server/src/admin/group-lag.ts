@@ -1,4 +1,3 @@
-import { settlesWithin } from '@robustmq/core/internal';
 import { topicReadAs } from '@robustmq/broker-common';
 import {
   type Clock,
@@ -9,6 +8,7 @@ import {
   type Storage,
   type Topic,
 } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 import type { NodeReports } from './node-reports.ts';
 import type { Ends } from './own-reports.ts';
 

@@ -1,7 +1,7 @@
-import { errorMessage } from '@robustmq/core/internal';
 import { open, readdir, readFile, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDiskFull, lockDirectory, nodeFileSystem, RobustError, StorageError } from '@robustmq/core';
+import { errorMessage } from '@robustmq/core/internal';
 import { makePrivate } from './private-files.ts';
 
 /** Version of the data directory layout. An older server refuses a newer layout. */

@@ -2,8 +2,9 @@
  * `process.exit` joins worker threads and libuv's thread pool, so it never returns while one of them is blocked on a
  * disk.
  */
-import { settlesWithin } from '@robustmq/core/internal';
+
 import { type Logger, sleep, systemClock } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 
 const FILE_OPERATIONS_TIMEOUT_MS = 1000;
 const POLL_MS = 10;

@@ -1,6 +1,7 @@
 /** Stops the parts of a node in the reverse of their start order, within a deadline. */
-import { settlesWithin } from '@robustmq/core/internal';
+
 import { type Clock, type Logger, RobustError, type Timer } from '@robustmq/core';
+import { settlesWithin } from '@robustmq/core/internal';
 
 /**
  * Brokers and storage drain one after the other. A short `node.drainTimeoutMs` does not shorten the time they have

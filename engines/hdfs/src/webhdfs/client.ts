@@ -5,10 +5,11 @@
  * files created since. If another NameNode does not answer, the one that reported "not found" must first prove that it
  * can write. Throws only StoreError.
  */
-import { errorMessage } from '@robustmq/core/internal';
+
 import { Agent as HttpAgent, type IncomingMessage, validateHeaderName, validateHeaderValue } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
 import type { Clock } from '@robustmq/core';
+import { errorMessage } from '@robustmq/core/internal';
 import { type CallOptions, StoreError, withDeadline } from '@robustmq/engine-objects';
 import { bodyOf, Exchange, type Tls } from './exchange.ts';
 import { ExcludedDataNodes } from './excluded.ts';

@@ -2,9 +2,10 @@
  * The delegation token sent with requests: either a fixed token, or the content of a file that another process keeps up
  * to date.
  */
-import { errorMessage } from '@robustmq/core/internal';
+
 import { readFile } from 'node:fs/promises';
 import type { Clock } from '@robustmq/core';
+import { errorMessage } from '@robustmq/core/internal';
 import { StoreError } from '@robustmq/engine-objects';
 
 /** How often the file is reread while requests are being made. */

@@ -1,5 +1,5 @@
-import { Condition } from '@robustmq/core/internal';
 import type { StorageError } from '@robustmq/core';
+import { Condition } from '@robustmq/core/internal';
 import { WINDOW_BYTES } from '../limits.ts';
 
 /** Maximum bytes sent to a replica per request. */

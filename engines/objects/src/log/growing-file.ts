@@ -4,7 +4,7 @@
  * stays at the end of the old file as garbage.
  */
 import { type Clock, isStorageError, type Random, StorageError } from '@robustmq/core';
-import { RequestBackoff, DENIED_TIMEOUT_MS } from '../store/backoff.ts';
+import { DENIED_TIMEOUT_MS, RequestBackoff } from '../store/backoff.ts';
 import type { RetryingOptions, RetryingStore } from '../store/retrying-store.ts';
 
 export interface GrowingFileOptions {

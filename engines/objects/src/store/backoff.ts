@@ -1,5 +1,5 @@
-import { Backoff } from '@robustmq/core/internal';
 import { type Clock, type Random, sleep } from '@robustmq/core';
+import { Backoff } from '@robustmq/core/internal';
 
 const FIRST_MS = 50;
 const MAX_MS = 3000;

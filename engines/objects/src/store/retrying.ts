@@ -3,7 +3,7 @@ import { isStorageError, StorageError } from '@robustmq/core';
 import type { Hints } from '../backend.ts';
 import type { ObjectSettings } from '../settings.ts';
 import { asStorageError, isTransient, storeErrorKindOf } from './advice.ts';
-import { RequestBackoff, DENIED_TIMEOUT_MS } from './backoff.ts';
+import { DENIED_TIMEOUT_MS, RequestBackoff } from './backoff.ts';
 import type { RequestBudget, RequestKind } from './budget.ts';
 import type { Meter, requestName } from './meter.ts';
 import {

@@ -1,5 +1,5 @@
-import { Backoff } from '@robustmq/core/internal';
 import { type Clock, describeError, type EngineHealth, type StorageError, type Timer } from '@robustmq/core';
+import { Backoff } from '@robustmq/core/internal';
 import type { StoreTrouble } from './port.ts';
 
 /**

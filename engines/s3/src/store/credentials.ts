@@ -1,5 +1,5 @@
-import { errorMessage } from '@robustmq/core/internal';
 import type { Clock } from '@robustmq/core';
+import { errorMessage } from '@robustmq/core/internal';
 import { StoreError } from '@robustmq/engine-objects';
 import type { S3Settings } from '../settings.ts';
 

@@ -1,5 +1,5 @@
-import { Condition } from '@robustmq/core/internal';
 import { type FileHandle, type FileSystem, StorageError } from '@robustmq/core';
+import { Condition } from '@robustmq/core/internal';
 import { isMissing } from '../durable-file.ts';
 
 /** WAL files that are open for reading, with one reference-counted handle each. */
