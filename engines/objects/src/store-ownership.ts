@@ -112,7 +112,7 @@ export class StoreOwnership {
    * @throws STORE_UNAVAILABLE, with a hint, if the store has been unavailable for a while
    */
   async confirmed(): Promise<void> {
-    if (this.#failure === undefined) return await this.#confirmed;
+    if (this.#failure === undefined || this.#confirmed === undefined) return await this.#confirmed;
     const { clock } = this.#options;
     const leftMs = Math.max(0, this.#failure.since + WAIT_MS - clock.monotonic());
     if (!(await settlesWithin(clock, leftMs, this.#confirmed))) throw this.#unavailableError();
