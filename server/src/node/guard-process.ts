@@ -1,5 +1,5 @@
-import { errorMessage } from '@robustmq/core/internal';
 import type { Logger } from '@robustmq/core';
+import { errorMessage } from '@robustmq/core/internal';
 import type { RunningNode } from './running-node.ts';
 
 export interface ProcessGuard {

@@ -1,4 +1,3 @@
-import { scopedMeta } from '@robustmq/core/internal';
 import { DelayedMessages, Queues, Schemas } from '@robustmq/broker-common';
 import {
   type Broker,
@@ -24,7 +23,7 @@ import {
   traitsOf,
 } from '@robustmq/core';
 import { type Config, ConfigError } from '@robustmq/core/config';
-import { openDirectoryMarker } from '@robustmq/core/internal';
+import { openDirectoryMarker, scopedMeta } from '@robustmq/core/internal';
 import type { Beginning, MetaMember } from '@robustmq/meta';
 import { accessOf, reportingAuthorizer } from '../access/access.ts';
 import { AuditLog } from '../access/audit-log.ts';
