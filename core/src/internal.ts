@@ -15,4 +15,6 @@ export { openDirectoryMarker } from './fs/directory-marker.ts';
 export { scopedMeta } from './guard/scoped-meta.ts';
 export { HeadRow } from './meta/head-row.ts';
 export { pagesOf, rowsOf } from './meta/rows-of.ts';
+export { BYTES_CODEC, type Codec, EMPTY_CODEC, JSON_CODEC, TEXT_CODEC } from './rpc/codec.ts';
+export { Service } from './rpc/service.ts';
 export { holdAnnotations, holdOn } from './topics/hold.ts';

@@ -118,7 +118,6 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
       const now = ctx.clock.monotonic();
       // paced, because thousands of connections can time out together
       void new Pace(ctx.clock).map(open, ({ connection }) => connection.expire(now));
-      coordinators.openIfUsed();
       scheduleSweep();
     });
   }
@@ -147,7 +146,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
     for (const listener of listeners) listener.stop();
   };
   scheduleSweep();
-  coordinators.openIfUsed();
+  coordinators.start();
   const unwatchIsolation = watchIsolation(ctx, () => {
     for (const { connection } of open) connection.isolated();
   });

@@ -8,7 +8,7 @@ import {
   type Nodes,
   RobustError,
 } from '@robustmq/core';
-import { errorToJson } from '@robustmq/core/internal';
+import { errorToJson, JSON_CODEC, Service } from '@robustmq/core/internal';
 
 const SERVICE = 'admin.groups';
 /** Timeout for a call to another node. */
@@ -33,23 +33,25 @@ type GroupRequest =
   | { readonly what: 'delete'; readonly group: string }
   | { readonly what: 'reset'; readonly group: string; readonly positions: readonly GroupPosition[] };
 
+type GroupResponse = { readonly value: unknown } | { readonly refused: ErrorJson };
+
 /** The consumer groups of a cluster. Each node coordinates some of them. */
 export class ClusterGroups implements ConsumerGroups {
   readonly #options: ClusterGroupsOptions;
+  readonly #service: Service<GroupRequest, GroupResponse>;
 
   constructor(options: ClusterGroupsOptions) {
     this.#options = options;
-    options.nodes.serve(SERVICE, async (request) => {
-      const question = JSON.parse(Buffer.from(request).toString()) as GroupRequest; // serialized by `#callNode`
-      const answer = await this.#handleLocally(question).then(
+    this.#service = new Service(options.nodes, SERVICE, { request: JSON_CODEC, response: JSON_CODEC });
+    this.#service.serve((question) =>
+      this.#handleLocally(question).then(
         (value) => ({ value }),
         (error: unknown) => {
           if (error instanceof RobustError) return { refused: errorToJson(error as RobustError) };
           throw error;
         },
-      );
-      return Buffer.from(JSON.stringify(answer));
-    });
+      ),
+    );
   }
 
   async list(): Promise<readonly ConsumerGroup[]> {
@@ -120,11 +122,9 @@ export class ClusterGroups implements ConsumerGroups {
   async #callNode<Answer>(node: number, question: GroupRequest): Promise<Answer> {
     // the request determines the type
     if (node === this.#options.node) return (await this.#handleLocally(question)) as Answer;
-    const request = Buffer.from(JSON.stringify(question));
-    const bytes = await this.#options.nodes.call(node, SERVICE, request, { timeoutMs: TIMEOUT_MS });
-    const answer = JSON.parse(Buffer.from(bytes).toString()) as { value: Answer } | { refused: ErrorJson };
+    const answer = await this.#service.call(node, question, { timeoutMs: TIMEOUT_MS });
     if ('refused' in answer) throw new RobustError(answer.refused.code, answer.refused.message, answer.refused);
-    return answer.value;
+    return answer.value as Answer;
   }
 }
 

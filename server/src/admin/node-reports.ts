@@ -1,4 +1,5 @@
 import type { Nodes, Storage, Topic } from '@robustmq/core';
+import { JSON_CODEC, Service } from '@robustmq/core/internal';
 import type { OwnReports } from './own-reports.ts';
 
 const SERVICE = 'admin.reports';
@@ -16,6 +17,9 @@ export interface Gathered<T> {
   readonly silent?: readonly number[];
 }
 
+/** The report's name determines the types of its argument and its result. */
+type ReportService = Service<{ readonly name: Name; readonly question: ReportRequest<Name> }, unknown>;
+
 interface OtherNodes {
   readonly nodes: Nodes;
   /** This node's id. */
@@ -26,18 +30,16 @@ interface OtherNodes {
 /** Collects node-local reports from every node of a cluster. A single node returns only its own. */
 export class NodeReports {
   readonly #own: OwnReports;
-  #others: OtherNodes | undefined;
+  #others: (OtherNodes & { readonly service: ReportService }) | undefined;
 
   constructor(own: OwnReports) {
     this.#own = own;
   }
 
   join(others: OtherNodes): void {
-    this.#others = others;
-    others.nodes.serve(SERVICE, async (request) => {
-      const { name, question } = JSON.parse(Buffer.from(request).toString());
-      return Buffer.from(JSON.stringify(await this.#runLocally(name, question)));
-    });
+    const service: ReportService = new Service(others.nodes, SERVICE, { request: JSON_CODEC, response: JSON_CODEC });
+    service.serve(({ name, question }) => this.#runLocally(name, question));
+    this.#others = { ...others, service };
   }
 
   /** @throws if this node's own report fails */
@@ -49,20 +51,13 @@ export class NodeReports {
 
   async others<N extends Name>(name: N, question: ReportRequest<N>): Promise<Gathered<ReportResult<N>>> {
     if (this.#others === undefined) return { answers: [] };
-    const { nodes, node: own, up } = this.#others;
-    const request = Buffer.from(JSON.stringify({ name, question }));
-    const silent: number[] = [];
-    const asked = up().map(async ({ id: node }) => {
-      if (node === own) return [];
-      try {
-        const bytes = await nodes.call(node, SERVICE, request, { timeoutMs: TIMEOUT_MS });
-        return { node, answer: JSON.parse(Buffer.from(bytes).toString()) };
-      } catch {
-        silent.push(node);
-        return [];
-      }
-    });
-    return { answers: (await Promise.all(asked)).flat(), ...(silent.length > 0 && { silent }) };
+    const { service, node: own, up } = this.#others;
+    const nodes = up()
+      .map(({ id }) => id)
+      .filter((id) => id !== own);
+    const { responses, failed } = await service.callAll(nodes, { name, question }, { timeoutMs: TIMEOUT_MS });
+    const answers = responses.map(({ node, response }) => ({ node, answer: response as ReportResult<N> }));
+    return { answers, ...(failed.length > 0 && { silent: failed }) };
   }
 
   async #runLocally<N extends Name>(name: N, question: ReportRequest<N>): Promise<ReportResult<N>> {

@@ -13,6 +13,7 @@ import {
   StorageError,
 } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
+import { JSON_CODEC, Service } from '@robustmq/core/internal';
 import type { SnapshotManifest, TakeOptions } from '@robustmq/core/snapshot';
 import { VERSION } from '../version.ts';
 
@@ -37,11 +38,13 @@ export interface NodeSnapshotsOptions {
 /** Takes snapshots on request, and does this node's part when another node takes one. */
 export class NodeSnapshots {
   readonly #options: NodeSnapshotsOptions;
+  readonly #service: Service<PauseRequest, PauseAnswer>;
   #takenAt = 0;
 
   constructor(options: NodeSnapshotsOptions) {
     this.#options = options;
-    options.nodes?.serve(SERVICE, async (request) => toBytes(this.#handle(fromBytes(request))));
+    this.#service = new Service(options.nodes, SERVICE, { request: JSON_CODEC, response: JSON_CODEC });
+    this.#service.serve((request) => this.#handle(request));
     options.metrics.gauge(
       'robust_snapshot_last_timestamp_seconds',
       'Time of the latest snapshot that this node has completed since startup; 0 if none',
@@ -80,21 +83,12 @@ export class NodeSnapshots {
     const own = this.#handle(request);
     const asked = (up ?? [])
       .filter(({ id }) => id !== node.id)
-      .map(({ id }) => nodes.call(id, SERVICE, toBytes(request), { timeoutMs: TIMEOUT_MS }));
+      .map(({ id }) => this.#service.call(id, request, { timeoutMs: TIMEOUT_MS }));
     await Promise.allSettled(asked);
-    return [own, ...(await Promise.all(asked)).map((bytes) => fromBytes<PauseAnswer>(bytes))];
+    return [own, ...(await Promise.all(asked))];
   }
 
   #handle(request: PauseRequest): PauseAnswer {
     return this.#options.storage.pauseForSnapshot?.(request) ?? {};
   }
-}
-
-function toBytes(value: object): Uint8Array {
-  return Buffer.from(JSON.stringify(value));
-}
-
-/** Nodes trust each other. */
-function fromBytes<T>(bytes: Uint8Array): T {
-  return JSON.parse(Buffer.from(bytes).toString());
 }

@@ -131,11 +131,7 @@ export class Simulation implements Network {
       },
     };
     const coordinators = new Coordinators({ ...world, storage, nodes, node: { id }, settings: DEFAULT_SETTINGS });
-    const sweep = (): void => {
-      coordinators.openIfUsed();
-      clock.timer(1000, sweep);
-    };
-    sweep();
+    coordinators.start();
     this.#nodes.set(id, { process, clock, storage, coordinators, services });
   }
 

@@ -1,5 +1,4 @@
 /** The serving node's side of a relay. See relay-protocol.ts. */
-import { decodeValue, encodeValue } from '@robustmq/broker-common';
 import type { Timer } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { PublishSink } from '../model/port.ts';
@@ -10,12 +9,12 @@ import {
   bytesOf,
   LISTEN_MS,
   RELAY_BYTES,
-  RELAY_SERVICE,
   type RelayCommand,
   type RelayEvent,
   type RelayedDelivery,
   type RelayRequest,
   type RelayResponse,
+  relayService,
   SESSION_TIMEOUT_MS,
   takeBatch,
   toRelayError,
@@ -41,13 +40,9 @@ export function serveRelays(shared: QueueServices, served: (queue: string) => Se
     if (session?.id !== id) return null;
     return await (orders === undefined ? session.listen() : session.executeAll(orders));
   };
-  const unserve = shared.nodes?.serve(
-    RELAY_SERVICE,
-    // encoded by a relay
-    async (request, from) => encodeValue(await answer(decodeValue(request) as RelayRequest, from)),
-  );
+  const unserve = relayService(shared.nodes).serve(answer);
   return () => {
-    unserve?.();
+    unserve();
     for (const session of sessions.values()) session.end(true);
   };
 }

@@ -3,11 +3,13 @@
  * request and one `listen` request in flight, so each side receives the other's messages in order. Any failure ends the
  * session: its unacknowledged messages are redelivered, and its consumers reattach in a new session.
  */
+
 import { sizeOf } from '@robustmq/broker-common';
-import type { RecordToWrite } from '@robustmq/core';
+import { valueService } from '@robustmq/broker-common/internal';
+import type { Nodes, RecordToWrite } from '@robustmq/core';
+import type { Service } from '@robustmq/core/internal';
 import { AmqpError, type ReplyName } from '../errors.ts';
 
-export const RELAY_SERVICE = 'amqp.queue';
 /** How long a `listen` waits for events, and how long a session survives without a `listen`. */
 export const LISTEN_MS = 2000;
 export const SESSION_TIMEOUT_MS = 10_000;
@@ -51,6 +53,10 @@ export interface RelayError {
   /** Absent if the command may be retried. */
   readonly reply?: ReplyName;
   readonly text: string;
+}
+
+export function relayService(nodes: Nodes | undefined): Service<RelayRequest, RelayResponse> {
+  return valueService(nodes, 'amqp.queue');
 }
 
 export function toRelayError(error: unknown): RelayError {

@@ -1,5 +1,5 @@
 /** One session with a queue that another node serves. See relay-protocol.ts. */
-import { decodeValue, encodeValue } from '@robustmq/broker-common';
+
 import { settlesWithin } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
@@ -12,12 +12,12 @@ import { Fifo } from './fifo.ts';
 import {
   bytesOf,
   RELAY_BYTES,
-  RELAY_SERVICE,
   type RelayCommand,
   type RelayEvent,
   type RelayedDelivery,
   type RelayRequest,
   type RelayResponse,
+  relayService,
   takeBatch,
 } from './relay-protocol.ts';
 
@@ -180,8 +180,7 @@ export class Relay implements QueueServer {
     const { nodes, logger } = this.#shared;
     const { signal } = this.#abort;
     try {
-      const bytes = await nodes?.call(this.node, RELAY_SERVICE, encodeValue(request), { signal });
-      const answer = bytes === undefined ? null : (decodeValue(bytes) as RelayResponse); // encoded by the relay host
+      const answer = await relayService(nodes).call(this.node, request, { signal });
       if (answer !== null && !signal.aborted) return answer;
     } catch (err) {
       logger.debug({ err, node: this.node }, 'the node that serves a queue does not answer');

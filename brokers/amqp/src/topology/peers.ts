@@ -1,6 +1,6 @@
-import { decodeValue, encodeValue } from '@robustmq/broker-common';
-import { reachableNodes } from '@robustmq/broker-common/internal';
+import { reachableNodes, valueService } from '@robustmq/broker-common/internal';
 import type { BrokerContext, Nodes } from '@robustmq/core';
+import type { Service } from '@robustmq/core/internal';
 import type { Entry } from './entries.ts';
 
 /** One of the sender's in-memory entries was set or removed. Between `begin` and `end` it sends its full state. */
@@ -28,22 +28,19 @@ const TIMEOUT_MS = 3000;
 /** The other nodes. A node that failed to answer is not waited for until it responds again. */
 export class Peers {
   readonly #ctx: BrokerContext;
-  readonly #nodes: Nodes;
-  readonly #service: string;
+  readonly #service: Service<[name: keyof PeerRequests, body: unknown], [response: unknown]>;
   readonly #unresponsive = new Set<number>();
 
   constructor(ctx: BrokerContext, nodes: Nodes) {
     this.#ctx = ctx;
-    this.#nodes = nodes;
-    this.#service = `${ctx.instance}.topology`;
+    this.#service = valueService(nodes, `${ctx.instance}.topology`);
   }
 
   /** @returns a function that stops serving */
   serve(answers: PeerRequests): () => void {
-    return this.#nodes.serve(this.#service, async (request, from) => {
-      const [name, body] = decodeValue(request) as [keyof PeerRequests, never]; // encoded by `call`
+    return this.#service.serve(async ([name, body], from) => {
       this.#unresponsive.delete(from);
-      return encodeValue([(await answers[name](body, from)) ?? null]);
+      return [(await answers[name](body as never, from)) ?? null]; // `call` pairs each name with its body
     });
   }
 
@@ -61,9 +58,9 @@ export class Peers {
     try {
       // the handler of a change itself waits for the other nodes
       const timeoutMs = name === 'change' ? 4 * TIMEOUT_MS : TIMEOUT_MS;
-      const answer = await this.#nodes.call(node, this.#service, encodeValue([name, body]), { timeoutMs });
+      const [response] = await this.#service.call(node, [name, body], { timeoutMs });
       this.#unresponsive.delete(node);
-      return (decodeValue(answer) as [PeerResponse<Name>])[0]; // encoded by `serve`
+      return response as PeerResponse<Name>; // the result of the handler with this name
     } catch (error) {
       this.#unresponsive.add(node);
       throw error;

@@ -17,12 +17,12 @@ import {
   type Shard,
   type StorageAdapter,
   StorageError,
-  sleep,
   type Topic,
 } from '@robustmq/core';
 import { storedPrincipal } from '../access/stored-principal.ts';
 import { smallBatches } from '../mqtt/retained/small-batches.ts';
 import { Lazy } from '../state/lazy.ts';
+import { openWhenUsed } from '../state/open-when-used.ts';
 import { retried } from '../state/retried.ts';
 import { sizeOf, validateRecord } from '../state/target.ts';
 import { shardOf } from '../topics/partitioner.ts';
@@ -39,7 +39,6 @@ const WRAPPING_BYTES = 4096;
 /** Limit of one append. A single message may be larger. */
 const APPEND_BYTES = 512 * 1024;
 const APPEND_TIMEOUT_MS = 10_000;
-const RETRY_MS = 1000;
 
 export interface DelayedMessagesOptions {
   readonly storage: StorageAdapter;
@@ -81,7 +80,7 @@ export class DelayedMessages implements DelayedDelivery {
     this.#options = options;
     this.intake = options.topic;
     // in a cluster, other nodes may accept messages that this node has to deliver
-    if (this.#isUsed || this.intake !== undefined || options.nodes !== undefined) void this.#start();
+    if (this.#isUsed || this.intake !== undefined || options.nodes !== undefined) this.#openWhenUsed();
   }
 
   check(message: DelayedMessage): void {
@@ -166,23 +165,25 @@ export class DelayedMessages implements DelayedDelivery {
     return LaterHost.open(this.#options);
   }
 
-  /** Never rejects. */
-  async #start(): Promise<void> {
+  #openWhenUsed(): void {
     const { storage, clock, logger } = this.#options;
     const { signal } = this.#stop;
-    for (let isLogged = false; !signal.aborted; isLogged = true)
-      try {
-        if (!this.#isUsed && this.intake === undefined)
-          for await (const { topic } of storage.watch(signal)) if (topic.name === TOPIC) break;
-        if (signal.aborted) return;
+    let isLogged = false;
+    void openWhenUsed({
+      storage,
+      clock,
+      signal,
+      topic: this.intake === undefined ? TOPIC : undefined,
+      open: async () => {
         await this.#host.get();
         if (this.intake !== undefined) await this.#openIntake(this.intake);
-        return;
-      } catch (err) {
+      },
+      onError: (err) => {
         if (!isLogged && !signal.aborted) logger.warn({ err }, 'delayed delivery is not ready');
-        if (isStorageError(err, 'TOPIC_INVALID')) return;
-        await sleep({ clock, signal }, RETRY_MS);
-      }
+        isLogged = true;
+      },
+      isFatal: (err) => isStorageError(err, 'TOPIC_INVALID'),
+    });
   }
 
   #openIntake(name: string): Promise<void> {

@@ -8,13 +8,13 @@ import {
   sleep,
   type Topic,
 } from '@robustmq/core';
+import type { Service } from '@robustmq/core/internal';
 import { reachableNodes } from '../net/reachable-nodes.ts';
-import { askOwner } from '../state/ask-owner.ts';
 import { Coordinator } from '../state/coordinator.ts';
 import { notCoordinator } from '../state/errors.ts';
 import { deliverAnswer, type Reply } from '../state/reply.ts';
 import { retried } from '../state/retried.ts';
-import { decodeValue, encodeValue } from '../state/values.ts';
+import { valueService } from '../state/values.ts';
 import { followTopics } from '../topics/follow-topics.ts';
 import { Arrivals } from './arrivals.ts';
 import type { DelayedMessagesOptions } from './delayed-messages.ts';
@@ -62,6 +62,7 @@ interface ServedShard {
 export class LaterHost {
   readonly topic: Topic;
   readonly #options: DelayedMessagesOptions;
+  readonly #service: Service<HostRequest, { readonly answer: unknown }>;
   readonly #served = new Map<number, ServedShard>();
   readonly #stop = new AbortController();
   readonly #counters: Readonly<Record<'delivered' | 'postponed' | 'dropped', Counter>>;
@@ -82,6 +83,7 @@ export class LaterHost {
     const { metrics } = options;
     this.topic = topic;
     this.#options = options;
+    this.#service = valueService(options.nodes, SERVICE);
     this.#counters = {
       delivered: metrics.counter('robust_later_delivered_total', 'Delayed messages delivered'),
       postponed: metrics.counter(
@@ -124,7 +126,7 @@ export class LaterHost {
   }
 
   async #start(): Promise<void> {
-    const { storage, clock, logger, metrics, nodes } = this.#options;
+    const { storage, clock, logger, metrics } = this.#options;
     this.#coordinator = await Coordinator.open<LaterState, LaterCommand, LaterOut>({
       storage,
       clock,
@@ -145,10 +147,7 @@ export class LaterHost {
       'Due messages that are held because their user may no longer write to the topic',
       () => [...this.#served.values()].reduce((sum, { state }) => sum + state.held, 0),
     );
-    // encoded in #call and #count
-    this.#unserve = nodes?.serve(SERVICE, async (request) =>
-      encodeValue({ answer: await this.#handleRequest(decodeValue(request) as HostRequest) }),
-    );
+    this.#unserve = this.#service.serve(async (request) => ({ answer: await this.#handleRequest(request) }));
     void this.#followTopics();
   }
 
@@ -260,14 +259,12 @@ export class LaterHost {
     const owner = (): number => shard.owner;
     return retried(clock, clock.monotonic() + REQUEST_TIMEOUT_MS, async () => {
       if (nodes === undefined || owner() === node) return this.#handleRequest(question);
-      const answer = await askOwner({ nodes, clock, service: SERVICE, owner }, encodeValue(question)).catch(
-        (error: unknown) => {
-          // that node does not know of `__later` yet
-          throw isStorageError(error, 'NOT_SUPPORTED') ? notCoordinator(shard, error) : error;
-        },
-      );
-      if (answer === undefined) throw notCoordinator(shard);
-      return answerIn(answer);
+      const response = await this.#service.callOwner(clock, owner, question).catch((error: unknown) => {
+        // that node does not know of `__later` yet
+        throw isStorageError(error, 'NOT_SUPPORTED') ? notCoordinator(shard, error) : error;
+      });
+      if (response === undefined) throw notCoordinator(shard);
+      return response.answer;
     });
   }
 
@@ -292,17 +289,13 @@ export class LaterHost {
   }
 
   async #count(): Promise<void> {
-    const { storage, nodes, node, clock } = this.#options;
+    const { storage, node, clock } = this.#options;
     this.#remote.askAt = Number.POSITIVE_INFINITY;
-    const others = reachableNodes(storage).filter(({ id }) => id !== node);
-    const request = encodeValue({ type: 'count' });
-    const answers = await Promise.allSettled(others.map(async ({ id }) => nodes?.call(id, SERVICE, request)));
-    let count = 0;
-    for (const one of answers) if (one.status === 'fulfilled' && one.value) count += Number(answerIn(one.value));
+    const others = reachableNodes(storage)
+      .map(({ id }) => id)
+      .filter((id) => id !== node);
+    const { responses } = await this.#service.callAll(others, { type: 'count' });
+    const count = responses.reduce((sum, { response }) => sum + Number(response.answer), 0);
     this.#remote = { count, askAt: clock.monotonic() + COUNT_TTL_MS };
   }
-}
-
-function answerIn(encoded: Uint8Array): unknown {
-  return (decodeValue(encoded) as { readonly answer: unknown }).answer; // encoded in #start
 }

@@ -1,4 +1,5 @@
 /** Writes the dead letters that the queue machine requests, and lets an operator list, retry and drop them. */
+
 import {
   type Authorizer,
   type Clock,
@@ -14,6 +15,7 @@ import {
 } from '@robustmq/core';
 import { recordsAt } from '../log/records-at.ts';
 import { RecordReader } from '../log/records-in.ts';
+import { keyOf } from '../state/record-format.ts';
 import { sizeOf, validateRecord } from '../state/target.ts';
 import { shardOf } from '../topics/partitioner.ts';
 import { priorityShardOf } from '../topics/priority-shard.ts';
@@ -21,7 +23,7 @@ import { type Ask, type DeadLetterRecord, type PendingDeadLetters, partsOf } fro
 import { deadLetterTopicOf, type History, historyOf, toDeadLetter, toRetry } from './dead-letter.ts';
 import { checkDeadLetterAuthor } from './dead-letter-author.ts';
 import { sourceOf } from './receive.ts';
-import { HANDLED_PAGE, keyOf } from './records.ts';
+import { HANDLED_PAGE } from './records.ts';
 
 const READ_BYTES = 262_144;
 /** Limit on a window's dead letters in flight. The last one may exceed it. */

@@ -1,9 +1,11 @@
 /** The queue machine's rules for creating, describing, resetting and deleting queues, and for their members. */
+
 import type { StateRecord, Step } from '../state/machine.ts';
+import { SEPARATOR } from '../state/record-format.ts';
 import { type Answer, answerTo, type Reply } from '../state/reply.ts';
 import { type CommandOf, partsOf, type QueuePosition } from './commands.ts';
 import type { Queue, QueueState, QueueWindow } from './queue-state.ts';
-import { handledRecord, nextRecord, queueRecord, SEPARATOR, type Source, topicRecord } from './records.ts';
+import { handledRecord, nextRecord, queueRecord, type Source, topicRecord } from './records.ts';
 import { DEFAULT_QUEUE_SETTINGS } from './settings.ts';
 import { WINDOW_SIZE } from './window.ts';
 

@@ -2,8 +2,10 @@
  * Queues as a pure state machine on a shard of `__queues`. This file handles a message's life cycle; `manage.ts`
  * handles requests of operators and members.
  */
+
 import { RobustError, type Shard } from '@robustmq/core';
 import type { Machine, Publish, StateRecord, Step } from '../state/machine.ts';
+import { keyOf } from '../state/record-format.ts';
 import { type Answer, answerTo, type Reply } from '../state/reply.ts';
 import type { CommandOf, DeadLetterRecord, Outlook, PendingDeadLetters, QueueCommand } from './commands.ts';
 import {
@@ -21,7 +23,7 @@ import {
 } from './manage.ts';
 import { advance, endTurn, resume, takeTurn } from './progress.ts';
 import { QueueState, type QueueWindow } from './queue-state.ts';
-import { HANDLED_PAGE, handledRecord, keyOf, type Source } from './records.ts';
+import { HANDLED_PAGE, handledRecord, type Source } from './records.ts';
 import { DEFAULT_QUEUE_SETTINGS } from './settings.ts';
 
 /** How long to remember the failed deliveries of a consumer group or a shared subscription. */

@@ -1,7 +1,9 @@
 /** The queues of one shard of `__queues`, in memory. */
+
 import { DueTimes } from '../state/due-times.ts';
 import type { StateRecord } from '../state/machine.ts';
-import { keyOf, nextRecord, pageRecord, readRecord, type Source, type Turn } from './records.ts';
+import { keyOf } from '../state/record-format.ts';
+import { nextRecord, pageRecord, readRecord, type Source, type Turn } from './records.ts';
 import { DEFAULT_QUEUE_SETTINGS, type QueueSettings } from './settings.ts';
 import { Window } from './window.ts';
 

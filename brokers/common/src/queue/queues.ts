@@ -1,15 +1,7 @@
 import { createHash } from 'node:crypto';
-import {
-  lagFrom,
-  Pace,
-  RobustError,
-  type Shard,
-  type StorageAdapter,
-  StorageError,
-  type Timer,
-  type Topic,
-} from '@robustmq/core';
+import { lagFrom, Pace, RobustError, type Shard, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
 import { Loop } from '@robustmq/core/internal';
+import { openWhenUsed } from '../state/open-when-used.ts';
 import { type HostOptions, StateHost } from '../state/state-host.ts';
 import {
   type Ask,
@@ -40,8 +32,6 @@ import {
 } from './settings.ts';
 import type { DeadReason } from './window.ts';
 
-/** How often a node checks whether another node has started to use queues. */
-const POLL_INTERVAL_MS = 1000;
 /** How often a node removes positions in deleted topics. */
 const CLEANUP_INTERVAL_MS = 600_000;
 /**
@@ -70,7 +60,7 @@ export class Queues {
   readonly #options: HostOptions;
   readonly #host: StateHost<QueueCommand>;
   readonly #counters: Receiver['counters'];
-  #timer: Timer | undefined;
+  readonly #stop = new AbortController();
   readonly #cleanup: Loop;
   #receiveCount = 0;
   #refCount = 0;
@@ -82,7 +72,7 @@ export class Queues {
   static acquire(options: QueuesOptions): Queues {
     const queues = shared.get(options.storage) ?? new Queues(options);
     shared.set(options.storage, queues);
-    if (queues.#refCount++ === 0) queues.#openIfUsed();
+    if (queues.#refCount++ === 0) queues.#openWhenUsed();
     return queues;
   }
 
@@ -109,7 +99,7 @@ export class Queues {
   async release(): Promise<void> {
     if (--this.#refCount > 0) return;
     shared.delete(this.#options.storage);
-    this.#timer?.cancel();
+    this.#stop.abort();
     void this.#cleanup.stop();
     await this.#host.close();
   }
@@ -316,19 +306,21 @@ export class Queues {
     if (this.#refCount > 0) this.#cleanup.start();
   }
 
-  /** Timeouts and dead letters must proceed even if no consumer connects, such as after a restart or a failover. */
-  #openIfUsed(): void {
-    const { clock, logger, nodes } = this.#options;
-    const later = (): void => {
-      if (this.#refCount > 0) this.#timer = clock.timer(POLL_INTERVAL_MS, () => this.#openIfUsed());
-    };
-    if (this.#host.isUsed) {
-      this.#scheduleCleanup();
-      this.#host.shards().catch((err: unknown) => {
-        logger.debug({ err }, 'queues cannot be opened yet');
-        later();
-      });
-    } else if (nodes !== undefined) later();
+  #openWhenUsed(): void {
+    const { storage, clock, logger, nodes } = this.#options;
+    // on a standalone node, the first request creates the topic and opens the state
+    if (nodes === undefined && !this.#host.isUsed) return;
+    void openWhenUsed({
+      storage,
+      clock,
+      signal: this.#stop.signal,
+      topic: '__queues',
+      open: () => {
+        this.#scheduleCleanup();
+        return this.#host.shards();
+      },
+      onError: (err) => logger.debug({ err }, 'queues cannot be opened yet'),
+    });
   }
 }
 

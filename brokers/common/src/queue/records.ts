@@ -9,14 +9,14 @@
  *
  * A queue's id is its kind, a colon and its name.
  */
-import { type RowCodec, rowCodec, StorageError } from '@robustmq/core';
+
 import type { StateRecord } from '../state/machine.ts';
+import { checkedCodec, keyOf, SEPARATOR, unknownRecord } from '../state/record-format.ts';
 import type { QueueSettings } from './settings.ts';
 import type { DeadReason, Entry } from './window.ts';
 
 export const PAGE = 64;
 export const HANDLED_PAGE = 1024;
-export const SEPARATOR = '\u0000';
 
 /** Identifies a shard that a queue reads. */
 export interface Source {
@@ -116,14 +116,8 @@ export function readRecord({ key, value }: StateRecord): ReadRecord {
       return { kind: 'handled', source: { topicId: queue, shard: Number(topicId) }, page: Number(shard), marks };
     }
     default:
-      throw new StorageError('FORMAT_TOO_NEW', `a record of kind ${letter} in __queues`, {
-        hint: 'Start the newer build that wrote it',
-      });
+      throw unknownRecord(letter, '__queues');
   }
-}
-
-export function keyOf(...parts: readonly (string | number)[]): string {
-  return parts.join(SEPARATOR);
 }
 
 /** Stored by index, so new states must be added at the end. */
@@ -153,17 +147,12 @@ function entryOf(page: number, [inPage, stored, deliveries, until, text, key, is
   };
 }
 
-function codec<Row>(kind: string, isRow: (json: Record<string, unknown>) => boolean): RowCodec<Row> {
-  return rowCodec(kind, 1, (json) => {
-    if (!isRow(json)) throw new Error('a field is missing');
-    return json as Row; // fields added by a newer build are kept
-  });
-}
-
-const queueCodec = codec<Partial<QueueSettings>>('q', () => true);
-const topicCodec = codec<{ readonly starts: readonly number[]; readonly turn?: Turn }>('t', ({ starts }) =>
+const queueCodec = checkedCodec<Partial<QueueSettings>>('q', () => true);
+const topicCodec = checkedCodec<{ readonly starts: readonly number[]; readonly turn?: Turn }>('t', ({ starts }) =>
   Array.isArray(starts),
 );
-const nextCodec = codec<{ readonly next: number }>('n', ({ next }) => Number.isSafeInteger(next));
-const pageCodec = codec<{ readonly entries: readonly StoredEntry[] }>('w', ({ entries }) => Array.isArray(entries));
-const handledCodec = codec<{ readonly marks: string }>('h', ({ marks }) => /^[0-9a-f]+$/.test(String(marks)));
+const nextCodec = checkedCodec<{ readonly next: number }>('n', ({ next }) => Number.isSafeInteger(next));
+const pageCodec = checkedCodec<{ readonly entries: readonly StoredEntry[] }>('w', ({ entries }) =>
+  Array.isArray(entries),
+);
+const handledCodec = checkedCodec<{ readonly marks: string }>('h', ({ marks }) => /^[0-9a-f]+$/.test(String(marks)));

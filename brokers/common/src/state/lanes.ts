@@ -6,12 +6,12 @@
  * An owner runs a request once, however often it is resent. A new owner may rerun what the previous one stored, so
  * commands must be idempotent.
  */
+
 import { type Clock, isStorageError, type Logger, type Nodes, type Random, StorageError } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
-import { askOwner } from './ask-owner.ts';
+import { BYTES_CODEC, Service, settlesWithin } from '@robustmq/core/internal';
 import type { Coordinator } from './coordinator.ts';
 import { type Asked, Lane, type Outcome, runAll } from './lane.ts';
-import { decodeValue, encodeValue } from './values.ts';
+import { decodeValue, encodeValue, VALUE_CODEC } from './values.ts';
 
 /** How long commands wait for state to load before they are resent. */
 const LOAD_TIMEOUT_MS = 10_000;
@@ -57,13 +57,19 @@ export class Lanes<Command extends Asked> {
   readonly #running = new Set<Promise<void>>();
   /** The last request of each remote lane, oldest first. */
   readonly #responses = new Map<string, CachedResponse>();
+  /** Responses are encoded here, because they are cached as bytes. */
+  readonly #service: Service<Request, Uint8Array>;
   readonly #unserve: () => void;
   #isClosed = false;
 
   constructor(options: LanesOptions<Command>) {
     this.#options = options;
     this.#process = options.random.uuid();
-    this.#unserve = options.nodes.serve(options.service, (request) => this.#handleRequest(request));
+    this.#service = new Service(options.nodes, options.service, {
+      request: VALUE_CODEC,
+      response: BYTES_CODEC,
+    });
+    this.#unserve = this.#service.serve((request) => this.#handleRequest(request));
   }
 
   open(id: string): Lane<Command> {
@@ -96,13 +102,12 @@ export class Lanes<Command extends Asked> {
     request: Omit<Request, 'commands'>,
     commands: readonly Command[],
   ): Promise<readonly Outcome[] | 'none' | 'unknown'> {
-    const { coordinator, nodes, node, service, clock, logger, pack } = this.#options;
+    const { coordinator, node, service, clock, logger, pack } = this.#options;
     const owner = coordinator.owner(request.id);
     if (owner === node) return this.#run(request.id, commands);
     try {
-      const encoded = encodeValue({ ...request, commands: commands.map(pack) });
-      const ownerCall = { nodes, clock, service, owner: () => coordinator.owner(request.id) };
-      const answer = await askOwner(ownerCall, encoded);
+      const packed = { ...request, commands: commands.map(pack) };
+      const answer = await this.#service.callOwner(clock, () => coordinator.owner(request.id), packed);
       return answer === undefined ? 'unknown' : (decodeValue(answer) as readonly Outcome[]); // encoded below
     } catch (err) {
       logger.debug({ err, owner, service }, 'no response from a node; retrying');
@@ -116,8 +121,7 @@ export class Lanes<Command extends Asked> {
     return runAll<Command>(commands, (command) => coordinator.run(id, command));
   }
 
-  async #handleRequest(encoded: Uint8Array): Promise<Uint8Array> {
-    const { lane, number, id, commands } = decodeValue(encoded) as Request; // encoded above
+  async #handleRequest({ lane, number, id, commands }: Request): Promise<Uint8Array> {
     const last = this.#responses.get(lane);
     if (last?.number === number) return last.answer;
     if (last !== undefined && number < last.number)

@@ -7,12 +7,12 @@ import {
   RobustError,
   type StorageAdapter,
 } from '@robustmq/core';
-import { askOwner } from './ask-owner.ts';
+import type { Service } from '@robustmq/core/internal';
 import { Coordinator } from './coordinator.ts';
 import { Lazy } from './lazy.ts';
 import type { Machine } from './machine.ts';
 import { type Answer, deliverAnswer, type Reply } from './reply.ts';
-import { decodeValue, encodeValue } from './values.ts';
+import { valueService } from './values.ts';
 
 /** How long a request waits for state to load before it fails with a retryable error. */
 const LOAD_TIMEOUT_MS = 1000;
@@ -29,6 +29,11 @@ export interface HostOptions {
 /** The target of a command: one id, or a whole shard. */
 export type Where = string | { readonly shard: number };
 
+interface RemoteRequest {
+  readonly id: Where;
+  readonly command: object;
+}
+
 /** A remote node's response: the reply, or why there is none now. */
 type RemoteResponse = { readonly answer: unknown } | { readonly refusal: string };
 
@@ -37,16 +42,17 @@ export class StateHost<Command> {
   readonly #options: HostOptions;
   readonly #topic: InternalTopic;
   readonly #coordinator: Lazy<Coordinator<unknown, Command, Answer>>;
-  readonly #unserve: (() => void) | undefined;
+  readonly #service: Service<RemoteRequest, RemoteResponse>;
+  readonly #unserve: () => void;
   #isClosed = false;
 
   constructor(topic: InternalTopic, machine: Machine<unknown, Command, Answer>, options: HostOptions) {
     this.#options = options;
     this.#topic = topic;
     this.#coordinator = new Lazy(() => Coordinator.open({ ...options, topic, machine, deliver: deliverAnswer }));
-    this.#unserve = options.nodes?.serve(this.#service, async (request) =>
-      encodeValue(await this.#handleRequest(request)),
-    );
+    // the `kafka.` prefix must stay for all protocols, because nodes of different versions have to agree on the name
+    this.#service = valueService(options.nodes, `kafka.${topic}`);
+    this.#unserve = this.#service.serve((request) => this.#handleRequest(request));
   }
 
   /** False until the first command on any node. Until then there is no state to query. */
@@ -115,9 +121,7 @@ export class StateHost<Command> {
     const coordinator = await this.#open();
     const owner = (): number => (typeof id === 'string' ? coordinator.owner(id) : coordinator.ownerOf(id.shard));
     if (nodes === undefined || owner() === node.id) return this.#requestPlain(id, command, timeoutMs);
-    const bytes = await askOwner({ nodes, clock, owner, service: this.#service }, encodeValue({ id, command }));
-    // encoded from the result of #handleRequest
-    const response = bytes === undefined ? { refusal: 'it has moved' } : (decodeValue(bytes) as RemoteResponse);
+    const response = (await this.#service.callOwner(clock, owner, { id, command })) ?? { refusal: 'it has moved' };
     if ('answer' in response) return response.answer as A;
     throw new RobustError('NOT_COORDINATOR', `the coordinator does not answer: ${response.refusal}`, {
       retryable: true,
@@ -126,13 +130,8 @@ export class StateHost<Command> {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#unserve?.();
+    this.#unserve();
     await (await this.#coordinator.opened())?.close();
-  }
-
-  /** The `kafka.` prefix must stay for all protocols, because nodes of different versions have to agree on the name. */
-  get #service(): string {
-    return `kafka.${this.#topic}`;
   }
 
   async #open(): Promise<Coordinator<unknown, Command, Answer>> {
@@ -145,9 +144,7 @@ export class StateHost<Command> {
     return this.request<A>(id, (to) => ({ ...command, to }) as Command, timeoutMs);
   }
 
-  #handleRequest(request: Uint8Array): Promise<RemoteResponse> {
-    // encoded by requestOwner
-    const { id, command } = decodeValue(request) as { id: Where; command: object };
+  #handleRequest({ id, command }: RemoteRequest): Promise<RemoteResponse> {
     return this.#requestPlain(id, command).then(
       (answer) => ({ answer }),
       (error: unknown) => ({ refusal: String(error) }),

@@ -7,8 +7,10 @@
  * The step that commits a transaction also updates the notes of its shards, so the notes determine the outcome of every
  * transaction left open.
  */
+
 import { type RowCodec, rowCodec } from '@robustmq/core';
 import type { Machine, StateRecord } from './machine.ts';
+import { SEPARATOR } from './record-format.ts';
 
 export interface TargetNote {
   readonly topicId: string;
@@ -18,7 +20,6 @@ export interface TargetNote {
   readonly committedFrom?: number;
 }
 
-const SEPARATOR = '\u0000';
 const PREFIX = `p${SEPARATOR}`;
 
 const codec: RowCodec<TargetNote> = rowCodec('p', 1, (json) => {

@@ -6,17 +6,27 @@
  * In the JSON, bytes appear as `{"$bytes":[from,length]}` and an error as `{"$error":{...}}`. Fields may be added at
  * any time; receivers ignore unknown fields.
  */
+
 import {
   decodeNodeMessage,
   encodeNodeMessage,
+  type Nodes,
   packError,
   RobustError,
   type SerializedError,
   StorageError,
   unpackError,
 } from '@robustmq/core';
+import { type Codec, Service } from '@robustmq/core/internal';
 
 const VERSION = 1;
+
+export const VALUE_CODEC: Codec = { encode: encodeValue, decode: decodeValue };
+
+/** A service whose requests and responses both use this encoding. */
+export function valueService<Request, Response>(nodes: Nodes | undefined, name: string): Service<Request, Response> {
+  return new Service(nodes, name, { request: VALUE_CODEC, response: VALUE_CODEC });
+}
 
 export function encodeValue(value: unknown): Uint8Array {
   const bytes: Uint8Array[] = [];

@@ -1,4 +1,5 @@
 import { type HostOptions, Queues, StateHost } from '@robustmq/broker-common';
+import { openWhenUsed } from '@robustmq/broker-common/internal';
 import type { StorageAdapter, Timer } from '@robustmq/core';
 import { committedIn } from '../filtered/filtered-topics.ts';
 import { type GroupCommand, groupMachine } from '../groups/group-machine.ts';
@@ -20,7 +21,9 @@ export class Coordinators {
   readonly transactions: TransactionHost;
   readonly queues: Queues;
   readonly #options: Options;
+  readonly #stop = new AbortController();
   #timer: Timer | undefined;
+  #isStarted = false;
   #users = 0;
 
   /**
@@ -41,18 +44,25 @@ export class Coordinators {
     this.queues = Queues.acquire(options);
   }
 
-  /**
-   * Opens the coordinators without waiting for a client, because timeouts must also run after a restart or a failover.
-   */
-  openIfUsed(): void {
-    if (this.#timer === undefined && this.groups.isUsed) this.#scheduleCleanup();
-    for (const host of [this.groups, this.transactions.state])
-      host.shards().catch((err: unknown) => this.#options.logger.debug({ err }, 'coordinators cannot be opened yet'));
+  /** Opens each coordinator once its topic exists, without waiting for a client. Idempotent. */
+  start(): void {
+    if (this.#isStarted) return;
+    this.#isStarted = true;
+    const { storage, clock, logger } = this.#options;
+    const onError = (err: unknown): void => logger.debug({ err }, 'coordinators cannot be opened yet');
+    const options = { storage, clock, signal: this.#stop.signal, onError };
+    const openGroups = (): Promise<unknown> => {
+      if (this.#timer === undefined) this.#scheduleCleanup();
+      return this.groups.shards();
+    };
+    void openWhenUsed({ ...options, topic: '__groups', open: openGroups });
+    void openWhenUsed({ ...options, topic: '__transactions', open: () => this.transactions.state.shards() });
   }
 
   async release(): Promise<void> {
     if (--this.#users > 0) return;
     shared.delete(this.#options.storage);
+    this.#stop.abort();
     this.#timer?.cancel();
     await Promise.all([this.transactions.state.close(), this.groups.close(), this.queues.release()]);
   }

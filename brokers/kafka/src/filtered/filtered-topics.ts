@@ -6,9 +6,10 @@
  */
 
 import { hash } from 'node:crypto';
-import { decodeValue, encodeValue, filteredName, RecordFilter } from '@robustmq/broker-common';
-import { lruSet, reachableNodes } from '@robustmq/broker-common/internal';
+import { filteredName, RecordFilter } from '@robustmq/broker-common';
+import { lruSet, reachableNodes, valueService } from '@robustmq/broker-common/internal';
 import type { Nodes, RobustError, StorageAdapter, Topic } from '@robustmq/core';
+import type { Service } from '@robustmq/core/internal';
 import { findOffsetsTopic } from '../offsets-topic/offsets-topic.ts';
 import { readUuid } from '../wire/uuid.ts';
 import { isView, type TopicView } from './topic-view.ts';
@@ -37,6 +38,8 @@ interface Known {
 export class FilteredTopics {
   readonly #storage: StorageAdapter;
   readonly #cluster: { readonly nodes: Nodes; readonly node: number; readonly service: string } | undefined;
+  /** Looks up the names of UUIDs. */
+  readonly #service: Service<readonly string[], readonly string[]>;
   /** By UUID. */
   readonly #known = new Map<string, Known>();
   readonly #skipped = new Map<string, number>();
@@ -50,10 +53,8 @@ export class FilteredTopics {
   ) {
     this.#storage = storage;
     this.#cluster = cluster;
-    this.#unserve = cluster?.nodes.serve(cluster.service, async (request) => {
-      const uuids = decodeValue(request) as readonly string[]; // encoded in `learn`
-      return encodeValue(uuids.flatMap((uuid) => this.#known.get(uuid)?.name ?? []));
-    });
+    this.#service = valueService(cluster?.nodes, cluster?.service ?? '');
+    this.#unserve = this.#service.serve((uuids) => uuids.flatMap((uuid) => this.#known.get(uuid)?.name ?? []));
   }
 
   /** Returns the filtered view of `source` with this name. @returns FILTER_INVALID if the filter cannot be parsed */
@@ -81,11 +82,9 @@ export class FilteredTopics {
       topicId[14] === UUID_VERSION && !this.#known.has(topicId);
     if (!refs.some(isNew)) return undefined;
     const unknown = refs.filter(isNew).slice(0, MAX_LOOKUP_IDS);
-    const request = encodeValue(unknown.map(({ topicId }) => topicId));
+    const uuids = unknown.map(({ topicId }) => topicId);
     const ask = async (node: number): Promise<void> => {
-      const answer = await cluster.nodes.call(node, cluster.service, request, { timeoutMs: LOOKUP_TIMEOUT_MS });
-      // encoded in the constructor
-      for (const name of decodeValue(answer) as readonly string[]) {
+      for (const name of await this.#service.call(node, uuids, { timeoutMs: LOOKUP_TIMEOUT_MS })) {
         const source = this.#storage.topic(filteredName(name)?.source ?? '');
         if (source !== undefined) this.of(source, name);
       }

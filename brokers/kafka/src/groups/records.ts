@@ -7,9 +7,11 @@
  *     x the same, producer id       an offset in that producer's open transaction
  *     e group, producer id          the producer's latest transaction that ended in this group
  */
+
 import type { StateRecord } from '@robustmq/broker-common';
+import { keyOf, SEPARATOR, unknownRecord } from '@robustmq/broker-common/internal';
 import { type RowCodec, rowCodec } from '@robustmq/core';
-import { expectNumbers, SEPARATOR, unknownRecord } from '../coordinator/records.ts';
+import { expectNumbers } from '../coordinator/records.ts';
 import type { Position } from './offsets.ts';
 
 const TOPIC_HEADER = 'topic';
@@ -62,11 +64,11 @@ export interface Ended {
 }
 
 export function headRecord(group: string, head: StoredHead | null): StateRecord {
-  return { key: `g${SEPARATOR}${group}`, value: head && headCodec.encode(head) };
+  return { key: keyOf('g', group), value: head && headCodec.encode(head) };
 }
 
 export function memberRecord(group: string, member: string, stored: StoredMember | null): StateRecord {
-  return { key: ['m', group, member].join(SEPARATOR), value: stored && memberCodec.encode(stored) };
+  return { key: keyOf('m', group, member), value: stored && memberCodec.encode(stored) };
 }
 
 export function offsetRecord(
@@ -75,7 +77,7 @@ export function offsetRecord(
   partition: number,
   committed: Committed | null,
 ): StateRecord {
-  const key = ['o', group, topicId, partition].join(SEPARATOR);
+  const key = keyOf('o', group, topicId, partition);
   return { key, value: committed && offsetCodec.encode(committed) };
 }
 
@@ -101,13 +103,13 @@ export function pendingRecord(
   pending: Pending | null,
 ): StateRecord {
   return {
-    key: ['x', group, topicId, partition, producerId].join(SEPARATOR),
+    key: keyOf('x', group, topicId, partition, producerId),
     value: pending && pendingCodec.encode(pending),
   };
 }
 
 export function endedRecord(group: string, producerId: number, ended: Ended | null): StateRecord {
-  return { key: ['e', group, producerId].join(SEPARATOR), value: ended && endedCodec.encode(ended) };
+  return { key: keyOf('e', group, producerId), value: ended && endedCodec.encode(ended) };
 }
 
 export type ReadRecord =

@@ -3,9 +3,11 @@
  *
  *     t U+0000 transactional id    its producer and its latest transaction
  */
+
 import type { StateRecord } from '@robustmq/broker-common';
+import { keyOf, SEPARATOR, unknownRecord } from '@robustmq/broker-common/internal';
 import { type RowCodec, rowCodec } from '@robustmq/core';
-import { expectNumbers, SEPARATOR, unknownRecord } from '../coordinator/records.ts';
+import { expectNumbers } from '../coordinator/records.ts';
 
 /** Named as in Kafka's tools. */
 export const STATES = ['Empty', 'Ongoing', 'PrepareCommit', 'PrepareAbort', 'CompleteCommit', 'CompleteAbort'] as const;
@@ -38,7 +40,7 @@ export interface Transaction extends Producer, Participants {
 }
 
 export function transactionRecord(id: string, transaction: Transaction | null): StateRecord {
-  return { key: `t${SEPARATOR}${id}`, value: transaction && codec.encode(transaction) };
+  return { key: keyOf('t', id), value: transaction && codec.encode(transaction) };
 }
 
 /** @throws CORRUPT, FORMAT_TOO_NEW */

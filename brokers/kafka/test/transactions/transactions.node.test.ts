@@ -16,7 +16,7 @@ const seen = () => Promise.all([0, 1].map((index) => committedValues(shard(index
 async function restart(settings = {}) {
   await client?.coordinators.release();
   client = new CoreClient({ settings }, { storage, clock: systemClock });
-  client.coordinators.openIfUsed();
+  client.coordinators.start();
 }
 
 async function write(value, offset) {

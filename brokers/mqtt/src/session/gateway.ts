@@ -3,7 +3,9 @@
  * session commands are sent there. The owner also tracks clients without a persistent session, since a client id is
  * unique in the cluster.
  */
-import { decodeValue, encodeValue, type Lane, Lanes, type LanesOptions } from '@robustmq/broker-common';
+
+import { type Lane, Lanes, type LanesOptions } from '@robustmq/broker-common';
+import { VALUE_CODEC } from '@robustmq/broker-common/internal';
 import {
   type Clock,
   isStorageError,
@@ -13,7 +15,7 @@ import {
   type StorageAdapter,
   StorageError,
 } from '@robustmq/core';
-import { settlesWithin } from '@robustmq/core/internal';
+import { EMPTY_CODEC, Service, settlesWithin } from '@robustmq/core/internal';
 import { bytesOfCommand, packCommand, unpackCommand } from './command-codec.ts';
 import type { ClientCommand, ConnectAnswer, LiveGatewaysCommand } from './commands.ts';
 import { connectionOf, newGateway, nodeOf } from './connection-id.ts';
@@ -76,6 +78,7 @@ export class Gateway {
   readonly #others: OtherGateways;
   /** By connection. */
   readonly #local = new Map<string, LocalConnection>();
+  readonly #releases: Service<Release, void>;
   readonly #unserve: () => void;
   #count = 0;
 
@@ -91,12 +94,11 @@ export class Gateway {
       unpack: (packed) => unpackCommand(packed, options),
     });
     this.#others = new OtherGateways({ ...options, own: this.#name });
-    this.#unserve = nodes.serve(`${broker}.release`, async (request) => {
-      const { connection, hasWill } = decodeValue(request) as Release; // encoded below
+    this.#releases = new Service(nodes, `${broker}.release`, { request: VALUE_CODEC, response: EMPTY_CODEC });
+    this.#unserve = this.#releases.serve(async ({ connection, hasWill }) => {
       const local = this.#local.get(connection);
       local?.takenOver(hasWill);
       await local?.gone;
-      return new Uint8Array(0);
     });
   }
 
@@ -176,12 +178,12 @@ export class Gateway {
 
   /** Closes the client's other connection. If that cannot be reached, it finds out at its next session command. */
   async #release(release: Release): Promise<void> {
-    const { nodes, broker, logger, storage } = this.#options;
+    const { logger, storage } = this.#options;
     const { connection } = release;
     // an isolated node has closed its connections, and waiting for its answer would only delay this client
     if (storage.nodes?.().some(({ id, isCutOff }) => id === nodeOf(connection) && isCutOff === true)) return;
-    await nodes
-      .call(nodeOf(connection), `${broker}.release`, encodeValue(release), { timeoutMs: RELEASE_MS })
+    await this.#releases
+      .call(nodeOf(connection), release, { timeoutMs: RELEASE_MS })
       .catch((err) => logger.debug({ err, connection }, 'failed to notify a connection that was taken over'));
   }
 

@@ -1,6 +1,6 @@
-import { decodeValue, encodeValue } from '@robustmq/broker-common';
-import { reachableNodes } from '@robustmq/broker-common/internal';
+import { reachableNodes, VALUE_CODEC } from '@robustmq/broker-common/internal';
 import type { Clock, Nodes, StorageAdapter, Timer } from '@robustmq/core';
+import { Service, TEXT_CODEC } from '@robustmq/core/internal';
 import type { LiveGatewaysCommand } from './commands.ts';
 import { nodeOf } from './connection-id.ts';
 
@@ -25,7 +25,8 @@ export interface OtherGatewaysOptions {
  */
 export class OtherGateways {
   readonly #options: OtherGatewaysOptions;
-  readonly #service: string;
+  /** Takes the gateways that the caller presumes dead, and returns the name of the called gateway. */
+  readonly #service: Service<{ readonly lost: readonly string[] }, string>;
   /** By node. */
   readonly #known = new Map<number, string>();
   readonly #lost = new Set<string>();
@@ -38,11 +39,10 @@ export class OtherGateways {
   constructor(options: OtherGatewaysOptions) {
     const { nodes, broker, own, noteAll } = options;
     this.#options = options;
-    this.#service = `${broker}.gateway`;
-    this.#unserve = nodes.serve(this.#service, async (request) => {
-      const { lost } = decodeValue(request) as { readonly lost: readonly string[] }; // encoded below
+    this.#service = new Service(nodes, `${broker}.gateway`, { request: VALUE_CODEC, response: TEXT_CODEC });
+    this.#unserve = this.#service.serve(({ lost }) => {
       if (lost.includes(own)) noteAll();
-      return Buffer.from(own);
+      return own;
     });
     void this.#round();
   }
@@ -82,12 +82,9 @@ export class OtherGateways {
 
   /** A gateway that does not answer keeps its state; its node's liveness decides. */
   async #probe(node: number): Promise<void> {
-    const request = encodeValue({ lost: [...this.#lost] });
-    const answer = await this.#options.nodes
-      .call(node, this.#service, request, { timeoutMs: INTERVAL_MS })
-      .catch(() => undefined);
-    if (answer === undefined) return;
-    const gateway = Buffer.from(answer).toString();
+    const request = { lost: [...this.#lost] };
+    const gateway = await this.#service.call(node, request, { timeoutMs: INTERVAL_MS }).catch(() => undefined);
+    if (gateway === undefined) return;
     this.#lost.delete(gateway);
     this.#known.set(node, gateway);
   }

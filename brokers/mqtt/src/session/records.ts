@@ -9,10 +9,10 @@
  *     u client, packet id   a QoS 2 message that is being sent to the client
  *     d client              the positions up to which QoS 2 messages were sent to the client
  */
-import type { RetainedMessage, StateRecord } from '@robustmq/broker-common';
-import { type Principal, type RowCodec, rowCodec, StorageError } from '@robustmq/core';
 
-const SEPARATOR = '\u0000';
+import type { RetainedMessage, StateRecord } from '@robustmq/broker-common';
+import { keyOf, SEPARATOR, unknownRecord } from '@robustmq/broker-common/internal';
+import { type Principal, type RowCodec, rowCodec } from '@robustmq/core';
 
 /** A position in a log: topic id, shard, offset. */
 export type StoredPlace = readonly [topicId: string, shard: number, offset: number];
@@ -114,23 +114,23 @@ export function positionsIn({ next, sent, groups, retainedOwed, retainedSent }: 
 }
 
 export function sessionRecord(client: string, session: StoredSession | null): StateRecord {
-  return { key: `s${SEPARATOR}${client}`, value: session && sessionCodec.encode(session) };
+  return { key: keyOf('s', client), value: session && sessionCodec.encode(session) };
 }
 
 export function filterRecord(client: string, name: string, filter: StoredFilter | null): StateRecord {
-  return { key: ['f', client, name].join(SEPARATOR), value: filter && filterCodec.encode(filter) };
+  return { key: keyOf('f', client, name), value: filter && filterCodec.encode(filter) };
 }
 
 export function receivedRecord(client: string, packetId: number, isThere: boolean): StateRecord {
-  return { key: ['i', client, packetId].join(SEPARATOR), value: isThere ? EMPTY : null };
+  return { key: keyOf('i', client, packetId), value: isThere ? EMPTY : null };
 }
 
 export function flightRecord(client: string, packetId: number, flight: StoredFlight | null): StateRecord {
-  return { key: ['u', client, packetId].join(SEPARATOR), value: flight && flightCodec.encode(flight) };
+  return { key: keyOf('u', client, packetId), value: flight && flightCodec.encode(flight) };
 }
 
 export function doneRecord(client: string, places: readonly StoredPlace[] | null): StateRecord {
-  return { key: `d${SEPARATOR}${client}`, value: places && doneCodec.encode({ places }) };
+  return { key: keyOf('d', client), value: places && doneCodec.encode({ places }) };
 }
 
 /** @throws CORRUPT, FORMAT_TOO_NEW */
@@ -165,9 +165,7 @@ export function readRecord({ key, value }: StateRecord): ReadRecord {
     case 'd':
       return { kind: 'done', client, places: value === null ? [] : doneCodec.decode(value, key).places };
     default:
-      throw new StorageError('FORMAT_TOO_NEW', `a record of kind ${letter} in __sessions`, {
-        hint: 'Start the newer build that wrote it',
-      });
+      throw unknownRecord(letter, '__sessions');
   }
 }
 

@@ -1,6 +1,8 @@
 /** Assembles the model from its components. */
+
 import { ClientLog, LogLimit, Queues, retried, StateHost } from '@robustmq/broker-common';
-import { type BrokerContext, sleep } from '@robustmq/core';
+import { openWhenUsed } from '@robustmq/broker-common/internal';
+import type { BrokerContext } from '@robustmq/core';
 import type { RocketSettings } from '../settings.ts';
 import { Callers } from './callers.ts';
 import { Filters } from './filter.ts';
@@ -19,8 +21,6 @@ import { type Command, STATE_TOPIC, type StateCall } from './state/commands.ts';
 import { rocketMachine } from './state/machine.ts';
 import { Topics } from './topics.ts';
 import { Transactions } from './transactions.ts';
-
-const OPEN_RETRY_MS = 1000;
 
 export interface OpenModel extends Model {
   close(): Promise<void>;
@@ -63,7 +63,14 @@ export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
   const receiving = new Receiving(parts);
   const sending = new Sending(parts, transactions, groups, pulling);
   const stop = new AbortController();
-  void openWhenUsed(ctx, host, stop.signal).then(() => runCleanup(ctx, host, stop.signal));
+  void openWhenUsed({
+    storage: ctx.storage,
+    clock,
+    signal: stop.signal,
+    topic: STATE_TOPIC,
+    open: () => host.shards(),
+    onError: (err) => ctx.logger.debug({ err }, 'the state of RocketMQ cannot be opened yet'),
+  }).then(() => runCleanup(ctx, host, stop.signal));
 
   const log = new ClientLog(new LogLimit(clock), ctx.logger, 'rocketmq');
   const refuse = (error: unknown): never => {
@@ -109,22 +116,4 @@ export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
       await Promise.all([sending.drain(), host.close(), parts.queues.release()]);
     },
   };
-}
-
-/**
- * Opens the state without waiting for a client, because transaction checks and commits interrupted by a crash must
- * continue. Never rejects.
- */
-async function openWhenUsed(ctx: BrokerContext, host: StateHost<Command>, signal: AbortSignal): Promise<void> {
-  const { storage, clock, logger } = ctx;
-  while (!signal.aborted) {
-    try {
-      if (!host.isUsed) for await (const { topic } of storage.watch(signal)) if (topic.name === STATE_TOPIC) break;
-      if (!signal.aborted) await host.shards();
-      return;
-    } catch (err) {
-      logger.debug({ err }, 'the state of RocketMQ cannot be opened yet');
-    }
-    await sleep({ clock, signal }, OPEN_RETRY_MS);
-  }
 }

@@ -1,5 +1,4 @@
-import { decodeValue, encodeValue } from '@robustmq/broker-common';
-import { reachableNodes } from '@robustmq/broker-common/internal';
+import { reachableNodes, valueService } from '@robustmq/broker-common/internal';
 import { type BrokerContext, isStorageError } from '@robustmq/core';
 
 const TIMEOUT_MS = 2000;
@@ -22,10 +21,8 @@ export class OtherNodes {
 
   serve<Request, Answer>(name: string, answer: (request: Request) => Answer): NodeService<Request, Answer> {
     const { nodes, node: self, storage } = this.#ctx;
-    const service = `rocketmq.${name}`;
-    // the casts are safe because both ends of a service are defined here
-    const unserve = nodes?.serve(service, async (bytes) => encodeValue([answer(decodeValue(bytes) as Request)]));
-    if (unserve !== undefined) this.#unserve.push(unserve);
+    const service = valueService<Request, [Answer]>(nodes, `rocketmq.${name}`);
+    this.#unserve.push(service.serve((request) => [answer(request)]));
     return {
       nodes: () =>
         reachableNodes(storage)
@@ -33,8 +30,7 @@ export class OtherNodes {
           .filter((id) => id !== self.id),
       ask: async (node, request) => {
         try {
-          const bytes = await nodes?.call(node, service, encodeValue(request), { timeoutMs: TIMEOUT_MS });
-          return bytes && (decodeValue(bytes) as [Answer])[0];
+          return (await service.call(node, request, { timeoutMs: TIMEOUT_MS }))[0];
         } catch (error) {
           if (isStorageError(error, 'NODE_DOWN', 'NOT_SUPPORTED')) return undefined;
           throw error;

@@ -3,6 +3,7 @@
  * node for messages, whichever node it is connected to. When the group moves to another node, its members continue
  * there from the group's last known positions.
  */
+
 import {
   type Clock,
   type Logger,
@@ -12,8 +13,8 @@ import {
   type StorageAdapter,
   sleep,
 } from '@robustmq/core';
-import { askOwner } from '../../state/ask-owner.ts';
-import { decodeValue, encodeValue } from '../../state/values.ts';
+import type { Service } from '@robustmq/core/internal';
+import { valueService } from '../../state/values.ts';
 import {
   type GroupRequest,
   type LeaveRequest,
@@ -55,6 +56,9 @@ export interface ClusterGroupsOptions {
   readonly logger: Logger;
 }
 
+/** Only a `take` request has a response with fields. */
+type GroupService = Service<GroupRequest, Partial<TakeAnswer>>;
+
 export class ClusterGroups {
   readonly #options: ClusterGroupsOptions;
   readonly #hosts: RendezvousHash;
@@ -63,6 +67,7 @@ export class ClusterGroups {
   #count = 0;
   /** By group and member. */
   readonly #memberships = new Map<string, Map<GroupMember, Membership>>();
+  readonly #service: GroupService;
   readonly #unserve: () => void;
 
   constructor(options: ClusterGroupsOptions) {
@@ -75,12 +80,12 @@ export class ClusterGroups {
       isHome: (name, filter) => this.#hosts.of(groupId(name, filter)) === node,
       isUp: (other) => this.#hosts.isUp(other),
     });
-    this.#unserve = nodes.serve(service, async (request, from) => {
-      const asked = decodeValue(request) as GroupRequest; // encoded below
+    this.#service = valueService(nodes, service);
+    this.#unserve = this.#service.serve((asked, from) => {
       if (asked.forget !== undefined)
         options.groups.forget(asked.forget.name, asked.forget.filter, asked.forget.clientId);
       if (asked.leave !== undefined) this.#hosted.leave(asked.leave);
-      return encodeValue(asked.take === undefined ? {} : await this.#hosted.take(asked.take, from));
+      return asked.take === undefined ? {} : this.#hosted.take(asked.take, from);
     });
   }
 
@@ -101,6 +106,7 @@ export class ClusterGroups {
     if (seat === undefined) {
       seat = new Membership(`${this.#process}.${++this.#count}`, name, member, subscription, positions, {
         ...this.#options,
+        service: this.#service,
         home: () => this.#hosts.of(id),
       });
       memberships.set(member, seat);
@@ -120,7 +126,7 @@ export class ClusterGroups {
   /** See {@link SharedGroups.forget}. Never rejects. */
   forget(name: string, filter: string, clientId: string): Promise<void> {
     const home = (): number => this.#hosts.of(groupId(name, filter));
-    return notifyHost({ ...this.#options, home }, { forget: { name, filter, clientId } });
+    return notifyHost({ ...this.#options, service: this.#service, home }, { forget: { name, filter, clientId } });
   }
 
   close(): void {
@@ -130,7 +136,8 @@ export class ClusterGroups {
   }
 }
 
-interface MembershipOptions extends ClusterGroupsOptions {
+interface MembershipOptions extends Omit<ClusterGroupsOptions, 'service'> {
+  readonly service: GroupService;
   /** The node that hosts the group. */
   home(): number;
 }
@@ -259,10 +266,9 @@ async function notifyHost(options: MembershipOptions, request: GroupRequest): Pr
 }
 
 /** Resolves to `undefined` if the call failed. */
-async function callHost({ nodes, clock, service, home }: MembershipOptions, request: GroupRequest): Promise<unknown> {
+async function callHost({ clock, service, home }: MembershipOptions, request: GroupRequest): Promise<unknown> {
   try {
-    const answer = await askOwner({ nodes, clock, service, owner: home }, encodeValue(request));
-    return answer && decodeValue(answer);
+    return await service.callOwner(clock, home, request);
   } catch {
     return undefined; // another node will host the group shortly
   }

@@ -1,5 +1,6 @@
 import { type Clock, type Nodes, type StorageAdapter, sleep, type Topic } from '@robustmq/core';
-import { decodeValue, encodeValue } from '../../state/values.ts';
+import { EMPTY_CODEC, Service } from '@robustmq/core/internal';
+import { VALUE_CODEC } from '../../state/values.ts';
 
 /**
  * How long to wait for a copy on another node that is lagging, or whose shard of `__retained` is moving between nodes.
@@ -38,17 +39,15 @@ export interface RemoteCopiesOptions {
  */
 export class RemoteCopies {
   readonly #options: RemoteCopiesOptions;
+  readonly #service: Service<readonly WantedCopies[], unknown>;
   /** The next request to each node. */
   readonly #pendingCalls = new Map<number, { readonly wanted: WantedCopies[]; readonly answer: Promise<unknown> }>();
   readonly close: () => void;
 
   constructor(options: RemoteCopiesOptions) {
     this.#options = options;
-    this.close = options.nodes.serve(options.service, async (request) => {
-      const wanted = decodeValue(request) as readonly WantedCopies[]; // encoded below
-      await Promise.all(wanted.map((each) => options.passedHere(each)));
-      return new Uint8Array(0);
-    });
+    this.#service = new Service(options.nodes, options.service, { request: VALUE_CODEC, response: EMPTY_CODEC });
+    this.close = this.#service.serve((wanted) => Promise.all(wanted.map((each) => options.passedHere(each))));
   }
 
   /** Resolves when everything now stable in the topic has been copied. Gives up on shards that time out. */
@@ -68,14 +67,13 @@ export class RemoteCopies {
 
   /** @returns the shards whose copies are not confirmed */
   async #call(node: number, wanted: WantedCopies): Promise<readonly number[]> {
-    const { nodes, service } = this.#options;
     let asking = this.#pendingCalls.get(node);
     if (asking === undefined) {
       const all: WantedCopies[] = [];
       // wait a microtask to batch requests: a filter may cover thousands of topics
       const answer = Promise.resolve().then(() => {
         this.#pendingCalls.delete(node);
-        return nodes.call(node, service, encodeValue(all));
+        return this.#service.call(node, all);
       });
       asking = { wanted: all, answer };
       this.#pendingCalls.set(node, asking);

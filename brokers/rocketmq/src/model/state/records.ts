@@ -6,11 +6,10 @@
  *     o group, topic id, shard   the offset of the next message
  *     l group, topic id, shard   the client that has locked the queue
  */
-import type { StateRecord } from '@robustmq/broker-common';
-import { type RowCodec, rowCodec, StorageError } from '@robustmq/core';
-import type { HalfMetadata, ShardRef } from './commands.ts';
 
-const SEPARATOR = '\u0000';
+import type { StateRecord } from '@robustmq/broker-common';
+import { checkedCodec, keyOf, SEPARATOR, unknownRecord } from '@robustmq/broker-common/internal';
+import type { HalfMetadata, ShardRef } from './commands.ts';
 
 export interface Half {
   readonly about: HalfMetadata;
@@ -69,9 +68,7 @@ export function readRecord({ key, value }: StateRecord): ReadRecord {
     case 'l':
       return { kind: 'lock', group: id, place, clientId: value && lockCodec.decode(value, key).clientId };
     default:
-      throw new StorageError('FORMAT_TOO_NEW', `a record of kind ${letter} in the state of RocketMQ`, {
-        hint: 'Start the newer build that wrote it',
-      });
+      throw unknownRecord(letter, 'the state of RocketMQ');
   }
 }
 
@@ -80,18 +77,10 @@ function halfOf(value: Uint8Array, key: string): Half {
   return { ...halfCodec.decode(value.subarray(4, end), key), batch: value.subarray(end) };
 }
 
-function keyOf(...parts: readonly (string | number)[]): string {
-  return parts.join(SEPARATOR);
-}
-
-function codec<Row>(kind: string, isRow: (json: Record<string, unknown>) => boolean): RowCodec<Row> {
-  return rowCodec(kind, 1, (json) => {
-    if (!isRow(json)) throw new Error('a field is missing');
-    return json as Row; // fields added by newer builds are preserved
-  });
-}
-
-const halfCodec = codec<Omit<Half, 'batch'>>('h', ({ about, checkAt }) => Boolean(about) && Number.isFinite(checkAt));
-const progressCodec = codec<Progress>('c', ({ checks }) => Number.isSafeInteger(checks));
-const offsetCodec = codec<{ readonly offset: number }>('o', ({ offset }) => Number.isSafeInteger(offset));
-const lockCodec = codec<{ readonly clientId: string }>('l', ({ clientId }) => typeof clientId === 'string');
+const halfCodec = checkedCodec<Omit<Half, 'batch'>>(
+  'h',
+  ({ about, checkAt }) => Boolean(about) && Number.isFinite(checkAt),
+);
+const progressCodec = checkedCodec<Progress>('c', ({ checks }) => Number.isSafeInteger(checks));
+const offsetCodec = checkedCodec<{ readonly offset: number }>('o', ({ offset }) => Number.isSafeInteger(offset));
+const lockCodec = checkedCodec<{ readonly clientId: string }>('l', ({ clientId }) => typeof clientId === 'string');

@@ -1,0 +1,64 @@
+import { type Nodes, StorageError } from '@robustmq/core';
+import { JSON_CODEC, Service, TEXT_CODEC } from '@robustmq/core/internal';
+import { VirtualClock } from '@robustmq/core/testing';
+import { expect, test } from 'vitest';
+
+const CODECS = { request: JSON_CODEC, response: TEXT_CODEC };
+const DOWN = 3;
+
+/** Node 1's view of a cluster in which every node has the same handlers, and one node is down. */
+function cluster() {
+  const handlers = new Map<string, Parameters<Nodes['serve']>[1]>();
+  const calls: { service: string; request: string; signal: AbortSignal | undefined }[] = [];
+  const nodes: Nodes = {
+    async call(node, service, request, options) {
+      calls.push({ service, request: Buffer.from(request).toString(), signal: options?.signal });
+      const handler = handlers.get(service);
+      if (node === DOWN) throw new StorageError('NODE_DOWN', 'down');
+      if (handler === undefined) throw new StorageError('NOT_SUPPORTED', 'no such service');
+      return handler(request, 1);
+    },
+    serve(service, handler) {
+      handlers.set(service, handler);
+      return () => handlers.delete(service);
+    },
+  };
+  return { calls, service: new Service<{ name: string }, string>(nodes, 'greet', CODECS) };
+}
+
+test('a call sends only the bytes of its codec, and reaches the handler until it is unregistered', async () => {
+  const { calls, service } = cluster();
+  const unserve = service.serve(({ name }, from) => `${name} from ${from}`);
+  expect(await service.call(2, { name: 'a' })).toBe('a from 1');
+  expect(calls).toEqual([{ service: 'greet', request: '{"name":"a"}' }]);
+  unserve();
+  await expect(service.call(2, { name: 'a' })).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
+});
+
+test('callAll separates the responses from the nodes that failed', async () => {
+  const { service } = cluster();
+  service.serve(({ name }) => name);
+  expect(await service.callAll([2, DOWN], { name: 'a' })).toEqual({
+    responses: [{ node: 2, response: 'a' }],
+    failed: [DOWN],
+  });
+});
+
+test('callOwner waits for the owner, and aborts the call when the owner changes', async () => {
+  const { calls, service } = cluster();
+  const clock = new VirtualClock();
+  service.serve(() => new Promise(() => {}));
+  let owner = 2;
+  const response = service.callOwner(clock, () => owner, { name: 'a' });
+  await clock.advance(2000);
+  expect(calls[0]?.signal?.aborted).toBe(false);
+  owner = 1;
+  await clock.advance(500);
+  expect(await response).toBeUndefined();
+  expect(calls[0]?.signal?.aborted).toBe(true);
+  expect(clock.pending).toBe(0);
+});
+
+test('a call fails with NODE_DOWN on a standalone node', async () => {
+  await expect(new Service(undefined, 'greet', CODECS).call(2, {})).rejects.toMatchObject({ code: 'NODE_DOWN' });
+});
